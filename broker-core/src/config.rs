@@ -26,8 +26,7 @@ use crate::types::{Compression, TimestampType};
 pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
 pub use cleanup_policy::CleanupPolicy;
 pub use dynamic::{BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs};
-pub use group::GroupConfig;
-pub(crate) use group::GroupLimits;
+pub use group::{GroupConfig, change_group_configs};
 pub use limit::Limit;
 pub(crate) use optional::OptionalConfigs;
 pub use quirks::{Quirks, UnknownQuirk};
@@ -347,6 +346,74 @@ config! {
         add_partitions_to_txn_retry_backoff_max_ms: u64 = 100, "add.partitions.to.txn.retry.backoff.max.ms";
         /// Not in Kafka: the epoch at which a new transactional id starts. Close to 32,766, a short trial exhausts the epochs.
         trial_transaction_initial_epoch: u16 = 0, "trial.transaction.initial.epoch";
+        /// A member of a share group that is silent for longer is removed: the default of groups.
+        group_share_session_timeout_ms: u64 = 45_000, "group.share.session.timeout.ms";
+        /// The least `share.session.timeout.ms` of a group.
+        group_share_min_session_timeout_ms: u64 = 45_000, "group.share.min.session.timeout.ms";
+        /// The greatest `share.session.timeout.ms` of a group.
+        group_share_max_session_timeout_ms: u64 = 60_000, "group.share.max.session.timeout.ms";
+        /// How often members of share groups send heartbeats: the default of groups.
+        group_share_heartbeat_interval_ms: u64 = 5_000, "group.share.heartbeat.interval.ms";
+        /// The least `share.heartbeat.interval.ms` of a group.
+        group_share_min_heartbeat_interval_ms: u64 = 5_000, "group.share.min.heartbeat.interval.ms";
+        /// The greatest `share.heartbeat.interval.ms` of a group.
+        group_share_max_heartbeat_interval_ms: u64 = 15_000, "group.share.max.heartbeat.interval.ms";
+        /// The least time between two target assignments of a share group: the default of groups.
+        group_share_assignment_interval_ms: u64 = 1_000, "group.share.assignment.interval.ms";
+        /// The least `share.assignment.interval.ms` of a group.
+        group_share_min_assignment_interval_ms: u64 = 0, "group.share.min.assignment.interval.ms";
+        /// The greatest `share.assignment.interval.ms` of a group.
+        group_share_max_assignment_interval_ms: u64 = 15_000, "group.share.max.assignment.interval.ms";
+        /// How long a member of a share group holds a record that it has acquired: the default of groups.
+        group_share_record_lock_duration_ms: u64 = 30_000, "group.share.record.lock.duration.ms";
+        /// The least `share.record.lock.duration.ms` of a group.
+        group_share_min_record_lock_duration_ms: u64 = 15_000, "group.share.min.record.lock.duration.ms";
+        /// The greatest `share.record.lock.duration.ms` of a group.
+        group_share_max_record_lock_duration_ms: u64 = 60_000, "group.share.max.record.lock.duration.ms";
+        /// How often a record is delivered to a share group before it is archived: the default of groups.
+        group_share_delivery_count_limit: u16 = 5, "group.share.delivery.count.limit";
+        /// The least `share.delivery.count.limit` of a group.
+        group_share_min_delivery_count_limit: u16 = 2, "group.share.min.delivery.count.limit";
+        /// The greatest `share.delivery.count.limit` of a group.
+        group_share_max_delivery_count_limit: u16 = 10, "group.share.max.delivery.count.limit";
+        /// How many records of a partition a share group may have in flight: the default of groups.
+        group_share_partition_max_record_locks: u32 = 2_000, "group.share.partition.max.record.locks";
+        /// The least `share.partition.max.record.locks` of a group.
+        group_share_min_partition_max_record_locks: u32 = 100, "group.share.min.partition.max.record.locks";
+        /// The greatest `share.partition.max.record.locks` of a group.
+        group_share_max_partition_max_record_locks: u32 = 4_000, "group.share.max.partition.max.record.locks";
+        /// The most members of a share group.
+        group_share_max_size: u32 = 200, "group.share.max.size";
+        /// The most share sessions of a broker.
+        group_share_max_share_sessions: u32 = 2_000, "group.share.max.share.sessions";
+        /// How long a group coordinator waits for the state of a share partition before it initializes it again.
+        group_share_initialize_retry_interval_ms: u64 = 30_000, "group.share.initialize.retry.interval.ms";
+        /// Whether a broker creates a share group's dead-letter topic when it is missing.
+        errors_deadletterqueue_auto_create_topics_enable: bool =
+            false, "errors.deadletterqueue.auto.create.topics.enable";
+        /// Dead letters are only written to topics whose names begin with this.
+        errors_deadletterqueue_topic_name_prefix: String = "dlq.".into(), "errors.deadletterqueue.topic.name.prefix";
+        /// How many partitions `__share_group_state` gets.
+        share_coordinator_state_topic_num_partitions: u32 = 50, "share.coordinator.state.topic.num.partitions";
+        /// How many replicas each partition of `__share_group_state` gets.
+        share_coordinator_state_topic_replication_factor: u16 = 3, "share.coordinator.state.topic.replication.factor";
+        /// The `min.insync.replicas` of `__share_group_state`.
+        share_coordinator_state_topic_min_isr: u16 = 2, "share.coordinator.state.topic.min.isr";
+        /// The `segment.bytes` of `__share_group_state`.
+        share_coordinator_state_topic_segment_bytes: u64 = 104_857_600, "share.coordinator.state.topic.segment.bytes";
+        /// How often a share coordinator deletes the records that snapshots have made redundant.
+        share_coordinator_state_topic_prune_interval_ms: u64 =
+            300_000, "share.coordinator.state.topic.prune.interval.ms";
+        /// How often a share coordinator writes snapshots of idle share partitions, so that its log can be pruned.
+        share_coordinator_cold_partition_snapshot_interval_ms: u64 =
+            300_000, "share.coordinator.cold.partition.snapshot.interval.ms";
+        /// How many updates of a share partition are written between two snapshots.
+        share_coordinator_snapshot_update_records_per_snapshot: u32 =
+            500, "share.coordinator.snapshot.update.records.per.snapshot";
+        /// How long a share coordinator collects records before it appends them as one batch.
+        share_coordinator_append_linger_ms: u64 = 0, "share.coordinator.append.linger.ms";
+        /// How long a share coordinator waits for replicas to get what it wrote.
+        share_coordinator_write_timeout_ms: u64 = 5_000, "share.coordinator.write.timeout.ms";
     }
 }
 
@@ -402,6 +469,35 @@ config! {
         max_decompressed_message_bytes: u32 = MAX_ARRAY_BYTES, "max.decompressed.message.bytes", with "optional";
         /// Whether share groups may write their dead letters to this topic (Kafka 4.4).
         errors_deadletterqueue_group_enable: bool = false, "errors.deadletterqueue.group.enable", with "optional";
+    }
+}
+
+config! {
+    /// The settings that are in effect for a share group ([`ShareGroupConfig::of`]).
+    #[derive(Eq)]
+    ShareGroupConfig {
+        /// A member that is silent for longer is removed.
+        session_timeout_ms: u64 = 45_000, "share.session.timeout.ms";
+        /// How often members send heartbeats.
+        heartbeat_interval_ms: u64 = 5_000, "share.heartbeat.interval.ms";
+        /// The least time between two target assignments.
+        assignment_interval_ms: u64 = 1_000, "share.assignment.interval.ms";
+        /// How long a member holds a record that it has acquired.
+        record_lock_duration_ms: u64 = 30_000, "share.record.lock.duration.ms";
+        /// How often a record is delivered before it is archived.
+        delivery_count_limit: u16 = 5, "share.delivery.count.limit";
+        /// How many records of a partition may be in flight, counted from its start offset.
+        partition_max_record_locks: u32 = 2_000, "share.partition.max.record.locks";
+        /// Where the group begins in a topic that is new to it. It cannot be `none`.
+        auto_offset_reset: AutoOffsetReset = AutoOffsetReset::Latest, "share.auto.offset.reset";
+        /// Whether the records of open and aborted transactions are delivered.
+        isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, "share.isolation.level";
+        /// Whether members may renew their locks (KIP-1222).
+        renew_acknowledge_enable: bool = true, "share.renew.acknowledge.enable";
+        /// The topic for records that are rejected or have used up their deliveries (KIP-1191); empty for none.
+        dead_letter_topic: String = String::new(), "errors.deadletterqueue.topic.name";
+        /// Whether a dead letter has the key and the value of its record.
+        dead_letter_copy_record: bool = false, "errors.deadletterqueue.copy.record.enable";
     }
 }
 

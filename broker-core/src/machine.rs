@@ -107,6 +107,8 @@ pub enum Channel {
     TxnMarkers,
     /// A leader's requests to add partitions to transactions, or to verify them.
     AddPartitionsToTxn,
+    /// A broker's requests about the stored state of share groups.
+    ShareState,
 }
 
 impl Channel {
@@ -118,7 +120,8 @@ impl Channel {
             | Channel::Coordinator
             | Channel::Fetcher(_)
             | Channel::TxnMarkers
-            | Channel::AddPartitionsToTxn => Listener::Broker,
+            | Channel::AddPartitionsToTxn
+            | Channel::ShareState => Listener::Broker,
             Channel::Raft | Channel::Heartbeat | Channel::AlterPartition | Channel::Forwarding => Listener::Controller,
         }
     }

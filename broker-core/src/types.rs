@@ -65,6 +65,10 @@ number! {
     GroupEpoch(i32)
 }
 number! {
+    /// The group epoch in which the state of a share partition was initialized. It fences writers of earlier state.
+    StateEpoch(i32)
+}
+number! {
     /// The index of a partition within its topic, from 0.
     PartitionIndex(i32)
 }
@@ -379,11 +383,16 @@ impl TopicName {
     pub const CONSUMER_OFFSETS: &'static str = "__consumer_offsets";
     /// The topic that holds the state of transactional ids.
     pub const TRANSACTION_STATE: &'static str = "__transaction_state";
+    /// The topic that holds the state of share partitions.
+    pub const SHARE_GROUP_STATE: &'static str = "__share_group_state";
 
     /// Whether it is one of the topics that only coordinators write to.
     #[must_use]
     pub fn is_internal(&self) -> bool {
-        matches!(&*self.0, TopicName::CONSUMER_OFFSETS | TopicName::TRANSACTION_STATE)
+        matches!(
+            &*self.0,
+            TopicName::CONSUMER_OFFSETS | TopicName::TRANSACTION_STATE | TopicName::SHARE_GROUP_STATE
+        )
     }
 }
 

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::config::{BrokerConfig, CleanupPolicy, TopicCompression, TopicConfig};
+use crate::config::{BrokerConfig, CleanupPolicy, Limit, TopicCompression, TopicConfig};
 use crate::machine::{Channel, Context, Instant, RequestId};
 use crate::protocol::{CoordinatorType, CreateTopicsRequest, NewTopic};
 use crate::sorted::SortedSet;
@@ -20,6 +20,8 @@ pub(super) struct AutoTopics {
     offsets: NewTopic,
     /// `__transaction_state`, which the first FindCoordinator for a transactional id creates.
     transactions: NewTopic,
+    /// `__share_group_state`, which the first FindCoordinator for a share partition creates.
+    share_state: NewTopic,
     /// Any other topic but for its name; `None` unless `auto.create.topics.enable`.
     others: Option<NewTopic>,
     /// Topics that clients named while a request was in flight or no controller was known.
@@ -45,6 +47,15 @@ impl AutoTopics {
             unclean_leader_election_enable: false,
             ..config.topic_defaults()
         };
+        let share_state = TopicConfig {
+            segment_bytes: config.share_coordinator_state_topic_segment_bytes,
+            // Updates cannot be compacted. The coordinator deletes what its snapshots have replaced.
+            cleanup_policy: CleanupPolicy::Delete,
+            retention_ms: Limit::NONE,
+            min_insync_replicas: config.share_coordinator_state_topic_min_isr.into(),
+            compression_type: TopicCompression::Producer,
+            ..config.topic_defaults()
+        };
         let (partitions, replicas) = (config.num_partitions, config.default_replication_factor);
         let others = || NewTopic::new("".into(), partitions, replicas, config.topic_defaults());
         AutoTopics {
@@ -59,6 +70,12 @@ impl AutoTopics {
                 config.transaction_state_log_num_partitions,
                 config.transaction_state_log_replication_factor,
                 transactions,
+            ),
+            share_state: NewTopic::new(
+                TopicName::SHARE_GROUP_STATE.into(),
+                config.share_coordinator_state_topic_num_partitions,
+                config.share_coordinator_state_topic_replication_factor,
+                share_state,
             ),
             others: config.auto_create_topics_enable.then(others),
             waiting: SortedSet::new(),
@@ -75,6 +92,7 @@ impl AutoTopics {
         match of {
             CoordinatorType::Group => &self.offsets,
             CoordinatorType::Transaction => &self.transactions,
+            CoordinatorType::Share => &self.share_state,
         }
     }
 
@@ -109,6 +127,7 @@ impl AutoTopics {
             let new = |name: TopicName| match &*name.0 {
                 TopicName::CONSUMER_OFFSETS => self.offsets.clone(),
                 TopicName::TRANSACTION_STATE => self.transactions.clone(),
+                TopicName::SHARE_GROUP_STATE => self.share_state.clone(),
                 _ => NewTopic { name, ..others.clone() },
             };
             let topics = core::mem::take(&mut self.waiting).into_iter().map(new).collect();

@@ -87,7 +87,11 @@ impl BrokerRole {
                 let topic = image.topic_ids.get(&request.topic).and_then(|id| image.topics.get(id));
                 topic.map(TopicImage::settings)
             }
-            ConfigResource::Broker(_) | ConfigResource::Group => Some(TopicSettings::new(self.topic_defaults.clone())),
+            ConfigResource::Group => Some(TopicSettings {
+                config: self.topic_defaults.clone(),
+                overrides: image.group_overrides(&GroupId::from(&*request.topic.0)).into(),
+            }),
+            ConfigResource::Broker(_) => Some(TopicSettings::new(self.topic_defaults.clone())),
         };
         DescribeConfigsResponse {
             settings: settings.map(Box::new).ok_or(ErrorCode::UnknownTopicOrPartition),

@@ -1,5 +1,6 @@
 //! The broker's side of coordination: topic lookups, and finding a coordinator.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::config::GroupConfig;
@@ -12,6 +13,10 @@ use crate::types::{GroupId, Listener, NodeId, TopicId, TopicName, TopicPartition
 impl Topics for ClusterImage {
     fn group_config(&self, group: &GroupId) -> GroupConfig {
         self.group_configs.get(group).copied().unwrap_or_default()
+    }
+
+    fn group_overrides(&self, group: &GroupId) -> &[(String, String)] {
+        self.group_overrides.get(group).map_or(&[], Vec::as_slice)
     }
 
     fn topic(&self, name: &TopicName) -> Option<(TopicId, u32)> {

@@ -151,6 +151,14 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
                 config: Box::new(*config),
             }))
         }
+        MetadataRecord::GroupOverrides { group, overrides } => {
+            ctx.out
+                .trace(Event::GroupOverridesChanged(trace::GroupOverridesChanged {
+                    offset,
+                    group: group.clone(),
+                    overrides: overrides.clone(),
+                }))
+        }
         MetadataRecord::RemoveTopic { id } => {
             let topic = *id;
             ctx.out

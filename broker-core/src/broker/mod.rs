@@ -48,6 +48,7 @@ use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response,
 use crate::quorum::{Quorum, QuorumFact};
 use crate::random::Random;
 use crate::replica::Replicas;
+use crate::share_state::{Persister, ShareCoordinator};
 use crate::trace::{self, Event};
 use crate::transaction::TransactionCoordinator;
 use crate::types::{
@@ -190,6 +191,10 @@ struct BrokerRole {
     participant: Participant,
     /// Whether the cluster has a transaction log, or this broker got a write of a transaction. Until then, the two above are idle.
     has_transactions: bool,
+    share_state: ShareCoordinator,
+    persister: Persister,
+    /// Whether the cluster has a share state log, or this broker has needed one. Until then, the two above are idle.
+    has_share_groups: bool,
     auto_topics: AutoTopics,
     /// Topics came, grew or went, and the coordinators have not been notified.
     topics_changed: bool,
@@ -254,6 +259,9 @@ impl Running {
                 transactions: TransactionCoordinator::new(&identity.config, identity.quirks),
                 participant: Participant::new(&identity.config),
                 has_transactions: false,
+                share_state: ShareCoordinator::new(&identity.config, identity.quirks),
+                persister: Persister::new(identity.id),
+                has_share_groups: false,
                 auto_topics: AutoTopics::new(&identity.config),
                 topics_changed: false,
                 lifecycle: Lifecycle::new(ctx.now, identity, shutdown::previous_broker_epoch(&disk.clean_shutdown)),
@@ -420,6 +428,7 @@ impl Running {
                     broker.auto_topics.on_response(id);
                 }
             }
+            Channel::ShareState => broker.persister.on_response(ctx, from, id, &response),
             Channel::TxnMarkers => broker.transactions.on_response(ctx.now, from, id, &response),
             Channel::AddPartitionsToTxn => {
                 let verifier = &mut broker.participant.verifier;
@@ -458,6 +467,7 @@ impl Running {
                 broker.auto_topics.on_disconnected(peer);
                 broker.forwarding.on_disconnected(ctx, peer);
             }
+            Channel::ShareState => broker.persister.on_disconnected(ctx, peer),
             Channel::TxnMarkers => broker.transactions.on_disconnected(ctx.now, peer),
             Channel::AddPartitionsToTxn => {
                 let verifier = &mut broker.participant.verifier;
@@ -540,6 +550,12 @@ impl Running {
                 }
                 broker.participant.verifier.on_wake(ctx);
             }
+            if broker.has_share_groups {
+                if is_due(broker.share_state.deadline()) {
+                    broker.share_state.on_wake(ctx, &mut broker.replicas, &self.image);
+                }
+                broker.persister.on_wake(ctx);
+            }
             broker.forwarding.on_wake(ctx, self.quorum.leader());
         }
         self.end_throttling(ctx);
@@ -557,6 +573,9 @@ impl Running {
             broker
                 .filter(|broker| broker.has_transactions)
                 .and_then(BrokerRole::transactions_deadline),
+            broker
+                .filter(|broker| broker.has_share_groups)
+                .and_then(BrokerRole::share_groups_deadline),
             broker.and_then(|broker| broker.lifecycle.deadline()),
             broker.and_then(|broker| broker.producer_ids.deadline()),
             broker.and_then(|broker| broker.forwarding.deadline()),

@@ -4,7 +4,7 @@ use super::{BrokerRole, coordinators, metadata};
 use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
 use crate::group::Topics as _;
-use crate::machine::{Context, HaltReason, ReplyTo};
+use crate::machine::{Context, HaltReason, Instant, ReplyTo, earliest};
 use crate::protocol::{CoordinatorType, DescribeClientQuotasResponse, ErrorCode, Request, Route};
 use crate::replica::PartitionState;
 use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicPartition};
@@ -55,13 +55,20 @@ impl BrokerRole {
                 self.producer_ids.on_request(ctx, reply_to);
                 self.producer_ids.drive(ctx, controller, self.lifecycle.broker_epoch());
             }
+            Request::FindCoordinator(ref body)
+                if body.key_type == CoordinatorType::Share && !self.share_state.can_look_up(body) =>
+            {
+                ctx.out
+                    .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
+            }
             Request::FindCoordinator(body) => {
                 if image.topic(self.auto_topics.internal(body.key_type)).is_none() {
                     self.auto_topics.create_internal(ctx, controller, body.key_type);
                 }
-                let partition = match body.transactional_id() {
-                    Some(id) => self.transactions.partition_of(&id),
-                    None => self.groups.partition_of(&body.group),
+                let partition = match (body.transactional_id(), body.share_partition()) {
+                    (Some(id), _) => self.transactions.partition_of(&id),
+                    (_, Some((group, partition))) => self.share_state.partition_of(&group, partition),
+                    (None, None) => self.groups.partition_of(&body.group),
                 };
                 let found = coordinators::find_coordinator(image, partition, listener);
                 ctx.out.respond(reply_to, found.into());
@@ -79,6 +86,11 @@ impl BrokerRole {
             _ if route == Route::GroupCoordinator => {
                 self.groups
                     .on_request(ctx, &mut self.replicas, image, reply_to, client, request);
+                self.has_share_groups |= self.groups.has_share_jobs();
+            }
+            _ if route == Route::ShareCoordinator => {
+                self.share_state
+                    .on_request(ctx, &mut self.replicas, image, reply_to, request);
             }
             other => ctx
                 .out
@@ -122,6 +134,11 @@ impl BrokerRole {
             self.transactions.set_topic(topic, partitions);
             self.has_transactions = true;
         }
+        if let Some((topic, partitions)) = image.topic(self.auto_topics.internal(CoordinatorType::Share)) {
+            self.replicas.watch(topic);
+            self.share_state.set_topic(topic, partitions);
+            self.has_share_groups = true;
+        }
         if core::mem::replace(&mut self.follows_metadata, true) {
             for record in changed {
                 match record {
@@ -147,7 +164,7 @@ impl BrokerRole {
         ctx: &mut Context<'_>,
         image: &ClusterImage,
     ) -> Result<(), HaltReason> {
-        match self.replicas.has_facts() || self.topics_changed || self.has_transactions {
+        match self.replicas.has_facts() || self.topics_changed || self.has_transactions || self.has_share_groups {
             true => self.drive_coordinators(ctx, image),
             false => Ok(()),
         }
@@ -157,21 +174,42 @@ impl BrokerRole {
     fn drive_coordinators(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) -> Result<(), HaltReason> {
         loop {
             while let Some(fact) = self.replicas.next_fact() {
-                match self.has_transactions && self.transactions.owns(fact.partition()) {
-                    true => self.transactions.on_replica(ctx, &mut self.replicas, image, fact)?,
-                    false => self.groups.on_replica(ctx, &mut self.replicas, image, fact)?,
+                if self.has_transactions && self.transactions.owns(fact.partition()) {
+                    self.transactions.on_replica(ctx, &mut self.replicas, image, fact)?;
+                } else if self.share_state.owns(fact.partition()) {
+                    self.share_state.on_replica(ctx, &mut self.replicas, image, fact)?;
+                } else {
+                    self.groups.on_replica(ctx, &mut self.replicas, image, fact)?;
+                    self.has_share_groups |= self.groups.has_share_jobs();
                 }
             }
             if core::mem::take(&mut self.topics_changed) {
                 self.groups.topics_changed(ctx, &mut self.replicas, image);
+                self.share_state.topics_changed(ctx, &mut self.replicas, image);
             }
             if self.has_transactions {
                 self.drive_transactions(ctx, image);
+            }
+            if self.has_share_groups {
+                self.drive_share_state(ctx, image);
             }
             if !self.replicas.has_facts() {
                 return Ok(());
             }
         }
+    }
+
+    /// Sends what leaders and group coordinators have for share coordinators.
+    #[inline(never)]
+    fn drive_share_state(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
+        self.groups
+            .drive_share_jobs(ctx, &mut self.replicas, image, &mut self.persister);
+        self.persister.drive(ctx, image);
+    }
+
+    #[inline(never)]
+    pub(super) fn share_groups_deadline(&self) -> Option<Instant> {
+        earliest([self.share_state.deadline(), self.persister.deadline()])
     }
 
     /// Hands over a partition's state, or removes a replica that is no longer assigned to this broker.

@@ -52,7 +52,7 @@ struct Pattern {
 
 impl Pattern {
     fn matches(&self, topic: &TopicName) -> bool {
-        (self.has_internal || &*topic.0 != TopicName::CONSUMER_OFFSETS) && self.pattern.matches(topic)
+        (self.has_internal || !topic.is_internal()) && self.pattern.matches(topic)
     }
 }
 

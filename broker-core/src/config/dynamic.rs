@@ -213,6 +213,13 @@ impl ConfiguredTopic<'_> {
                 "segment.bytes",
                 "unclean.leader.election.enable",
             ],
+            TopicName::SHARE_GROUP_STATE => &[
+                "cleanup.policy",
+                "compression.type",
+                "min.insync.replicas",
+                "retention.ms",
+                "segment.bytes",
+            ],
             _ => &[],
         };
         let mut inherited = self.config.clone();

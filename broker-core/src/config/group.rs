@@ -1,13 +1,15 @@
-//! Configs that administrators give one group of the consumer protocol (KIP-848).
+//! Configs that administrators give one group.
+//!
+//! [`GroupConfig`] has the two of Kafka 4.1. Later ones are stored as text, in a group's *overrides*.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{BrokerConfig, ConfigChange, millis};
+use super::{AutoOffsetReset, BrokerConfig, ConfigChange, Properties, ShareGroupConfig, millis};
 
 /// What a group has in place of the brokers' configs. The group need not exist.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
@@ -23,6 +25,25 @@ impl GroupConfig {
     pub const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
     /// The key of [`GroupConfig::heartbeat_interval_ms`].
     pub const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
+    /// The key of [`GroupConfig::assignment_interval_ms`].
+    pub const ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms";
+
+    /// The key of every group config.
+    pub fn keys() -> impl Iterator<Item = &'static str> {
+        let consumer = [
+            Self::SESSION_TIMEOUT,
+            Self::HEARTBEAT_INTERVAL,
+            Self::ASSIGNMENT_INTERVAL,
+        ];
+        consumer.into_iter().chain(ShareGroupConfig::KEYS.iter().copied())
+    }
+
+    /// The least time between two target assignments, if it is among a group's overrides.
+    #[must_use]
+    pub fn assignment_interval_ms(overrides: &[(String, String)]) -> Option<u64> {
+        let (_, text) = overrides.iter().find(|(key, _)| key == Self::ASSIGNMENT_INTERVAL)?;
+        text.parse().ok()
+    }
 
     /// The session timeout on a broker with this file.
     #[must_use]
@@ -43,91 +64,205 @@ impl GroupConfig {
     }
 }
 
-/// The values that a controller's file allows for a [`GroupConfig`].
-pub(crate) struct GroupLimits {
-    session_timeout: Range,
-    heartbeat_interval: Range,
-}
-
-struct Range {
-    allowed: RangeInclusive<u64>,
-    default: u64,
-}
-
-impl GroupLimits {
-    pub fn of(config: &BrokerConfig) -> GroupLimits {
-        GroupLimits {
-            session_timeout: Range {
-                allowed: config.group_consumer_min_session_timeout_ms..=config.group_consumer_max_session_timeout_ms,
-                default: config.group_consumer_session_timeout_ms,
-            },
-            heartbeat_interval: Range {
-                allowed: config.group_consumer_min_heartbeat_interval_ms
-                    ..=config.group_consumer_max_heartbeat_interval_ms,
-                default: config.group_consumer_heartbeat_interval_ms,
-            },
+impl ShareGroupConfig {
+    /// The settings of a group with these overrides, on a broker with this file.
+    #[must_use]
+    pub fn of(broker: &BrokerConfig, overrides: &[(String, String)]) -> ShareGroupConfig {
+        let mut config = ShareGroupConfig {
+            session_timeout_ms: broker.group_share_session_timeout_ms,
+            heartbeat_interval_ms: broker.group_share_heartbeat_interval_ms,
+            assignment_interval_ms: broker.group_share_assignment_interval_ms,
+            record_lock_duration_ms: broker.group_share_record_lock_duration_ms,
+            delivery_count_limit: broker.group_share_delivery_count_limit,
+            partition_max_record_locks: broker.group_share_partition_max_record_locks,
+            ..ShareGroupConfig::default()
+        };
+        for (key, text) in overrides {
+            // Keys for other types of groups have no effect.
+            config.parse_setting(key, text);
         }
-    }
-
-    /// A group's configs after `changes`, or why they are refused.
-    pub fn change(&self, mut config: GroupConfig, changes: &[(String, ConfigChange)]) -> Result<GroupConfig, String> {
-        for (key, change) in changes {
-            let (field, range) = match key.as_str() {
-                GroupConfig::SESSION_TIMEOUT => (&mut config.session_timeout_ms, &self.session_timeout),
-                GroupConfig::HEARTBEAT_INTERVAL => (&mut config.heartbeat_interval_ms, &self.heartbeat_interval),
-                _ if *change == ConfigChange::Delete => continue,
-                _ => return Err(format!("Unknown group config name: {key}")),
-            };
-            *field = match change {
-                ConfigChange::Delete => None,
-                ConfigChange::Set(text) => Some(range.parse(key, text)?),
-                _ => {
-                    return Err(format!(
-                        "Can't append to or subtract from {key}, because it is not a list"
-                    ));
-                }
-            };
-        }
-        let session_timeout = config.session_timeout_ms.unwrap_or(self.session_timeout.default);
-        if session_timeout <= config.heartbeat_interval_ms.unwrap_or(self.heartbeat_interval.default) {
-            let (session, heartbeat) = (GroupConfig::SESSION_TIMEOUT, GroupConfig::HEARTBEAT_INTERVAL);
-            return Err(format!("{session} must be greater than {heartbeat}"));
-        }
-        Ok(config)
+        config
     }
 }
 
-impl Range {
-    fn parse(&self, key: &str, text: &str) -> Result<u64, String> {
-        let value = text.trim().parse().ok().filter(|value| self.allowed.contains(value));
-        let (least, most) = (self.allowed.start(), self.allowed.end());
-        value.ok_or_else(|| format!("{key} must be a whole number from {least} to {most}"))
+/// A group's configs and overrides after `changes`, on a controller with the file `broker`.
+///
+/// # Errors
+/// The message for INVALID_CONFIG.
+pub fn change_group_configs(
+    broker: &BrokerConfig,
+    (mut config, mut overrides): (GroupConfig, Properties),
+    changes: &[(String, ConfigChange)],
+) -> Result<(GroupConfig, Properties), String> {
+    for (key, change) in changes {
+        let text = match change {
+            ConfigChange::Delete => None,
+            ConfigChange::Set(text) => Some(text.trim()),
+            _ => {
+                return Err(format!(
+                    "Can't append to or subtract from {key}, because it is not a list"
+                ));
+            }
+        };
+        if let Some(text) = text {
+            check(broker, key, text)?;
+        }
+        let number = text.and_then(|text| text.parse().ok());
+        match key.as_str() {
+            GroupConfig::SESSION_TIMEOUT => config.session_timeout_ms = number,
+            GroupConfig::HEARTBEAT_INTERVAL => config.heartbeat_interval_ms = number,
+            _ => {
+                overrides.retain(|(known, _)| known != key);
+                overrides.extend(text.map(|text| (key.clone(), text.to_string())));
+            }
+        }
     }
+    overrides.sort();
+    if config.session_timeout(broker) <= config.heartbeat_interval(broker) {
+        return Err("consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms".into());
+    }
+    let share = ShareGroupConfig::of(broker, &overrides);
+    if share.session_timeout_ms <= share.heartbeat_interval_ms {
+        return Err("share.session.timeout.ms must be greater than share.heartbeat.interval.ms".into());
+    }
+    Ok((config, overrides))
+}
+
+fn check(broker: &BrokerConfig, key: &str, text: &str) -> Result<(), String> {
+    if !GroupConfig::keys().any(|known| known == key) || !broker.version.has_setting(key) {
+        return Err(format!("Unknown group config name: {key}"));
+    }
+    if text.len() > i16::MAX as usize {
+        return Err(format!("The value of {key} is too long."));
+    }
+    if let Some(range) = allowed_range(broker, key) {
+        if text.parse().is_ok_and(|value| range.contains(&value)) {
+            return Ok(());
+        }
+        return Err(format!(
+            "{key} must be a whole number from {} to {}",
+            range.start(),
+            range.end()
+        ));
+    }
+    let mut parsed = ShareGroupConfig::default();
+    let fits = parsed.parse_setting(key, text).is_some();
+    let (is_valid, expected) = match key {
+        "share.auto.offset.reset" => (
+            text.parse()
+                .is_ok_and(|reset: AutoOffsetReset| reset != AutoOffsetReset::None),
+            "earliest, latest or by_duration:PnDTnHnMn.nS",
+        ),
+        "share.isolation.level" => (fits, "read_committed or read_uncommitted"),
+        "errors.deadletterqueue.topic.name" => (!text.starts_with("__"), "a name that does not begin with __"),
+        _ => (fits, "true or false"),
+    };
+    if is_valid {
+        Ok(())
+    } else {
+        Err(format!("{key} must be {expected}"))
+    }
+}
+
+/// The values that a broker's file allows for a numeric group config.
+fn allowed_range(broker: &BrokerConfig, key: &str) -> Option<RangeInclusive<u64>> {
+    Some(match key {
+        GroupConfig::SESSION_TIMEOUT => {
+            broker.group_consumer_min_session_timeout_ms..=broker.group_consumer_max_session_timeout_ms
+        }
+        GroupConfig::HEARTBEAT_INTERVAL => {
+            broker.group_consumer_min_heartbeat_interval_ms..=broker.group_consumer_max_heartbeat_interval_ms
+        }
+        GroupConfig::ASSIGNMENT_INTERVAL => {
+            broker.group_consumer_min_assignment_interval_ms..=broker.group_consumer_max_assignment_interval_ms
+        }
+        "share.session.timeout.ms" => {
+            broker.group_share_min_session_timeout_ms..=broker.group_share_max_session_timeout_ms
+        }
+        "share.heartbeat.interval.ms" => {
+            broker.group_share_min_heartbeat_interval_ms..=broker.group_share_max_heartbeat_interval_ms
+        }
+        "share.assignment.interval.ms" => {
+            broker.group_share_min_assignment_interval_ms..=broker.group_share_max_assignment_interval_ms
+        }
+        "share.record.lock.duration.ms" => {
+            broker.group_share_min_record_lock_duration_ms..=broker.group_share_max_record_lock_duration_ms
+        }
+        "share.delivery.count.limit" => {
+            broker.group_share_min_delivery_count_limit.into()..=broker.group_share_max_delivery_count_limit.into()
+        }
+        "share.partition.max.record.locks" => {
+            broker.group_share_min_partition_max_record_locks.into()
+                ..=broker.group_share_max_partition_max_record_locks.into()
+        }
+        _ => return None,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::KafkaVersion;
+
+    fn set(broker: &BrokerConfig, key: &str, text: &str) -> Result<(GroupConfig, Properties), String> {
+        change_group_configs(
+            broker,
+            Default::default(),
+            &[(key.into(), ConfigChange::Set(text.into()))],
+        )
+    }
 
     #[test]
-    fn a_groups_timers_stay_within_the_brokers_limits() {
+    fn a_groups_configs_stay_within_the_brokers_limits() {
         let broker = BrokerConfig {
             group_consumer_min_session_timeout_ms: 1_000,
-            ..BrokerConfig::default()
+            group_share_min_session_timeout_ms: 1_000,
+            ..BrokerConfig::of(KafkaVersion::V4_4)
         };
-        for (key, text, is_accepted) in [
-            (GroupConfig::SESSION_TIMEOUT, "60000", true),
-            (GroupConfig::SESSION_TIMEOUT, "60001", false),
-            (GroupConfig::SESSION_TIMEOUT, "5001", true),
-            (GroupConfig::SESSION_TIMEOUT, "5000", false),
-            (GroupConfig::HEARTBEAT_INTERVAL, " 5000 ", true),
-            (GroupConfig::HEARTBEAT_INTERVAL, "4999", false),
-            (GroupConfig::HEARTBEAT_INTERVAL, "soon", false),
-            ("retention.ms", "1", false),
+        for (key, accepted, refused) in [
+            (GroupConfig::SESSION_TIMEOUT, ["5001", "60000"], ["5000", "60001"]),
+            (GroupConfig::HEARTBEAT_INTERVAL, [" 5000 ", "15000"], ["4999", "soon"]),
+            (GroupConfig::ASSIGNMENT_INTERVAL, ["0", "15000"], ["-1", "15001"]),
+            ("share.session.timeout.ms", ["5001", "60000"], ["5000", "60001"]),
+            ("share.heartbeat.interval.ms", ["5000", "15000"], ["4999", "15001"]),
+            ("share.assignment.interval.ms", ["0", "15000"], ["-1", "15001"]),
+            ("share.record.lock.duration.ms", ["15000", "60000"], ["14999", "60001"]),
+            ("share.delivery.count.limit", ["2", "10"], ["1", "11"]),
+            ("share.partition.max.record.locks", ["100", "4000"], ["99", "4001"]),
+            (
+                "share.auto.offset.reset",
+                ["earliest", "by_duration:PT1H"],
+                ["none", ""],
+            ),
+            (
+                "share.isolation.level",
+                ["read_committed", "read_uncommitted"],
+                ["READ_COMMITTED", ""],
+            ),
+            ("share.renew.acknowledge.enable", ["TRUE", "false"], ["1", ""]),
+            ("errors.deadletterqueue.topic.name", ["", "no-prefix"], ["__", "__dlq"]),
         ] {
-            let changes = [(key.into(), ConfigChange::Set(text.into()))];
-            let changed = GroupLimits::of(&broker).change(GroupConfig::default(), &changes);
-            assert_eq!(changed.is_ok(), is_accepted, "{key}={text}: {changed:?}");
+            assert_eq!(
+                accepted.map(|text| set(&broker, key, text).err()),
+                [None, None],
+                "{key}"
+            );
+            assert_eq!(refused.map(|text| set(&broker, key, text).ok()), [None, None], "{key}");
         }
+        assert!(set(&broker, "retention.ms", "1").is_err());
+        assert!(set(&BrokerConfig::default(), "share.delivery.count.limit", "3").is_err());
+    }
+
+    #[test]
+    fn an_override_replaces_the_brokers_default_until_it_is_deleted() {
+        const KEY: &str = "share.delivery.count.limit";
+        let broker = BrokerConfig {
+            group_share_delivery_count_limit: 7,
+            ..BrokerConfig::of(KafkaVersion::V4_4)
+        };
+        let configs = set(&broker, KEY, "3").unwrap();
+        assert_eq!(ShareGroupConfig::of(&broker, &configs.1).delivery_count_limit, 3);
+        let configs = change_group_configs(&broker, configs, &[(KEY.into(), ConfigChange::Delete)]).unwrap();
+        assert_eq!(ShareGroupConfig::of(&broker, &configs.1).delivery_count_limit, 7);
     }
 }

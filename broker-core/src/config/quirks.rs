@@ -177,4 +177,10 @@ quirks! {
         "a replica that is removed while it is out of sync, as by a cancelled reassignment, keeps running and keeps its log (KAFKA-13972)";
     reassignment_hides_epoch = "reassignment-hides-epoch",
         "Metadata responses have leader epoch 0 for a partition that is being reassigned (KAFKA-9212)";
+    added_partition_starts_at_end = "added-partition-starts-at-end",
+        "a share group applies share.auto.offset.reset to a partition that is added to its topic, and skips its first records (KAFKA-20742)";
+    late_write_lowers_start = "late-write-lowers-start",
+        "a write that arrives late moves a share group's stored start offset back, and finished records return after a failover (apache/kafka#23074)";
+    deleted_topic_blocks_pruning = "deleted-topic-blocks-pruning",
+        "the share coordinator never prunes its log beyond the tombstone of a deleted topic (KAFKA-19695)";
 }

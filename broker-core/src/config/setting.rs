@@ -120,6 +120,10 @@ impl Typed for bool {
     const TYPE: SettingType = SettingType::Boolean;
 }
 
+impl Typed for String {
+    const TYPE: SettingType = SettingType::String;
+}
+
 impl Typed for Option<String> {
     const TYPE: SettingType = SettingType::String;
 }

@@ -7,15 +7,15 @@ use alloc::vec::Vec;
 use super::broker_configs;
 use super::records::MetadataRecord;
 use super::view::{Decision, View};
-use crate::config::{GroupConfig, GroupLimits, TopicSettings};
+use crate::config::{BrokerConfig, TopicSettings, change_group_configs};
 use crate::protocol::{ConfigResource, ErrorCode, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use crate::types::GroupId;
 
-pub(super) fn alter(view: &View<'_>, group_limits: &GroupLimits, request: &IncrementalAlterConfigsRequest) -> Decision {
+pub(super) fn alter(view: &View<'_>, file: &BrokerConfig, request: &IncrementalAlterConfigsRequest) -> Decision {
     let records = match request.resource {
         ConfigResource::Topic => topic_records(view, request),
         ConfigResource::Broker(broker) => broker_configs::records(view, broker, request),
-        ConfigResource::Group => group_records(view, group_limits, request),
+        ConfigResource::Group => group_records(view, file, request),
     };
     let (records, error, message) = match records {
         Ok(_) if request.validate_only => (Vec::new(), ErrorCode::None, None),
@@ -30,7 +30,7 @@ pub(super) fn alter(view: &View<'_>, group_limits: &GroupLimits, request: &Incre
 
 fn group_records(
     view: &View<'_>,
-    limits: &GroupLimits,
+    file: &BrokerConfig,
     request: &IncrementalAlterConfigsRequest,
 ) -> Result<Vec<MetadataRecord>, (ErrorCode, Option<String>)> {
     let invalid = |message| (ErrorCode::InvalidConfig, Some(message));
@@ -43,15 +43,22 @@ fn group_records(
     }
     let group = GroupId::from(&*request.topic.0);
     let current = view.image.group_configs.get(&group).copied().unwrap_or_default();
+    let current_overrides = view.image.group_overrides.get(&group).cloned().unwrap_or_default();
     let before = if request.replaces_all {
-        GroupConfig::default()
+        Default::default()
     } else {
-        current
+        (current, current_overrides.clone())
     };
-    let config = limits.change(before, &request.changes).map_err(invalid)?;
-    Ok(Vec::from_iter(
-        (config != current).then_some(MetadataRecord::GroupConfig { group, config }),
-    ))
+    let (config, overrides) = change_group_configs(file, before, &request.changes).map_err(invalid)?;
+    let mut records = Vec::new();
+    if config != current {
+        let group = group.clone();
+        records.push(MetadataRecord::GroupConfig { group, config });
+    }
+    if overrides != current_overrides {
+        records.push(MetadataRecord::GroupOverrides { group, overrides });
+    }
+    Ok(records)
 }
 
 fn topic_records(

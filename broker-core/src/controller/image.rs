@@ -4,7 +4,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
-use crate::config::{BrokerConfigs, ClientQuotas, ConfiguredTopic, GroupConfig, TopicConfig, TopicSettings};
+use crate::config::{
+    BrokerConfigs, ClientQuotas, ConfiguredTopic, GroupConfig, Properties, TopicConfig, TopicSettings,
+};
 use crate::controller::records::MetadataRecord;
 use crate::digest::digest_of;
 use crate::sorted::SortedMap;
@@ -32,6 +34,8 @@ pub struct ClusterImage {
     pub client_quotas: ClientQuotas,
     /// The groups that have configs of their own.
     pub group_configs: SortedMap<GroupId, GroupConfig>,
+    /// The other configs of groups, as text.
+    pub group_overrides: SortedMap<GroupId, Properties>,
 }
 
 /// Dynamic configs and quotas count only if there are any, so the digests of other trials do not depend on them.
@@ -46,6 +50,7 @@ impl Hash for ClusterImage {
             broker_configs,
             client_quotas,
             group_configs,
+            group_overrides,
         } = self;
         (brokers, topics, topic_ids, deleted_topics, next_producer_id).hash(state);
         if *broker_configs != BrokerConfigs::default() || *client_quotas != ClientQuotas::default() {
@@ -53,6 +58,9 @@ impl Hash for ClusterImage {
         }
         if !group_configs.is_empty() {
             group_configs.hash(state);
+        }
+        if !group_overrides.is_empty() {
+            group_overrides.hash(state);
         }
     }
 }
@@ -323,6 +331,13 @@ impl ClusterImage {
                 }
             }
             MetadataRecord::ClientQuota { entity, rates } => self.client_quotas.set((**entity).clone(), *rates),
+            MetadataRecord::GroupOverrides { group, overrides } => {
+                if overrides.is_empty() {
+                    self.group_overrides.remove(group);
+                } else {
+                    self.group_overrides.insert(group.clone(), overrides.clone());
+                }
+            }
             MetadataRecord::GroupConfig { group, config } => {
                 match *config == GroupConfig::default() {
                     true => self.group_configs.remove(group),

@@ -31,7 +31,7 @@ use self::image::ClusterImage;
 use self::records::MetadataRecord;
 use self::sessions::Sessions;
 use self::view::View;
-use crate::config::{BrokerConfig, GroupLimits, KafkaVersion, Quirks, TopicConfig, millis};
+use crate::config::{BrokerConfig, KafkaVersion, Quirks, TopicConfig, millis};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, Request, Response};
 use crate::quorum::{NotLeader, Quorum, QuorumFact};
@@ -49,7 +49,8 @@ pub struct Controller {
     version: KafkaVersion,
     has_elr: bool,
     topic_defaults: TopicConfig,
-    group_limits: GroupLimits,
+    /// The node's file, which bounds the configs of groups.
+    file: Box<BrokerConfig>,
     quirks: Quirks,
     state: State,
 }
@@ -115,7 +116,7 @@ impl Controller {
             version: config.version,
             has_elr: config.eligible_leader_replicas_version > 0,
             topic_defaults: config.topic_defaults(),
-            group_limits: GroupLimits::of(config),
+            file: Box::new(config.clone()),
             quirks,
             state: State::Inactive,
         }
@@ -183,7 +184,7 @@ impl Controller {
             Request::CreateTopics(body) => topics::create_topics(&view, ctx.rng, body),
             Request::DeleteTopics(body) => topics::delete_topics(&view, body),
             Request::CreatePartitions(body) => topics::create_partitions(&view, ctx.rng, body),
-            Request::IncrementalAlterConfigs(body) => configs::alter(&view, &self.group_limits, body),
+            Request::IncrementalAlterConfigs(body) => configs::alter(&view, &self.file, body),
             Request::AlterClientQuotas(body) => quotas::alter(&view, body),
             Request::ElectLeaders(body) => elections::on_request(&view, body),
             Request::AlterPartitionReassignments(body) => reassignments::alter(&view, body),

@@ -134,6 +134,13 @@ pub enum MetadataRecord {
         /// Its configs.
         config: GroupConfig,
     },
+    /// An administrator changed group configs that are stored as text; the whole new state.
+    GroupOverrides {
+        /// The group.
+        group: GroupId,
+        /// Its configs, except those of [`GroupConfig`].
+        overrides: Properties,
+    },
 }
 
 impl MetadataRecord {

@@ -4,8 +4,10 @@
 //! the partition into it (`loading`), and drops it with the leadership. The shard appends to its [`StateLog`] and leaves a
 //! waiter there, which it gets back when the records are committed, its time is up, or the leadership ends.
 
+mod format;
 mod loading;
 mod partial;
+mod sender;
 mod state_log;
 mod writer;
 
@@ -20,7 +22,9 @@ use crate::sorted::SortedMap;
 use crate::topic_pattern::TopicPattern;
 use crate::types::{GroupId, Offset, PartitionIndex, ProducerId, TopicId, TopicName, TopicPartition};
 
+pub(crate) use format::Format;
 pub(crate) use partial::{PartialResponses, ResponseId};
+pub(crate) use sender::Sender;
 pub(crate) use state_log::{Election, StateLog};
 
 /// What a coordinator must know of the cluster's topics.
@@ -44,6 +48,10 @@ pub trait Topics {
     /// What an administrator has set for a group.
     fn group_config(&self, _group: &GroupId) -> GroupConfig {
         GroupConfig::default()
+    }
+    /// The other configs that an administrator has set for a group, as text.
+    fn group_overrides(&self, _group: &GroupId) -> &[(String, String)] {
+        &[]
     }
 }
 

@@ -50,10 +50,10 @@ impl Groups {
         }
     }
 
-    /// Takes over a record of the log. Offsets are none of its business.
+    /// Takes over a record of the log. Offsets and share groups are none of its business.
     pub fn replay(&mut self, record: &GroupRecord) {
         match record {
-            GroupRecord::OffsetCommit { .. } => {}
+            GroupRecord::OffsetCommit { .. } | GroupRecord::Share { .. } => {}
             GroupRecord::ClassicGroup {
                 group,
                 value: Some(value),

@@ -11,9 +11,10 @@
 //! | `groups` | all groups of a partition, of both protocols |
 //! | `classic` | members that join and sync, and the leader that assigns |
 //! | `consumer` | members that send heartbeats, and the coordinator that assigns (KIP-848), with its `assignor`s; the ways from and to `classic` |
+//! | `share` | the members of share groups, and their assignor (KIP-932) |
 //! | `turn` | what a group works with while it decides, and timers |
 //! | `hashing` | what follows from Java's hash of strings |
-//! | `records` | what the log holds |
+//! | `records`, `share_records` | what the log holds |
 
 mod assignor;
 mod classic;
@@ -23,6 +24,8 @@ mod groups;
 mod hashing;
 mod offsets;
 mod records;
+mod share;
+mod share_records;
 mod turn;
 
 #[cfg(test)]
@@ -36,4 +39,5 @@ pub use records::{
     GroupRecord, MemberState, StoredClassicGroup, StoredClassicMember, StoredClassicProtocol, StoredConsumerGroup,
     StoredConsumerMember, StoredCurrentAssignment, StoredResolvedPattern,
 };
+pub use share_records::{ShareGroupRecord, StoredShareAssignment, StoredShareMember, StoredSharePartitions};
 pub use turn::Decision;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use core::time::Duration;
 
+use super::share_records::ShareGroupRecord;
 use crate::protocol::OffsetAndMetadata;
 use crate::types::{
     AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId, Timestamp, TopicId, TopicName, TopicPartition,
@@ -86,6 +87,13 @@ pub enum GroupRecord {
         pattern: String,
         /// What it matched.
         value: Option<StoredResolvedPattern>,
+    },
+    /// A record about a share group.
+    Share {
+        /// The group.
+        group: GroupId,
+        /// The rest of the key, and the value.
+        record: ShareGroupRecord,
     },
 }
 
@@ -219,6 +227,13 @@ impl GroupRecord {
         [current, target, wishes]
     }
 
+    pub(super) fn of_share_group(group: &GroupId, records: Vec<ShareGroupRecord>) -> impl Iterator<Item = GroupRecord> {
+        records.into_iter().map(|record| GroupRecord::Share {
+            group: group.clone(),
+            record,
+        })
+    }
+
     /// The group that it is about.
     #[must_use]
     pub fn group(&self) -> &GroupId {
@@ -230,6 +245,7 @@ impl GroupRecord {
             | GroupRecord::TargetAssignmentEpoch { group, .. }
             | GroupRecord::TargetAssignment { group, .. }
             | GroupRecord::ResolvedPattern { group, .. }
+            | GroupRecord::Share { group, .. }
             | GroupRecord::CurrentAssignment { group, .. } => group,
         }
     }
@@ -247,6 +263,7 @@ impl GroupRecord {
             GroupRecord::TargetAssignment { value, .. } => *value = None,
             GroupRecord::CurrentAssignment { value, .. } => *value = None,
             GroupRecord::ResolvedPattern { value, .. } => *value = None,
+            GroupRecord::Share { record, .. } => record.clear_value(),
         }
         tombstone
     }

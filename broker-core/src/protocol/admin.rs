@@ -11,7 +11,7 @@ use super::declaration::{Api, Route};
 use crate::config::{BrokerConfigs, ConfigChange, GroupConfig, TopicSettings};
 use crate::protocol::ErrorCode;
 use crate::types::{
-    AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, TopicName, TopicPartition,
+    AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, RackId, TopicName, TopicPartition,
 };
 
 /// Whose configs a request is about.
@@ -39,6 +39,7 @@ pub struct DescribeConfigsRequest {
 #[derive(Clone, Debug)]
 pub struct DescribeConfigsResponse {
     /// The topic's own configs over those of the broker's file, or UNKNOWN_TOPIC_OR_PARTITION.
+    /// For a group, the overrides are those of its configs that are not in `group_config`.
     pub settings: Result<Box<TopicSettings>, ErrorCode>,
     /// The dynamic configs of the broker, and the cluster default.
     pub broker_configs: BrokerConfigs,
@@ -215,10 +216,21 @@ pub struct GroupDescription {
     pub protocol_type: String,
     /// The assignor in use.
     pub assignor: Option<AssignorName>,
-    /// Under the consumer protocol: the group epoch and the assignment epoch.
+    /// Unless it is a classic group: the group epoch and the assignment epoch.
     pub epochs: Option<(GroupEpoch, GroupEpoch)>,
     /// Its members.
     pub members: Vec<MemberDescription>,
+}
+
+impl GroupDescription {
+    /// The protocol type of share groups.
+    pub const SHARE: &str = "share";
+
+    /// Whether it is a share group. The members of a classic group may choose the same protocol type.
+    #[must_use]
+    pub fn is_share(&self) -> bool {
+        self.epochs.is_some() && self.protocol_type == GroupDescription::SHARE
+    }
 }
 
 /// A member of a [`GroupDescription`].
@@ -258,6 +270,17 @@ pub enum MemberDetails {
         target: Vec<TopicPartition>,
         /// It still speaks the classic protocol.
         is_classic: bool,
+    },
+    /// A member of a share group.
+    Share {
+        /// Its member epoch.
+        epoch: GroupEpoch,
+        /// Its `client.rack`.
+        rack: Option<RackId>,
+        /// The topics that it subscribes to.
+        topics: Vec<TopicName>,
+        /// The partitions that it fetches from.
+        assigned: Vec<TopicPartition>,
     },
 }
 

@@ -11,6 +11,8 @@ use super::inspection::*;
 use super::messages::*;
 use super::quotas::*;
 use super::reassignments::*;
+use super::share_groups::*;
+use super::share_state::*;
 use super::transactions::*;
 use crate::config::KafkaVersion;
 use crate::protocol::ErrorCode;
@@ -230,6 +232,26 @@ api! {
     ListPartitionReassignments(ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse);
     /// Delete a broker's registration; a broker forwards it to the controller.
     UnregisterBroker(UnregisterBrokerRequest, UnregisterBrokerResponse);
+    /// A member of a share group joins, stays or leaves (KIP-932).
+    ShareGroupHeartbeat(ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse);
+    /// Describe a share group.
+    ShareGroupDescribe(ShareGroupDescribeRequest, ShareGroupDescribeResponse);
+    /// Create or reset the stored state of share partitions.
+    InitializeShareGroupState(InitializeShareGroupStateRequest, InitializeShareGroupStateResponse);
+    /// A leader reads the stored state of share partitions.
+    ReadShareGroupState(ReadShareGroupStateRequest, ReadShareGroupStateResponse);
+    /// A leader stores changes of share partitions.
+    WriteShareGroupState(WriteShareGroupStateRequest, WriteShareGroupStateResponse);
+    /// Delete the stored state of share partitions.
+    DeleteShareGroupState(DeleteShareGroupStateRequest, DeleteShareGroupStateResponse);
+    /// Read the stored start offsets of share partitions.
+    ReadShareGroupStateSummary(ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse);
+    /// The start offsets and the lag of a share group.
+    DescribeShareGroupOffsets(DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse);
+    /// Set start offsets of an empty share group.
+    AlterShareGroupOffsets(AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse);
+    /// Delete the state that an empty share group has in topics.
+    DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse);
 }
 
 impl ApiKey {

@@ -2,6 +2,7 @@
 
 mod quotas;
 mod responses;
+mod share_groups;
 mod transactions;
 
 use alloc::string::String;
@@ -334,6 +335,9 @@ impl Arbitrary<'_> {
         }
         if self.0.chance(0.25) {
             return self.transaction_request(peers);
+        }
+        if self.0.chance(0.15) {
+            return self.share_group_request();
         }
         let kind = match (peers, self.0.below(if peers { 26 } else { 17 })) {
             (false, 14) => 23,

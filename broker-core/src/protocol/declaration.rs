@@ -43,6 +43,7 @@ pub(crate) enum Route {
     Broker,
     GroupCoordinator,
     TransactionCoordinator,
+    ShareCoordinator,
 }
 
 impl Route {
@@ -50,7 +51,9 @@ impl Route {
         match self {
             Route::AnyNode | Route::Forwarded => true,
             Route::Quorum | Route::Controller => listener == Listener::Controller,
-            Route::Broker | Route::GroupCoordinator | Route::TransactionCoordinator => listener == Listener::Broker,
+            Route::Broker | Route::GroupCoordinator | Route::TransactionCoordinator | Route::ShareCoordinator => {
+                listener == Listener::Broker
+            }
         }
     }
 }

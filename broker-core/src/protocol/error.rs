@@ -88,7 +88,12 @@ pub enum ErrorCode {
     UnsupportedAssignor = 112,
     StaleMemberEpoch = 113,
     TransactionAbortable = 120,
+    InvalidRecordState = 121,
+    ShareSessionNotFound = 122,
+    InvalidShareSessionEpoch = 123,
+    FencedStateEpoch = 124,
     InvalidRegularExpression = 128,
+    ShareSessionLimitReached = 133,
 }
 
 impl ErrorCode {
@@ -129,6 +134,9 @@ impl ErrorCode {
                 | E::ElectionNotNeeded
                 | E::UnstableOffsetCommit
                 | E::UnknownTopicId
+                | E::ShareSessionNotFound
+                | E::InvalidShareSessionEpoch
+                | E::ShareSessionLimitReached
         )
     }
 

@@ -1,6 +1,7 @@
 //! What consumers and group coordinators say to each other.
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -18,9 +19,9 @@ use crate::types::{
 /// Which broker coordinates this group or transactional id?
 #[derive(Clone, Debug)]
 pub struct FindCoordinatorRequest {
-    /// The key: a group id, or the text of a transactional id.
+    /// The key: a group id, or the text of a transactional id or a share partition.
     pub group: GroupId,
-    /// Which of the two it is.
+    /// Which of these it is.
     pub key_type: CoordinatorType,
 }
 
@@ -32,6 +33,8 @@ pub enum CoordinatorType {
     Group,
     /// Transactional ids.
     Transaction,
+    /// The state of share partitions. A key is `group:topic id:partition`.
+    Share,
 }
 
 impl FindCoordinatorRequest {
@@ -51,6 +54,24 @@ impl FindCoordinatorRequest {
             group: GroupId(id.0),
             key_type: CoordinatorType::Transaction,
         }
+    }
+
+    /// Asks for the coordinator of the state that a share group has in a partition.
+    #[must_use]
+    pub fn of_share_partition(group: &GroupId, partition: TopicPartition) -> FindCoordinatorRequest {
+        FindCoordinatorRequest {
+            group: GroupId(format!("{group}:{}:{}", partition.topic, partition.partition).into()),
+            key_type: CoordinatorType::Share,
+        }
+    }
+
+    /// The key, if it is a well-formed share partition.
+    #[must_use]
+    pub fn share_partition(&self) -> Option<(GroupId, TopicPartition)> {
+        let (rest, index) = self.group.0.rsplit_once(':')?;
+        let (group, topic) = rest.rsplit_once(':')?;
+        let partition = TopicPartition::new(topic.parse().ok()?, index.parse().ok()?);
+        (self.key_type == CoordinatorType::Share && !group.trim().is_empty()).then(|| (group.into(), partition))
     }
 
     /// The key, if it is a transactional id.

@@ -20,6 +20,8 @@ pub mod murmur2;
 mod quotas;
 mod reassignments;
 pub mod record_batch;
+mod share_groups;
+mod share_state;
 mod transactions;
 mod varint;
 mod wire_size;
@@ -37,4 +39,6 @@ pub use reassignments::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,
 };
+pub use share_groups::*;
+pub use share_state::*;
 pub use transactions::*;

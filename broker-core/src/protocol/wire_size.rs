@@ -53,6 +53,9 @@ impl Request {
                 return ENVELOPE + ENTRY + assignments.sum::<u64>();
             }
             Request::ConsumerGroupHeartbeat(body) => 1 + body.owned.as_ref().map_or(0, Vec::len),
+            Request::WriteShareGroupState(body) => {
+                body.partitions.iter().map(|(_, state)| 1 + state.batches.len()).sum()
+            }
             Request::AddPartitionsToTxn(body) => body.transactions.iter().map(|of| 1 + of.partitions.len()).sum(),
             Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
                 body.markers.iter().map(|of| 1 + of.partitions.len()).sum()
@@ -100,6 +103,7 @@ impl Response {
             }
             Response::SyncGroup(body) => return ENVELOPE + ENTRY + body.assignment.len() as u64,
             Response::ConsumerGroupHeartbeat(body) => 1 + body.assignment.as_ref().map_or(0, Vec::len),
+            Response::ShareGroupHeartbeat(body) => 1 + body.assignment.as_ref().map_or(0, Vec::len),
             Response::Metadata(body) => {
                 body.brokers.len() + body.topics.iter().map(|t| 1 + t.partitions.len()).sum::<usize>()
             }

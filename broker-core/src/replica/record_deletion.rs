@@ -30,6 +30,18 @@ impl Replicas {
         self.settle_led(ctx);
     }
 
+    /// Deletes the records below `to` for the partition's own coordinator, which tries again later if that fails.
+    pub(crate) fn prune(&mut self, ctx: &mut Context<'_>, id: TopicPartition, to: Offset) {
+        if let Some(partition) = self.partitions.get_mut(&id)
+            && partition.leads()
+            && partition.log().log_start_offset() < to
+            && partition.delete_records(ctx, Some(to)).is_ok()
+        {
+            self.notify_readers(id, |_| true);
+            self.settle_led(ctx);
+        }
+    }
+
     fn delete_records(
         &mut self,
         ctx: &mut Context<'_>,

@@ -22,6 +22,7 @@ mod metadata;
 mod quorum;
 mod quota;
 mod replication;
+mod share_group;
 mod transaction;
 
 use alloc::boxed::Box;
@@ -45,11 +46,14 @@ pub use metadata::{
     TopicCreated, TopicDeleted,
 };
 pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
-pub use quota::{BrokerConfigured, ClientThrottled, GroupConfigured, QuotaChanged, ReplicaThrottled};
+pub use quota::{
+    BrokerConfigured, ClientThrottled, GroupConfigured, GroupOverridesChanged, QuotaChanged, ReplicaThrottled,
+};
 pub use replication::{
     BecameFollower, BecameLeader, FetchRedirected, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged,
     IsrProposalRejected, IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
 };
+pub use share_group::{ShareMemberChanged, ShareMemberRemoved, ShareRecordKind, ShareStateWritten};
 pub use transaction::{
     LastStableOffsetChanged, StableRead, TransactionCause, TransactionChanged, TransactionEntry, TransactionPhase,
     TransactionalIdExpired, TransactionsLoaded, TxnOffsetApplied, TxnOffsetCommitted,
@@ -147,6 +151,12 @@ pub enum Event {
     // ---- racks
     RackRegistered(RackRegistered),
     FetchRedirected(FetchRedirected),
+
+    // ---- share groups, stated by their coordinators
+    GroupOverridesChanged(GroupOverridesChanged),
+    ShareMemberChanged(ShareMemberChanged),
+    ShareMemberRemoved(ShareMemberRemoved),
+    ShareStateWritten(Box<ShareStateWritten>),
 }
 
 // Facts are moved by value.

@@ -30,6 +30,17 @@ pub struct GroupConfigured {
     pub config: Box<GroupConfig>,
 }
 
+/// An administrator changed group configs that are stored as text, such as those of share groups.
+#[derive(Clone, Debug, Hash)]
+pub struct GroupOverridesChanged {
+    /// The offset of the record in the metadata log.
+    pub offset: Offset,
+    /// The group.
+    pub group: GroupId,
+    /// All such configs of the group from now on.
+    pub overrides: Properties,
+}
+
 /// An administrator set or removed client quotas.
 #[derive(Clone, Debug, Hash)]
 pub struct QuotaChanged {

@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::record::NamedPartition;
-use super::sender::Sender;
 use crate::config::{BrokerConfig, Difference, KafkaVersion, Quirks, millis};
 use crate::controller::image::ClusterImage;
+use crate::coordinator::Sender;
 use crate::machine::{Channel, Context, Instant, RequestId, earliest};
 use crate::protocol::{ErrorCode, Request, Response, WritableTxnMarker, WriteTxnMarkersRequest};
 use crate::sorted::SortedMap;

@@ -11,13 +11,11 @@
 //! | `shard`, `record` | one partition: writing transitions, timeouts and expiry; the format of its records |
 //! | `markers` | WriteTxnMarkers requests and their retries |
 //! | `verifier` | the AddPartitionsToTxn requests that a partition leader sends to coordinators |
-//! | `sender` | the requests in flight of both |
 
 mod markers;
 mod metadata;
 mod record;
 mod requests;
-mod sender;
 mod shard;
 #[cfg(test)]
 mod tests;

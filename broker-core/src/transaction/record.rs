@@ -1,12 +1,12 @@
 //! The records of `__transaction_state`, in Kafka's format (`TransactionLogKey` and `TransactionLogValue`).
 
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::config::{Difference, KafkaVersion};
+pub(super) use crate::coordinator::Format;
 use crate::sorted::SortedSet;
 use crate::types::{
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicName, TransactionState, TransactionVersion,
@@ -52,14 +52,6 @@ pub(super) fn encode_key(id: &TransactionalId) -> Bytes {
 pub(super) fn decode_key(mut bytes: &[u8]) -> Option<TransactionalId> {
     bytes.try_get_i16().ok().filter(|kind| *kind == KEY_TYPE)?;
     Some(Format::Plain.text(&mut bytes)?.as_str().into())
-}
-
-/// The versions of a value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Format {
-    Plain = 0,
-    /// With compact lengths and tagged fields, from `transaction.version` 1 on.
-    Flexible = 1,
 }
 
 impl Stored {
@@ -143,72 +135,4 @@ impl Stored {
             next_producer_id: tagged_id(NEXT_PRODUCER_ID_TAG),
         })
     }
-}
-
-impl Format {
-    /// Writes the length of an array, which may be null.
-    fn put_count(self, out: &mut Vec<u8>, count: Option<usize>) {
-        match self {
-            Format::Plain => out.put_i32(count.map_or(-1, |count| count as i32)),
-            Format::Flexible => put_varint(out, count.map_or(0, |count| count as u32 + 1)),
-        }
-    }
-
-    /// Reads the length of an array, and takes null for empty.
-    fn count(self, bytes: &mut &[u8]) -> Option<u32> {
-        match self {
-            Format::Plain => Some(bytes.try_get_i32().ok()?.try_into().unwrap_or(0)),
-            Format::Flexible => Some(varint(bytes)?.saturating_sub(1)),
-        }
-    }
-
-    fn put_text(self, out: &mut Vec<u8>, text: &str) {
-        match self {
-            Format::Plain => out.put_i16(text.len() as i16),
-            Format::Flexible => put_varint(out, text.len() as u32 + 1),
-        }
-        out.put_slice(text.as_bytes());
-    }
-
-    fn text(self, bytes: &mut &[u8]) -> Option<String> {
-        let len = match self {
-            Format::Plain => bytes.try_get_i16().ok()?.try_into().ok()?,
-            Format::Flexible => varint(bytes)?.checked_sub(1)? as usize,
-        };
-        String::from_utf8(bytes.split_off(..len)?.into()).ok()
-    }
-
-    fn put_tags(self, out: &mut Vec<u8>, tags: &[(u32, &[u8])]) {
-        if self == Format::Flexible {
-            put_varint(out, tags.len() as u32);
-            for (tag, value) in tags {
-                put_varint(out, *tag);
-                put_varint(out, value.len() as u32);
-                out.put_slice(value);
-            }
-        }
-    }
-
-    fn tags<'a>(self, bytes: &mut &'a [u8]) -> Option<Vec<(u32, &'a [u8])>> {
-        let count = if self == Format::Flexible { varint(bytes)? } else { 0 };
-        let tag = |_| {
-            let (tag, len) = (varint(bytes)?, varint(bytes)?);
-            Some((tag, bytes.split_off(..len as usize)?))
-        };
-        (0..count).map(tag).collect()
-    }
-}
-
-fn put_varint(out: &mut Vec<u8>, mut value: u32) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u32> {
-    let len = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
-    let groups = bytes.split_off(..len)?.iter().rev();
-    Some(groups.fold(0, |value, byte| value << 7 | u32::from(byte & 0x7f)))
 }

@@ -5,8 +5,8 @@
 
 use alloc::vec::Vec;
 
-use super::sender::Sender;
 use crate::config::{BrokerConfig, millis};
+use crate::coordinator::Sender;
 use crate::machine::{Channel, Context, Instant, RequestId};
 use crate::protocol::{AddPartitionsToTxnRequest, AddPartitionsToTxnTransaction, ErrorCode, Response};
 use crate::replica::{Replicas, Verification};

@@ -8,6 +8,7 @@ mod facts;
 mod history;
 mod messages;
 mod quotas;
+mod share_groups;
 #[cfg(test)]
 mod tests;
 mod transactions;

@@ -20,9 +20,11 @@ impl Shard {
             .chain(self.offsets.groups())
             .chain(self.named.iter())
             .collect();
-        ids.into_iter().filter_map(|id| self.describe(id))
+        let share_groups = self.share_groups.iter().map(|(id, group)| group.describe(id));
+        ids.into_iter().filter_map(|id| self.describe(id)).chain(share_groups)
     }
 
+    /// The classic or consumer group of this id.
     pub(super) fn describe(&self, id: &GroupId) -> Option<GroupDescription> {
         let simple = || GroupDescription {
             id: id.clone(),

@@ -3,8 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::protocol::{
-    ConsumerGroupHeartbeatResponse, DeleteGroupsResponse, ErrorCode, HeartbeatResponse, JoinGroupResponse,
-    LeaveGroupResponse, OffsetDeleteResponse, OffsetFetchResponse, Request, Response, SyncGroupResponse,
+    ConsumerGroupHeartbeatResponse, DeleteGroupsResponse, DeleteShareGroupOffsetsResponse, ErrorCode,
+    HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse, OffsetDeleteResponse, OffsetFetchResponse, Request,
+    Response, ShareGroupHeartbeatResponse, SyncGroupResponse,
 };
 use crate::types::{GroupEpoch, GroupId, MemberId, TopicPartition};
 
@@ -21,6 +22,11 @@ pub(super) fn group_of(request: &Request) -> Option<&GroupId> {
         Request::DescribeGroups(body) => Some(&body.group),
         Request::DeleteGroups(body) => Some(&body.group),
         Request::OffsetDelete(body) => Some(&body.group),
+        Request::ShareGroupHeartbeat(body) => Some(&body.group),
+        Request::ShareGroupDescribe(body) => Some(&body.group),
+        Request::DescribeShareGroupOffsets(body) => Some(&body.group),
+        Request::AlterShareGroupOffsets(body) => Some(&body.group),
+        Request::DeleteShareGroupOffsets(body) => Some(&body.group),
         _ => None,
     }
 }
@@ -82,6 +88,12 @@ pub(super) fn failed(response: Response, error: ErrorCode) -> Response {
         Response::OffsetDelete(_) => OffsetDeleteResponse {
             error,
             partitions: Vec::new(),
+        }
+        .into(),
+        Response::ShareGroupHeartbeat(_) => ShareGroupHeartbeatResponse::error(error).into(),
+        Response::DeleteShareGroupOffsets(_) => DeleteShareGroupOffsetsResponse {
+            error,
+            topics: Vec::new(),
         }
         .into(),
         other => unreachable!("{:?} is no answer of a group's coordinator", other.api_key()),

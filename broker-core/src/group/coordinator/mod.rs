@@ -3,19 +3,23 @@
 //! [`GroupCoordinator`] is driven by the broker with requests, with the facts that the replicas report about the offsets
 //! topic, with changes of metadata and with time. `shard` holds one partition's coordinator, `commits` and `transactions` how
 //! offsets are stored, `cleanup` how they go, and `answers` the answers that fit a request when there is nothing to say but an error.
+//! `share_members`, `share_offsets` and `share_jobs` add share groups, whose progress share coordinators store.
 
 mod admin;
 mod answers;
 mod cleanup;
 mod commits;
 mod shard;
+mod share_jobs;
+mod share_members;
+mod share_offsets;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
 use alloc::vec::Vec;
 
-use super::{Topics, consumer};
+use super::{Topics, consumer, share};
 use crate::config::{BrokerConfig, Quirks, millis};
 use crate::coordinator::{self, Runtime, by_name, client_error};
 use crate::machine::{ConnectionId, Context, HaltReason, Instant, ReplyTo};
@@ -23,10 +27,12 @@ use crate::protocol::{
     ErrorCode, ListGroupsResponse, RecordBatch, Request, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use crate::replica::{ReplicaFact, Replicas, VerificationGuard};
+use crate::share_state::Persister;
 use crate::types::{ClientId, GroupId, PartitionIndex, TopicId, TopicPartition};
 
 pub(crate) use shard::CompletionId;
-use shard::{Completions, Shard, Waiter};
+use shard::{Shard, Shared, Waiter};
+use share_jobs::Job;
 
 /// All coordinators of one broker.
 pub struct GroupCoordinator {
@@ -40,7 +46,7 @@ impl GroupCoordinator {
     #[must_use]
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> GroupCoordinator {
         GroupCoordinator {
-            runtime: Runtime::new(config, quirks, Completions::new()),
+            runtime: Runtime::new(config, quirks, Shared::default()),
             markers: 0,
         }
     }
@@ -89,6 +95,13 @@ impl GroupCoordinator {
         if let Err(error) = self.check(group, &request) {
             return ctx.out.respond(reply_to, request.error_response(error));
         }
+        if let Request::DescribeShareGroupOffsets(body) = &request
+            && let Some(partitions) = &body.partitions
+        {
+            // This needs nothing of the group's coordinator, so any broker serves it.
+            let job = Job::describe(reply_to, group, partitions.iter().copied());
+            return self.runtime.shared.share_jobs.push(job);
+        }
         let partition = self.partition_of(group);
         self.runtime
             .with_shard(replicas, topics, partition, |shard, host| match shard {
@@ -106,6 +119,8 @@ impl GroupCoordinator {
             millis(config.group_min_session_timeout_ms)..=millis(config.group_max_session_timeout_ms);
         match request {
             Request::ConsumerGroupHeartbeat(body) => consumer::check_heartbeat(body),
+            Request::ShareGroupHeartbeat(body) => share::check_heartbeat(body),
+            Request::DescribeShareGroupOffsets(_) => Ok(()),
             // Old clients commit under the empty id, so Kafka also describes and deletes that group.
             Request::OffsetCommit(_)
             | Request::OffsetFetch(_)
@@ -182,7 +197,7 @@ impl GroupCoordinator {
                     .filter(|shard| shard.answers())
                     .ok_or(ErrorCode::NotLeaderOrFollower);
                 if let Err(error) = shard.and_then(|shard| shard.complete_transaction(ctx, host, id, marker)) {
-                    host.shared.push_back((id, error));
+                    host.shared.completions.push_back((id, error));
                 }
             });
         id
@@ -190,7 +205,35 @@ impl GroupCoordinator {
 
     /// The next marker that is committed, or has failed.
     pub(crate) fn next_completion(&mut self) -> Option<(CompletionId, ErrorCode)> {
-        self.runtime.shared.pop_front()
+        self.runtime.shared.completions.pop_front()
+    }
+
+    /// Calls share coordinators for the share groups here, and acts on the outcomes.
+    pub(crate) fn drive_share_jobs(
+        &mut self,
+        ctx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        topics: &dyn Topics,
+        persister: &mut Persister,
+    ) {
+        while let Some((job, outcomes)) = self.runtime.shared.share_jobs.next_done(persister, topics) {
+            let partition = self.partition_of(&job.group);
+            self.runtime.with_shard(replicas, topics, partition, |shard, host| {
+                let shard = match shard {
+                    Some(shard) if shard.answers() => Ok(shard),
+                    Some(_) => Err(ErrorCode::CoordinatorLoadInProgress),
+                    None => Err(ErrorCode::NotCoordinator),
+                };
+                if let Err(error) = share_offsets::finish(ctx, host, shard, &job, &outcomes) {
+                    job.fail(ctx, error);
+                }
+            });
+        }
+    }
+
+    /// Whether [`GroupCoordinator::drive_share_jobs`] has a job to start.
+    pub(crate) fn has_share_jobs(&self) -> bool {
+        self.runtime.shared.share_jobs.has_ready()
     }
 
     /// Takes a fact about a partition of the offsets topic.

@@ -1,14 +1,17 @@
 //! The coordinator of one partition of the offsets topic.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use core::time::Duration;
 
 use super::answers;
+use super::share_jobs::{Job, Jobs};
 use crate::config::millis;
 use crate::coordinator::{self, Election, StateLog, client_error};
 use crate::group::offsets::Offsets;
+use crate::group::share::ShareGroup;
+use crate::group::turn::Timers;
 use crate::group::{Decision, GroupRecord, Groups};
 use crate::machine::{Context, Instant, ReplyTo, earliest};
 use crate::protocol::{
@@ -19,13 +22,13 @@ use crate::trace::{self, Event};
 use crate::types::{ClientId, GroupId, MemberId, Offset, ProducerId, TopicId};
 
 /// The pause after a decision of time could not be appended (Kafka's `CoordinatorRuntime`, 500 ms).
-const TIMER_RETRY: Duration = Duration::from_millis(500);
+pub(super) const TIMER_RETRY: Duration = Duration::from_millis(500);
 
 /// How long the quirk `group-load-partial-state` puts off the reading: trials have short logs, and the defect needs a
 /// long one to show.
 const LONG_LOAD: Duration = Duration::from_secs(5);
 
-pub(super) type Host<'a> = coordinator::Host<'a, Completions>;
+pub(super) type Host<'a> = coordinator::Host<'a, Shared>;
 
 /// The groups of one partition, led here in one epoch. Lives as long as that leadership.
 pub(super) struct Shard {
@@ -33,6 +36,9 @@ pub(super) struct Shard {
     pub(super) log: StateLog<Waiter>,
     pub(super) groups: Groups,
     pub(super) offsets: Offsets,
+    /// Invariant: no group of another type has one of these ids.
+    pub(super) share_groups: BTreeMap<GroupId, ShareGroup>,
+    pub(super) share_sessions: Timers,
     /// The `client.id` of each member. Kafka stores it; here a new coordinator learns it from the next heartbeat.
     pub(super) clients: SortedMap<MemberId, ClientId>,
     /// The groups that a commit or a join has named since the last check for expired offsets. They exist, as empty groups,
@@ -51,13 +57,19 @@ pub(super) struct Shard {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct CompletionId(pub(super) u64);
 
-/// The outcomes of markers, until the broker takes them.
-pub(super) type Completions = VecDeque<(CompletionId, ErrorCode)>;
+/// What the shards of a broker have in common.
+#[derive(Default)]
+pub(super) struct Shared {
+    /// The outcomes of markers, until the broker takes them.
+    pub completions: VecDeque<(CompletionId, ErrorCode)>,
+    pub share_jobs: Jobs,
+}
 
 /// What waits for the log to be committed.
 pub(super) enum Waiter {
     Reply(Box<Reply>),
     Marker(CompletionId),
+    ShareJob(Box<Job>),
 }
 
 pub(super) struct Reply {
@@ -72,14 +84,19 @@ impl Shard {
     pub fn replay(&mut self, offset: Offset, record: &GroupRecord) {
         self.offsets.replay(offset, record);
         self.groups.replay(record);
+        if let GroupRecord::Share { group, record } = record {
+            self.replay_share(group, record);
+        }
     }
 
     /// A digest of all that it serves, as the keys and values of records.
     pub fn digest(&self) -> u64 {
+        let share_groups = self.share_groups.iter();
         let records = self
             .offsets
             .to_records()
             .chain(self.groups.to_records())
+            .chain(share_groups.flat_map(|(id, group)| GroupRecord::of_share_group(id, group.to_records())))
             .map(|record| record.encode());
         let pending = self.offsets.pending_records().map(|(producer_id, at, record)| {
             let (key, value) = record.encode();
@@ -105,6 +122,9 @@ impl Shard {
     ) {
         if !self.answers() {
             return ctx.out.respond(reply_to, while_loading(&request));
+        }
+        if self.on_share_request(ctx, host, reply_to, client, &request) {
+            return;
         }
         match request {
             Request::OffsetCommit(body) => self.commit(ctx, host, reply_to, &body),
@@ -233,6 +253,7 @@ impl Shard {
         if self.answers() {
             self.drop_offsets_of_deleted_topics(ctx, host);
             self.inherit_offsets(ctx, host);
+            self.forget_deleted_share_topics(ctx, host);
             let decision = self.groups.topics_changed(ctx, host.topics);
             self.carry_out(ctx, host, decision);
         }
@@ -241,7 +262,7 @@ impl Shard {
 
 impl coordinator::Shard for Shard {
     type Waiter = Waiter;
-    type Shared = Completions;
+    type Shared = Shared;
 
     fn elected(ctx: &mut Context<'_>, host: &Host<'_>, election: Election) -> Shard {
         ctx.out.trace(Event::CoordinatorLoading(trace::CoordinatorLoading {
@@ -252,6 +273,8 @@ impl coordinator::Shard for Shard {
             log: StateLog::new(election, millis(host.config.group_coordinator_append_linger_ms)),
             groups: Groups::new(host.config, host.quirks),
             offsets: Offsets::new(election.high_watermark),
+            share_groups: BTreeMap::new(),
+            share_sessions: Timers::default(),
             clients: SortedMap::new(),
             named: SortedSet::new(),
             missed_deletions: SortedSet::new(),
@@ -301,6 +324,7 @@ impl coordinator::Shard for Shard {
             digest: self.digest(),
         }));
         self.groups.loaded_with(host.topics, ctx.now);
+        self.start_share_sessions(ctx, host);
         self.note_missed_deletions(host.topics);
         self.topics_changed(ctx, host);
     }
@@ -313,7 +337,12 @@ impl coordinator::Shard for Shard {
         match (waiter, outcome) {
             (Waiter::Reply(reply), Ok(())) => reply.send(ctx),
             (Waiter::Reply(reply), Err(error)) => reply.fail(ctx, client_error(error)),
-            (Waiter::Marker(id), _) => host.shared.push_back((id, outcome.err().unwrap_or(ErrorCode::None))),
+            (Waiter::ShareJob(job), Ok(())) => host.shared.share_jobs.push(*job),
+            (Waiter::ShareJob(job), Err(error)) => job.fail(ctx, client_error(error)),
+            (Waiter::Marker(id), _) => host
+                .shared
+                .completions
+                .push_back((id, outcome.err().unwrap_or(ErrorCode::None))),
         }
     }
 
@@ -329,6 +358,7 @@ impl coordinator::Shard for Shard {
             let unused = self.groups.end_unused(|group| self.offsets.has(group));
             self.carry_out(ctx, host, unused);
         }
+        self.expire_share_sessions(ctx, host);
         self.paused_until.take_if(|until| *until <= ctx.now);
         while self.paused_until.is_none() && self.groups.deadline().is_some_and(|at| at <= ctx.now) {
             let decision = self.groups.on_wake(ctx, host.topics);
@@ -340,7 +370,7 @@ impl coordinator::Shard for Shard {
 
     fn deadline(&self) -> Option<Instant> {
         let groups = self.groups.deadline().map(|at| self.paused_until.unwrap_or(at).max(at));
-        earliest([groups, Some(self.next_expiry_check)]).filter(|_| self.answers())
+        earliest([groups, self.share_sessions.next(), Some(self.next_expiry_check)]).filter(|_| self.answers())
     }
 
     fn unload(self, ctx: &mut Context<'_>, _: &mut Host<'_>) {

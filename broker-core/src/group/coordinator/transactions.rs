@@ -26,6 +26,9 @@ impl Shard {
         request: &TxnOffsetCommitRequest,
         guard: Option<VerificationGuard>,
     ) -> Result<(), ErrorCode> {
+        if self.share_groups.contains_key(&request.group) {
+            return Err(ErrorCode::GroupIdNotFound);
+        }
         let commit = OffsetCommitRequest {
             group: request.group.clone(),
             generation_id_or_member_epoch: request.generation,

@@ -194,6 +194,13 @@ impl Arbitrary<'_> {
                 }
                 .into()
             }
+            Request::ShareGroupHeartbeat(_) => ShareGroupHeartbeatResponse {
+                error: self.error(),
+                member_epoch: self.group_epoch(),
+                heartbeat_interval: self.duration(),
+                assignment: self.some(|draw| draw.list(Self::partition)),
+            }
+            .into(),
             Request::EndTxn(_) => EndTxnResponse {
                 error: self.error(),
                 producer_id: self.producer_id(),

@@ -37,6 +37,7 @@ impl Causes {
             let subject = match asked.key_type {
                 CoordinatorType::Group => format!("group {}", asked.group),
                 CoordinatorType::Transaction => format!("transactional id {}", asked.group),
+                CoordinatorType::Share => format!("share partition {}", asked.group),
             };
             self.coordinators.insert((scene.node, subject), (scene.at, *broker));
         }

@@ -34,11 +34,14 @@ impl Configured {
     /// overrides, so a value that differs from the brokers' file counts as one.
     fn overrides(&self, key: &str, file: &BrokerConfig) -> bool {
         let is_transaction_log = &*self.name.0 == TopicName::TRANSACTION_STATE;
+        let is_share_log = &*self.name.0 == TopicName::SHARE_GROUP_STATE;
         let is_set_by_coordinator = match key {
             "cleanup.policy" | "compression.type" | "segment.bytes" => {
-                is_transaction_log || &*self.name.0 == TopicName::CONSUMER_OFFSETS
+                is_transaction_log || is_share_log || &*self.name.0 == TopicName::CONSUMER_OFFSETS
             }
-            "min.insync.replicas" | "unclean.leader.election.enable" => is_transaction_log,
+            "retention.ms" => is_share_log,
+            "min.insync.replicas" => is_transaction_log || is_share_log,
+            "unclean.leader.election.enable" => is_transaction_log,
             _ => false,
         };
         let mut inherited = self.config.clone();

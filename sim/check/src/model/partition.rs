@@ -25,10 +25,12 @@ pub(crate) struct Partition {
     pub label: String,
     /// The index of its topic in [`Model::topics`], once that is known.
     pub topic: Option<usize>,
-    /// It belongs to the offsets topic or to `__transaction_state`.
+    /// It belongs to a topic that only coordinators write to.
     pub is_internal: bool,
-    /// It belongs to the latter.
+    /// It belongs to `__transaction_state`.
     pub is_transaction_log: bool,
+    /// It belongs to `__share_group_state`.
+    pub is_share_log: bool,
     pub promise: Promise,
     /// Every replica that it ever had. An index into this list is called a slot.
     pub replicas: Vec<Replica>,
@@ -198,6 +200,7 @@ impl Partition {
             topic: None,
             is_internal: false,
             is_transaction_log: false,
+            is_share_log: false,
             replicas: Vec::new(),
             created: None,
             left_small_isr: None,
@@ -232,7 +235,8 @@ impl Partition {
         self.notes.about.clone_from(&self.label);
         (self.topic, self.promise) = (Some(index), topic.promise.clone());
         self.is_transaction_log = topic.name == TopicName::TRANSACTION_STATE;
-        self.is_internal = self.is_transaction_log || topic.name == TopicName::CONSUMER_OFFSETS;
+        self.is_share_log = topic.name == TopicName::SHARE_GROUP_STATE;
+        self.is_internal = self.is_transaction_log || self.is_share_log || topic.name == TopicName::CONSUMER_OFFSETS;
         if self.ledger.batches.is_empty() {
             self.ledger = Ledger::of(kafka::compacts(topic.promise.cleanup_policy));
         }
@@ -240,7 +244,7 @@ impl Partition {
 
     /// Whether it belongs to the offsets topic.
     pub fn is_offsets_log(&self) -> bool {
-        self.is_internal && !self.is_transaction_log
+        self.is_internal && !self.is_transaction_log && !self.is_share_log
     }
 
     /// The slot of the replica on `node`, which is added if it is new.

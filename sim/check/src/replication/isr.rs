@@ -24,17 +24,24 @@ impl Rule for PartitionStates {
             before,
         } = change;
         let (count, config) = (fact.replicas.len(), &model.config);
-        let (topic, key, wanted) = match partition.is_transaction_log {
-            true => (
+        let (topic, key, wanted) = if partition.is_transaction_log {
+            (
                 "__transaction_state",
                 "transaction.state.log",
                 config.transaction_state_log_replication_factor,
-            ),
-            false => (
+            )
+        } else if partition.is_share_log {
+            (
+                "__share_group_state",
+                "share.coordinator.state.topic",
+                config.share_coordinator_state_topic_replication_factor,
+            )
+        } else {
+            (
                 "the offsets topic",
                 "offsets.topic",
                 config.offsets_topic_replication_factor,
-            ),
+            )
         };
         if before.is_none() && partition.is_internal && count < usize::from(wanted) {
             violation!(scene, partition, Check::R8 => &format!("{topic} was created with too few replicas"),

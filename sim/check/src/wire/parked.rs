@@ -109,12 +109,27 @@ fn allowed_wait(
         {
             None
         }
+        // These wait for share coordinators, with pauses between their attempts.
+        (A::DescribeShareGroupOffsets | A::AlterShareGroupOffsets | A::DeleteShareGroupOffsets, _) => None,
+        (A::DeleteGroups, _) if model.partitions.iter().any(|partition| partition.is_share_log) => None,
+        (
+            A::InitializeShareGroupState
+            | A::ReadShareGroupState
+            | A::WriteShareGroupState
+            | A::DeleteShareGroupState
+            | A::ReadShareGroupStateSummary,
+            _,
+        ) if leads(|partition| partition.is_share_log) => Some(millis(model.config.share_coordinator_write_timeout_ms)),
         (A::JoinGroup | A::SyncGroup, _) if leads(Partition::is_offsets_log) => None,
-        (A::Heartbeat | A::LeaveGroup | A::ConsumerGroupHeartbeat | A::OffsetCommit | A::OffsetFetch, _)
-            if leads(Partition::is_offsets_log) =>
-        {
-            Some(millis(model.config.offsets_commit_timeout_ms))
-        }
+        (
+            A::Heartbeat
+            | A::LeaveGroup
+            | A::ConsumerGroupHeartbeat
+            | A::ShareGroupHeartbeat
+            | A::OffsetCommit
+            | A::OffsetFetch,
+            _,
+        ) if leads(Partition::is_offsets_log) => Some(millis(model.config.offsets_commit_timeout_ms)),
         (A::BrokerRegistration | A::BrokerHeartbeat | A::AlterPartition | A::AllocateProducerIds, _)
             if is_controller =>
         {

@@ -243,6 +243,7 @@ impl Observation {
                 match body.key_type {
                     CoordinatorType::Group => client.groups.insert(body.group.to_string()),
                     CoordinatorType::Transaction => client.transactional_ids.insert(body.group.to_string()),
+                    CoordinatorType::Share => false,
                 };
             }
             Request::JoinGroup(body) => {

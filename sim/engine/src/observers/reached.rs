@@ -82,7 +82,7 @@ facts! {
     Event::TopicCreated(_) => "a topic was created",
     Event::TopicConfigured(_) => "a topic's configs were set",
     Event::BrokerConfigured(_) => "a broker's dynamic configs were set",
-    Event::GroupConfigured(_) => "a group's configs were set",
+    Event::GroupConfigured(_) | Event::GroupOverridesChanged(_) => "a group's configs were set",
     Event::QuotaChanged(_) => "a client quota was set or removed",
     Event::ClientThrottled(fact) if fact.kind == QuotaKind::Produce => "a producer was throttled",
     Event::ClientThrottled(_) => "a consumer was throttled",
@@ -123,6 +123,9 @@ facts! {
     Event::OffsetsFetched(_) => "committed positions were fetched",
     Event::OffsetExpired(_) => "a committed position expired",
     Event::OffsetDeleted(_) => "a committed position went with its topic",
+    Event::ShareMemberChanged(_) => "a member of a share group joined or changed",
+    Event::ShareMemberRemoved(_) => "a member of a share group was removed",
+    Event::ShareStateWritten(_) => "a share coordinator stored state",
 
     Event::PartitionsAssigned(_) => "a consumer was assigned partitions",
     Event::PartitionsRevoked(_) => "a consumer gave partitions up",

@@ -374,6 +374,10 @@ impl Words<'_> {
 
             Event::BrokerConfigured(fact) => Words::broker_configured(fact),
             Event::GroupConfigured(fact) => Words::group_configured(fact),
+            Event::GroupOverridesChanged(fact) => Words::group_overrides_changed(fact),
+            Event::ShareMemberChanged(fact) => self.share_member_changed(fact),
+            Event::ShareMemberRemoved(fact) => self.share_member_removed(fact),
+            Event::ShareStateWritten(fact) => self.share_state_written(fact),
             Event::QuotaChanged(fact) => Words::quota_changed(fact),
             Event::ClientThrottled(fact) => self.client_throttled(fact),
             Event::ReplicaThrottled(fact) => self.replica_throttled(fact),

@@ -9,6 +9,7 @@ use broker_core::types::{Listener, NodeId, TopicPartition, TransactionResult};
 use reports::numbers::counted;
 
 use super::quotas::config_resource;
+use super::share_groups::share_state;
 use super::{Words, acks, error_name, listed, offsets};
 
 impl Words<'_> {
@@ -180,10 +181,19 @@ impl Words<'_> {
             Request::Vote(body) => format!("epoch {}{}", body.epoch, if body.pre_vote { " (pre-vote)" } else { "" }),
             Request::BeginQuorumEpoch(body) => format!("epoch {}", body.epoch),
             Request::EndQuorumEpoch(body) => format!("epoch {}", body.epoch),
-            Request::FindCoordinator(body) => match body.transactional_id() {
-                Some(id) => format!("transactional id {id}"),
-                None => format!("group {}", body.group),
+            Request::FindCoordinator(body) => match (body.transactional_id(), body.share_partition()) {
+                (Some(id), _) => format!("transactional id {id}"),
+                (_, Some((group, partition))) => format!("share group {group} in {}", self.0.partition(partition)),
+                (None, None) => format!("group {}", body.group),
             },
+            Request::ShareGroupHeartbeat(body) => format!("group {} (member epoch {})", body.group, body.member_epoch),
+            Request::WriteShareGroupState(body) => {
+                let changes = body
+                    .partitions
+                    .iter()
+                    .map(|(partition, state)| format!("{}: {}", self.0.partition(*partition), share_state(state)));
+                format!("group {}, {}", body.group, listed(changes))
+            }
             Request::JoinGroup(body) => format!("group {}", body.group),
             Request::SyncGroup(body) => format!("group {} (generation {})", body.group, body.generation),
             Request::Heartbeat(body) => format!("group {} (generation {})", body.group, body.generation),
@@ -329,6 +339,12 @@ impl Words<'_> {
                 let coordinator = body.coordinator.as_ref();
                 let coordinator = coordinator.map(|(node, _)| format!("the coordinator is {}", self.0.node(*node)));
                 or_error(body.error, coordinator.unwrap_or_default())
+            }
+            Response::ShareGroupHeartbeat(body) => {
+                let assignment = body.assignment.as_ref();
+                let assignment = assignment.map(|partitions| format!(", assigned {}", self.partitions(partitions)));
+                let text = format!("member epoch {}{}", body.member_epoch, assignment.unwrap_or_default());
+                or_error(body.error, text)
             }
             Response::JoinGroup(body) => or_error(body.error, format!("generation {}", body.generation)),
             Response::ConsumerGroupHeartbeat(body) => {

@@ -2,7 +2,9 @@
 
 use broker_core::config::{GroupConfig, QuotaKind, ThrottleSide};
 use broker_core::protocol::ConfigResource;
-use broker_core::trace::{BrokerConfigured, ClientThrottled, GroupConfigured, QuotaChanged, ReplicaThrottled};
+use broker_core::trace::{
+    BrokerConfigured, ClientThrottled, GroupConfigured, GroupOverridesChanged, QuotaChanged, ReplicaThrottled,
+};
 use broker_core::types::{NodeId, TopicName};
 
 use super::Words;
@@ -43,6 +45,11 @@ impl Words<'_> {
                 .into_iter()
                 .filter_map(|(key, value)| Some(format!("{key}={}", value?))),
         );
+        format!("applied metadata: configs of group {}: {configs}", fact.group)
+    }
+
+    pub(super) fn group_overrides_changed(fact: &GroupOverridesChanged) -> String {
+        let configs = settings(fact.overrides.iter().map(|(key, value)| format!("{key}={value}")));
         format!("applied metadata: configs of group {}: {configs}", fact.group)
     }
 

@@ -141,7 +141,8 @@ pub(super) fn error(code: i16) -> ErrorCode {
         GroupSubscribedToTopic InvalidRecord UnstableOffsetCommit ProducerFenced InvalidUpdateVersion UnknownTopicId
         DuplicateBrokerRegistration BrokerIdNotRegistered TransactionalIdNotFound IneligibleReplica NewLeaderElected
         FencedMemberEpoch UnreleasedInstanceId UnsupportedAssignor StaleMemberEpoch TransactionAbortable
-        InvalidRegularExpression
+        InvalidRegularExpression InvalidRecordState ShareSessionNotFound InvalidShareSessionEpoch FencedStateEpoch
+        ShareSessionLimitReached
     };
     known
         .into_iter()

@@ -58,6 +58,10 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         E::TransactionalIdAuthorizationFailed | E::UnsupportedCompressionType => (O::Fail, O::Fail, false),
         E::UnstableOffsetCommit => (O::Retry, O::Retry, false),
         E::FetchSessionIdNotFound | E::InvalidFetchSessionEpoch => (O::Retry, O::Retry, false),
+        E::ShareSessionNotFound | E::InvalidShareSessionEpoch | E::ShareSessionLimitReached => {
+            (O::Retry, O::Retry, false)
+        }
+        E::InvalidRecordState | E::FencedStateEpoch => (O::Fail, O::Fail, false),
         // Answers about groups, which no produce request gets.
         E::OffsetMetadataTooLarge
         | E::IllegalGeneration

@@ -402,6 +402,7 @@ impl TransactionManager {
         match kind {
             CoordinatorType::Transaction => &mut self.transaction_coordinator,
             CoordinatorType::Group => &mut self.group_coordinator,
+            CoordinatorType::Share => unreachable!("a producer never looks for a share coordinator"),
         }
     }
 

@@ -5,11 +5,14 @@
 
 mod writer;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::group::{GroupRecord, MemberState, StoredClassicGroup, StoredConsumerMember, StoredCurrentAssignment};
+use broker_core::group::{
+    GroupRecord, MemberState, ShareGroupRecord, StoredClassicGroup, StoredConsumerMember, StoredCurrentAssignment,
+    StoredSharePartitions,
+};
 use broker_core::protocol::{FetchPartitionResponse, OffsetAndMetadata, Record, RecordBatch};
-use broker_core::types::{GroupId, Timestamp, TopicName, TopicPartition};
+use broker_core::types::{GroupId, Timestamp, TopicId, TopicName, TopicPartition};
 
 use self::writer::Writer;
 use super::convert::by_topic;
@@ -23,6 +26,12 @@ const MEMBER_METADATA: i16 = 5;
 const TARGET_ASSIGNMENT_METADATA: i16 = 6;
 const TARGET_ASSIGNMENT_MEMBER: i16 = 7;
 const CURRENT_MEMBER_ASSIGNMENT: i16 = 8;
+const SHARE_MEMBER_METADATA: i16 = 10;
+const SHARE_GROUP_METADATA: i16 = 11;
+const SHARE_TARGET_ASSIGNMENT_METADATA: i16 = 12;
+const SHARE_TARGET_ASSIGNMENT_MEMBER: i16 = 13;
+const SHARE_CURRENT_MEMBER_ASSIGNMENT: i16 = 14;
+const SHARE_STATE_PARTITION_METADATA: i16 = 15;
 const REGULAR_EXPRESSION: i16 = 16;
 
 /// Translates what was read from the offsets topic. Markers and damaged batches stay as they are.
@@ -92,6 +101,7 @@ fn encode(cx: Context<'_>, record: GroupRecord) -> (Writer, Option<Writer>) {
             key(CURRENT_MEMBER_ASSIGNMENT, group).string(member),
             value.as_ref().map(current_assignment),
         ),
+        GroupRecord::Share { group, record } => encode_share(cx, &group, record),
         GroupRecord::ResolvedPattern { group, pattern, value } => (
             key(REGULAR_EXPRESSION, group).string(pattern),
             value.map(|resolved| {
@@ -100,6 +110,61 @@ fn encode(cx: Context<'_>, record: GroupRecord) -> (Writer, Option<Writer>) {
             }),
         ),
     }
+}
+
+fn encode_share(cx: Context<'_>, group: &GroupId, record: ShareGroupRecord) -> (Writer, Option<Writer>) {
+    let key = |record_type| Writer::fixed().int16(record_type).string(group);
+    match record {
+        // The core stores the topics themselves where Kafka has a hash of their metadata.
+        ShareGroupRecord::Epoch(value) => (
+            key(SHARE_GROUP_METADATA),
+            value.map(|(epoch, _)| flexible(0).int32(epoch.0).int64(0).untagged()),
+        ),
+        ShareGroupRecord::Member(id, value) => (
+            key(SHARE_MEMBER_METADATA).string(id),
+            value.map(|member| {
+                let client = member.client.unwrap_or("".into());
+                let value = flexible(0).nullable(member.rack).string(client).string("");
+                value.array(Vec::from_iter(member.topics), Writer::string).untagged()
+            }),
+        ),
+        ShareGroupRecord::TargetEpoch(value) => (
+            key(SHARE_TARGET_ASSIGNMENT_METADATA),
+            value.map(|(epoch, at)| match at {
+                Some(at) => flexible(0).int32(epoch.0).tagged(0, &Writer::flexible().int64(at.0)),
+                None => flexible(0).int32(epoch.0).untagged(),
+            }),
+        ),
+        ShareGroupRecord::Target(id, value) => (
+            key(SHARE_TARGET_ASSIGNMENT_MEMBER).string(id),
+            value.map(|target| partitions(flexible(0), &target).untagged()),
+        ),
+        ShareGroupRecord::Assignment(id, value) => (
+            key(SHARE_CURRENT_MEMBER_ASSIGNMENT).string(id),
+            value.map(|current| {
+                let value = flexible(0).int32(current.epoch.0).int32(current.previous_epoch.0);
+                partitions(value.int8(MemberState::Stable as i8), &current.partitions).untagged()
+            }),
+        ),
+        ShareGroupRecord::Partitions(value) => (
+            key(SHARE_STATE_PARTITION_METADATA),
+            value.map(|stored| share_partitions(cx, stored)),
+        ),
+    }
+}
+
+fn share_partitions(cx: Context<'_>, stored: StoredSharePartitions) -> Writer {
+    let topic = |value: Writer, id: TopicId| value.uuid(id.0).string(cx.topic_name(id).as_str());
+    let list = |value: Writer, partitions: BTreeSet<TopicPartition>| {
+        let topics = by_topic(partitions.into_iter().map(|id| (id, id.partition.0)));
+        value.array(topics, |value, (id, indexes)| {
+            topic(value, id).array(indexes, Writer::int32).untagged()
+        })
+    };
+    let value = list(list(flexible(0), stored.initializing), stored.initialized);
+    value
+        .array(Vec::from_iter(stored.deleting), |value, id| topic(value, id).untagged())
+        .untagged()
 }
 
 fn flexible(version: i16) -> Writer {

@@ -80,6 +80,8 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::GroupChanged(_)
         | Event::MemberChanged(_)
         | Event::MemberRemoved(_)
+        | Event::ShareMemberChanged(_)
+        | Event::ShareMemberRemoved(_)
         | Event::OffsetsFetched(_)
         | Event::OffsetExpired(_)
         | Event::OffsetDeleted(_)
@@ -94,6 +96,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::TopicConfigured(_)
         | Event::BrokerConfigured(_)
         | Event::GroupConfigured(_)
+        | Event::GroupOverridesChanged(_)
         | Event::QuotaChanged(_)
         | Event::TopicDeleted(_)
         | Event::PartitionChanged(_)
@@ -103,6 +106,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::BrokerChanged(_) => Kind::Metadata,
         Event::OffsetCommitted(_)
         | Event::OffsetListed(_)
+        | Event::ShareStateWritten(_)
         | Event::ClientThrottled(_)
         | Event::FetchRedirected(_)
         | Event::TransactionChanged(_)
@@ -160,6 +164,7 @@ pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
         Event::TopicConfigured(fact) => Some(fact.offset),
         Event::BrokerConfigured(fact) => Some(fact.offset),
         Event::GroupConfigured(fact) => Some(fact.offset),
+        Event::GroupOverridesChanged(fact) => Some(fact.offset),
         Event::QuotaChanged(fact) => Some(fact.offset),
         Event::TopicDeleted(fact) => Some(fact.offset),
         Event::PartitionChanged(fact) => Some(fact.offset),

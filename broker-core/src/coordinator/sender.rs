@@ -8,7 +8,7 @@ use crate::sorted::SortedMap;
 use crate::types::NodeId;
 
 /// The requests in flight over one channel, each with what its sender needs when it ends.
-pub(super) struct Sender<T> {
+pub(crate) struct Sender<T> {
     channel: Channel,
     timeout: Duration,
     in_flight: SortedMap<NodeId, Attempt<T>>,

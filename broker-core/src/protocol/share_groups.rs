@@ -1,0 +1,216 @@
+//! Requests about share groups to the group coordinator (KIP-932).
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+use core::time::Duration;
+
+use super::admin::GroupDescription;
+use super::declaration::{Api, Route};
+use crate::protocol::ErrorCode;
+use crate::types::{GroupEpoch, GroupId, LeaderEpoch, MemberId, Offset, RackId, TopicName, TopicPartition};
+
+/// A member of a share group joins, stays or leaves.
+#[derive(Clone, Debug, Hash)]
+pub struct ShareGroupHeartbeatRequest {
+    /// The group.
+    pub group: GroupId,
+    /// The id that the member has generated.
+    pub member: MemberId,
+    /// The member's epoch; 0 joins, and -1 leaves.
+    pub member_epoch: GroupEpoch,
+    /// Its `client.rack`; none if unchanged.
+    pub rack: Option<RackId>,
+    /// The topics that it subscribes to; none if unchanged.
+    pub subscribed_topics: Option<Vec<TopicName>>,
+}
+
+/// The response to a [`ShareGroupHeartbeatRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct ShareGroupHeartbeatResponse {
+    /// Success, or why not.
+    pub error: ErrorCode,
+    /// The member's epoch from now on.
+    pub member_epoch: GroupEpoch,
+    /// How often to send heartbeats.
+    pub heartbeat_interval: Duration,
+    /// The partitions to fetch from; none if unchanged.
+    pub assignment: Option<Vec<TopicPartition>>,
+}
+
+impl ShareGroupHeartbeatResponse {
+    /// A response with nothing but an error code.
+    #[must_use]
+    pub fn error(error: ErrorCode) -> ShareGroupHeartbeatResponse {
+        ShareGroupHeartbeatResponse {
+            error,
+            member_epoch: GroupEpoch::ZERO,
+            heartbeat_interval: Duration::ZERO,
+            assignment: None,
+        }
+    }
+}
+
+impl Api for ShareGroupHeartbeatRequest {
+    type Response = ShareGroupHeartbeatResponse;
+    const KEY: i16 = 76;
+    const VERSIONS: RangeInclusive<i16> = 1..=1;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> Self::Response {
+        ShareGroupHeartbeatResponse::error(error)
+    }
+
+    fn error_codes(response: &Self::Response) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
+/// Describes a share group.
+#[derive(Clone, Debug, Hash)]
+pub struct ShareGroupDescribeRequest {
+    /// The group.
+    pub group: GroupId,
+}
+
+/// The response to a [`ShareGroupDescribeRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct ShareGroupDescribeResponse {
+    /// The group; GROUP_ID_NOT_FOUND also for a group of another type.
+    pub group: Result<Box<GroupDescription>, ErrorCode>,
+}
+
+impl Api for ShareGroupDescribeRequest {
+    type Response = ShareGroupDescribeResponse;
+    const KEY: i16 = 77;
+    const VERSIONS: RangeInclusive<i16> = 1..=1;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> Self::Response {
+        ShareGroupDescribeResponse { group: Err(error) }
+    }
+
+    fn error_codes(response: &Self::Response) -> Vec<ErrorCode> {
+        response.group.as_ref().err().into_iter().copied().collect()
+    }
+}
+
+/// Reads the start offsets and the lag of a share group.
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeShareGroupOffsetsRequest {
+    /// The group.
+    pub group: GroupId,
+    /// The partitions; none for all that have state. Only that needs the group's coordinator.
+    pub partitions: Option<Vec<TopicPartition>>,
+}
+
+/// The response to a [`DescribeShareGroupOffsetsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeShareGroupOffsetsResponse {
+    /// An error for the request as a whole.
+    pub error: ErrorCode,
+    /// The result for each partition, in the order of the request.
+    pub partitions: Vec<SharePartitionOffset>,
+}
+
+/// How far a share group is in one partition.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub struct SharePartitionOffset {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Why its end offset is unknown. State that cannot be read is not an error, but counts as absent.
+    pub error: ErrorCode,
+    /// The stored start offset, which trails the leader's.
+    pub start_offset: Option<Offset>,
+    /// The epoch of the last leader that has read the state.
+    pub leader_epoch: LeaderEpoch,
+    /// How many records are not finished (KIP-1226).
+    pub lag: Option<i64>,
+}
+
+impl Api for DescribeShareGroupOffsetsRequest {
+    type Response = DescribeShareGroupOffsetsResponse;
+    const KEY: i16 = 90;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> Self::Response {
+        let partitions = Vec::new();
+        DescribeShareGroupOffsetsResponse { error, partitions }
+    }
+
+    fn error_codes(response: &Self::Response) -> Vec<ErrorCode> {
+        let errors = response.partitions.iter().map(|result| result.error);
+        errors.chain([response.error]).collect()
+    }
+}
+
+/// Sets start offsets of an empty share group, which is created if need be.
+#[derive(Clone, Debug, Hash)]
+pub struct AlterShareGroupOffsetsRequest {
+    /// The group.
+    pub group: GroupId,
+    /// Each partition with its start offset. With -1, `share.auto.offset.reset` applies again.
+    pub partitions: Vec<(TopicPartition, Offset)>,
+}
+
+/// The response to an [`AlterShareGroupOffsetsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct AlterShareGroupOffsetsResponse {
+    /// An error for the request as a whole.
+    pub error: ErrorCode,
+    /// The result for each partition, in the order of the request.
+    pub partitions: Vec<(TopicPartition, ErrorCode)>,
+}
+
+impl Api for AlterShareGroupOffsetsRequest {
+    type Response = AlterShareGroupOffsetsResponse;
+    const KEY: i16 = 91;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> Self::Response {
+        let partitions = Vec::new();
+        AlterShareGroupOffsetsResponse { error, partitions }
+    }
+
+    fn error_codes(response: &Self::Response) -> Vec<ErrorCode> {
+        let errors = response.partitions.iter().map(|result| result.1);
+        errors.chain([response.error]).collect()
+    }
+}
+
+/// Deletes the state that an empty share group has in topics.
+#[derive(Clone, Debug, Hash)]
+pub struct DeleteShareGroupOffsetsRequest {
+    /// The group.
+    pub group: GroupId,
+    /// The topics.
+    pub topics: Vec<TopicName>,
+}
+
+/// The response to a [`DeleteShareGroupOffsetsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DeleteShareGroupOffsetsResponse {
+    /// An error for the request as a whole.
+    pub error: ErrorCode,
+    /// The result for each topic; UNKNOWN_TOPIC_OR_PARTITION also for one without state.
+    pub topics: Vec<(TopicName, ErrorCode)>,
+}
+
+impl Api for DeleteShareGroupOffsetsRequest {
+    type Response = DeleteShareGroupOffsetsResponse;
+    const KEY: i16 = 92;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> Self::Response {
+        let topics = Vec::new();
+        DeleteShareGroupOffsetsResponse { error, topics }
+    }
+
+    fn error_codes(response: &Self::Response) -> Vec<ErrorCode> {
+        let errors = response.topics.iter().map(|result| result.1);
+        errors.chain([response.error]).collect()
+    }
+}
