@@ -735,6 +735,17 @@ pub enum GroupProtocol {
     Consumer,
 }
 
+/// How strictly a share consumer's `max.poll.records` limits what it acquires (`share.acquire.mode`, KIP-1206).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AcquireMode {
+    /// The limit may be exceeded to reach the end of a batch.
+    #[default]
+    BatchOptimized,
+    /// The limit is exact.
+    RecordLimit,
+}
+
 /// Which records a reader may see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

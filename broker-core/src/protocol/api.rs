@@ -13,6 +13,7 @@ use super::quotas::*;
 use super::reassignments::*;
 use super::share_groups::*;
 use super::share_state::*;
+use super::share_fetch::*;
 use super::transactions::*;
 use crate::config::KafkaVersion;
 use crate::protocol::ErrorCode;
@@ -252,6 +253,10 @@ api! {
     AlterShareGroupOffsets(AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse);
     /// Delete the state that an empty share group has in topics.
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse);
+    /// A member of a share group acknowledges records, and acquires more (KIP-932).
+    ShareFetch(ShareFetchRequest in Box, ShareFetchResponse);
+    /// A member of a share group acknowledges records.
+    ShareAcknowledge(ShareAcknowledgeRequest, ShareAcknowledgeResponse);
 }
 
 impl ApiKey {

@@ -3,6 +3,7 @@
 mod quotas;
 mod responses;
 mod share_groups;
+mod share_fetch;
 mod transactions;
 
 use alloc::string::String;
@@ -330,6 +331,9 @@ impl Arbitrary<'_> {
     /// Any request that a client may send; those of brokers and controllers too if `peers` says so. What a replica says of
     /// its own log is believed, so that no voter claims to hold what it does not.
     pub fn request(&mut self, peers: bool) -> Request {
+        if self.0.chance(0.05) {
+            return self.share_session_request();
+        }
         if self.0.chance(0.2) {
             return self.admin_request();
         }

@@ -22,6 +22,7 @@ mod reassignments;
 pub mod record_batch;
 mod share_groups;
 mod share_state;
+mod share_fetch;
 mod transactions;
 mod varint;
 mod wire_size;
@@ -41,4 +42,5 @@ pub use record_batch::{
 };
 pub use share_groups::*;
 pub use share_state::*;
+pub use share_fetch::*;
 pub use transactions::*;

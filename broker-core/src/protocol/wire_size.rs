@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::api::{Request, Response};
-use crate::protocol::{Acks, FetchResponse};
+use crate::protocol::{Acks, FetchResponse, RecordBatch, ShareFetchResponse};
 
 /// A header with client id and correlation id, and the frame's length.
 const ENVELOPE: u64 = 32;
@@ -12,6 +12,8 @@ const ENVELOPE: u64 = 32;
 const ENTRY: u64 = 48;
 /// A producer id and an offset.
 const ABORTED_TRANSACTION: u64 = 16;
+/// Two offsets and a delivery count.
+const ACQUIRED_RECORDS: u64 = 19;
 /// What a listener serves. The same however many APIs there are here, since Kafka's listeners have them all: one more changes
 /// no other message's time.
 const API_VERSIONS: u64 = 102;
@@ -36,6 +38,8 @@ impl Request {
                         .sum::<u64>();
             }
             Request::Fetch(body) => body.partitions.len() + body.forgotten.len(),
+            Request::ShareFetch(body) => 1 + body.partitions.len() + body.forgotten.len(),
+            Request::ShareAcknowledge(body) => 1 + body.partitions.len(),
             Request::ListOffsets(body) => body.partitions.len(),
             Request::OffsetForLeaderEpoch(body) => body.partitions.len(),
             Request::AlterPartition(body) => body.partitions.len(),
@@ -75,6 +79,7 @@ impl Response {
         Duration::from_millis(u64::from(match self {
             Response::Produce(body) => body.throttle_time_ms,
             Response::Fetch(body) => body.throttle_time_ms,
+            Response::ShareFetch(body) => body.throttle_time_ms,
             _ => 0,
         }))
     }
@@ -84,6 +89,8 @@ impl Response {
     pub fn wire_size(&self) -> u64 {
         let entries = match self {
             Response::Fetch(body) => return body.wire_size(),
+            Response::ShareFetch(body) => return body.wire_size(),
+            Response::ShareAcknowledge(body) => body.partitions.len(),
             Response::Produce(body) => body.partitions.len(),
             Response::ListOffsets(body) => body.partitions.len(),
             Response::OffsetForLeaderEpoch(body) => body.partitions.len(),
@@ -117,6 +124,16 @@ impl FetchResponse {
     pub(crate) fn wire_size(&self) -> u64 {
         let sizes = self.partitions.iter().map(|answer| {
             ENTRY + answer.records_size() + ABORTED_TRANSACTION * answer.aborted_transactions.len() as u64
+        });
+        ENVELOPE + sizes.sum::<u64>()
+    }
+}
+
+impl ShareFetchResponse {
+    pub(crate) fn wire_size(&self) -> u64 {
+        let sizes = self.partitions.iter().map(|result| {
+            let records: u64 = result.records.iter().map(RecordBatch::size).sum();
+            ENTRY + records + ACQUIRED_RECORDS * result.acquired.len() as u64
         });
         ENVELOPE + sizes.sum::<u64>()
     }

@@ -23,6 +23,7 @@ mod quorum;
 mod quota;
 mod replication;
 mod share_group;
+mod share_partition;
 mod transaction;
 
 use alloc::boxed::Box;
@@ -54,6 +55,9 @@ pub use replication::{
     IsrProposalRejected, IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
 };
 pub use share_group::{ShareMemberChanged, ShareMemberRemoved, ShareRecordKind, ShareStateWritten};
+pub use share_partition::{
+    RecordCause, RecordsChanged, SharePartitionChange, SharePartitionChanged, ShareSessionClosed,
+};
 pub use transaction::{
     LastStableOffsetChanged, StableRead, TransactionCause, TransactionChanged, TransactionEntry, TransactionPhase,
     TransactionalIdExpired, TransactionsLoaded, TxnOffsetApplied, TxnOffsetCommitted,
@@ -157,6 +161,9 @@ pub enum Event {
     ShareMemberChanged(ShareMemberChanged),
     ShareMemberRemoved(ShareMemberRemoved),
     ShareStateWritten(Box<ShareStateWritten>),
+    // ---- share groups, stated by partition leaders
+    SharePartitionChanged(Box<SharePartitionChanged>),
+    ShareSessionClosed(ShareSessionClosed),
 }
 
 // Facts are moved by value.

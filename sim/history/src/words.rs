@@ -9,6 +9,7 @@ mod history;
 mod messages;
 mod quotas;
 mod share_groups;
+mod share_partitions;
 #[cfg(test)]
 mod tests;
 mod transactions;

@@ -154,6 +154,12 @@ impl Words<'_> {
                 partition(fact.partition),
                 self.0.node(fact.to)
             ),
+            Event::SharePartitionChanged(fact) => self.share_partition_changed(fact),
+            Event::ShareSessionClosed(fact) => format!(
+                "closed the share session of {} in group {}",
+                self.member(&fact.member),
+                fact.group
+            ),
             Event::OffsetListed(fact) => format!(
                 "answered ListOffsets for {} ({}) with offset {}",
                 partition(fact.partition),

@@ -238,6 +238,10 @@ impl Words<'_> {
                 let offsets = self.group_offsets(body.partitions.iter().map(|of| (of.0, Some(of.1.offset))));
                 format!("group {}, {offsets} for {}", body.group, body.transactional_id)
             }
+            Request::ShareFetch(body) => self.share_session_request(&body.group, body.session_epoch, &body.partitions),
+            Request::ShareAcknowledge(body) => {
+                self.share_session_request(&body.group, body.session_epoch, &body.partitions)
+            }
             Request::DescribeProducers(body) => self.partitions(&body.partitions),
             Request::DescribeTransactions(body) => format!("transactional id {}", body.transactional_id),
             _ => String::new(),
@@ -368,6 +372,7 @@ impl Words<'_> {
             Response::EndTxn(body) if body.error.is_ok() && body.producer_epoch.0 >= 0 => {
                 format!("producer epoch {}", body.producer_epoch)
             }
+            Response::ShareFetch(body) => or_error(body.error, self.share_fetch_response(body)),
             _ => or_error(response.errors().pop().unwrap_or(ErrorCode::None), String::new()),
         }
     }

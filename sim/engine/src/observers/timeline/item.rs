@@ -2,7 +2,7 @@
 
 use broker_core::machine::{ConnectionId, Input, RequestId};
 use broker_core::protocol::{RecordBatch, Request, Response};
-use broker_core::trace::{Event, TransactionCause, TransactionPhase};
+use broker_core::trace::{Event, RecordCause, SharePartitionChange, TransactionCause, TransactionPhase};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports_html::timeline::Kind;
 
@@ -70,6 +70,15 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         Event::BecameLeader(_) | Event::BecameFollower(_) | Event::QuorumRoleChanged(_) | Event::VoteGranted(_) => {
             Kind::Election
         }
+        Event::SharePartitionChanged(fact) => match &fact.change {
+            SharePartitionChange::Loaded { .. } | SharePartitionChange::Unloaded => Kind::Group,
+            SharePartitionChange::StartMoved { .. } => Kind::Replication,
+            SharePartitionChange::Records(change) => match change.cause {
+                RecordCause::LockExpired | RecordCause::RolledBack | RecordCause::DeadLetterFailed(_) => Kind::Error,
+                _ => Kind::Record,
+            },
+        },
+        Event::ShareSessionClosed(_) => Kind::Group,
         Event::IsrProposed(_) | Event::IsrChanged(_) => Kind::Isr,
         Event::Truncated(_) | Event::LogStartRaised(_) | Event::RecordsDeleted(_) | Event::LogCleaned(_) => {
             Kind::Truncation
