@@ -34,6 +34,7 @@ pub mod random;
 mod rate;
 pub mod replica;
 pub mod replicated;
+mod share_leader;
 mod share_state;
 pub mod sorted;
 pub mod topic_pattern;

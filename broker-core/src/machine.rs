@@ -109,6 +109,8 @@ pub enum Channel {
     AddPartitionsToTxn,
     /// A broker's requests about the stored state of share groups.
     ShareState,
+    /// A leader's dead letters for share groups.
+    DeadLetters,
 }
 
 impl Channel {
@@ -121,7 +123,8 @@ impl Channel {
             | Channel::Fetcher(_)
             | Channel::TxnMarkers
             | Channel::AddPartitionsToTxn
-            | Channel::ShareState => Listener::Broker,
+            | Channel::ShareState
+            | Channel::DeadLetters => Listener::Broker,
             Channel::Raft | Channel::Heartbeat | Channel::AlterPartition | Channel::Forwarding => Listener::Controller,
         }
     }

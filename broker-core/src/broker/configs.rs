@@ -55,8 +55,8 @@ impl BrokerRole {
         }
     }
 
-    /// Takes over the throttle or quota that a record has changed. Call it for a whole batch of records before anything
-    /// else acts on them, so that no limit is enforced which the batch has lifted.
+    /// Takes over the throttle, quota or group config that a record has changed. Call it for a whole batch of records
+    /// before anything else acts on them, so that no limit is enforced which the batch has lifted.
     pub(super) fn take_limit(&mut self, image: &ClusterImage, record: &MetadataRecord) {
         match record {
             MetadataRecord::TopicSettings { id, settings } => {
@@ -70,6 +70,11 @@ impl BrokerRole {
                 for side in ThrottleSide::ALL {
                     let rate = image.broker_configs.throttled_rate(self.lifecycle.id(), side);
                     self.replicas.set_throttled_rate(side, rate);
+                }
+            }
+            MetadataRecord::GroupOverrides { group, .. } => {
+                if let Some(leader) = &mut self.share_leader {
+                    leader.configure(image, group);
                 }
             }
             MetadataRecord::ClientQuota { .. } => self.replicas.set_client_quotas(&image.client_quotas),

@@ -218,6 +218,9 @@ impl Running {
             broker.replicas.on_closed(connection);
             broker.groups.on_closed(connection);
             broker.forwarding.on_closed(connection);
+            if let Some(leader) = &mut broker.share_leader {
+                leader.on_closed(connection);
+            }
         }
     }
 }

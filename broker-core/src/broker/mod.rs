@@ -15,6 +15,7 @@ mod metadata;
 mod producer_ids;
 mod role;
 mod server;
+mod share_fetch;
 mod shutdown;
 #[cfg(test)]
 mod tests;
@@ -48,6 +49,7 @@ use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response,
 use crate::quorum::{Quorum, QuorumFact};
 use crate::random::Random;
 use crate::replica::Replicas;
+use crate::share_leader::ShareLeader;
 use crate::share_state::{Persister, ShareCoordinator};
 use crate::trace::{self, Event};
 use crate::transaction::TransactionCoordinator;
@@ -195,6 +197,8 @@ struct BrokerRole {
     persister: Persister,
     /// Whether the cluster has a share state log, or this broker has needed one. Until then, the two above are idle.
     has_share_groups: bool,
+    /// Absent until the first ShareFetch or ShareAcknowledge.
+    share_leader: Option<Box<ShareLeader>>,
     auto_topics: AutoTopics,
     /// Topics came, grew or went, and the coordinators have not been notified.
     topics_changed: bool,
@@ -262,6 +266,7 @@ impl Running {
                 share_state: ShareCoordinator::new(&identity.config, identity.quirks),
                 persister: Persister::new(identity.id),
                 has_share_groups: false,
+                share_leader: None,
                 auto_topics: AutoTopics::new(&identity.config),
                 topics_changed: false,
                 lifecycle: Lifecycle::new(ctx.now, identity, shutdown::previous_broker_epoch(&disk.clean_shutdown)),
@@ -428,6 +433,11 @@ impl Running {
                     broker.auto_topics.on_response(id);
                 }
             }
+            Channel::DeadLetters => {
+                if let Some(leader) = &mut broker.share_leader {
+                    leader.dead_letters.on_response(ctx, from, id, &response);
+                }
+            }
             Channel::ShareState => broker.persister.on_response(ctx, from, id, &response),
             Channel::TxnMarkers => broker.transactions.on_response(ctx.now, from, id, &response),
             Channel::AddPartitionsToTxn => {
@@ -466,6 +476,11 @@ impl Running {
                 broker.producer_ids.on_disconnected(ctx, peer);
                 broker.auto_topics.on_disconnected(peer);
                 broker.forwarding.on_disconnected(ctx, peer);
+            }
+            Channel::DeadLetters => {
+                if let Some(leader) = &mut broker.share_leader {
+                    leader.dead_letters.on_disconnected(ctx, peer);
+                }
             }
             Channel::ShareState => broker.persister.on_disconnected(ctx, peer),
             Channel::TxnMarkers => broker.transactions.on_disconnected(ctx.now, peer),

@@ -23,6 +23,14 @@ impl BrokerRole {
         let route = request.route();
         match request {
             Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),
+            Request::ShareFetch(body) => {
+                let (leader, mut env) = self.share_leader(ctx, image);
+                leader.on_fetch(&mut env, reply_to, &body);
+            }
+            Request::ShareAcknowledge(body) => {
+                let (leader, mut env) = self.share_leader(ctx, image);
+                leader.on_acknowledge(&mut env, reply_to, &body);
+            }
             Request::DescribeProducers(body) => {
                 let described = self
                     .replicas
@@ -191,6 +199,7 @@ impl BrokerRole {
                 self.drive_transactions(ctx, image);
             }
             if self.has_share_groups {
+                self.drive_share_leader(ctx, image);
                 self.drive_share_state(ctx, image);
             }
             if !self.replicas.has_facts() {
@@ -209,7 +218,8 @@ impl BrokerRole {
 
     #[inline(never)]
     pub(super) fn share_groups_deadline(&self) -> Option<Instant> {
-        earliest([self.share_state.deadline(), self.persister.deadline()])
+        let leader = self.share_leader.as_ref().and_then(|leader| leader.deadline());
+        earliest([self.share_state.deadline(), self.persister.deadline(), leader])
     }
 
     /// Hands over a partition's state, or removes a replica that is no longer assigned to this broker.

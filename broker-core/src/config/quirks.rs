@@ -183,4 +183,10 @@ quirks! {
         "a write that arrives late moves a share group's stored start offset back, and finished records return after a failover (apache/kafka#23074)";
     deleted_topic_blocks_pruning = "deleted-topic-blocks-pruning",
         "the share coordinator never prunes its log beyond the tombstone of a deleted topic (KAFKA-19695)";
+    share_batches_overlap = "share-batches-overlap",
+        "a share partition that was loaded with its start offset inside a batch acquires the records in flight again (KAFKA-19954)";
+    share_release_stops_early = "share-release-stops-early",
+        "the release for a closed share session stops at the first offset of a batch that another member holds (KAFKA-19953)";
+    share_gaps_skipped = "share-gaps-skipped",
+        "a share partition that was loaded never delivers the offsets between its stored ranges (KAFKA-18494)";
 }

@@ -2,8 +2,8 @@
 
 mod quotas;
 mod responses;
-mod share_groups;
 mod share_fetch;
+mod share_groups;
 mod transactions;
 
 use alloc::string::String;

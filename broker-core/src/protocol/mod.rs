@@ -20,9 +20,9 @@ pub mod murmur2;
 mod quotas;
 mod reassignments;
 pub mod record_batch;
+mod share_fetch;
 mod share_groups;
 mod share_state;
-mod share_fetch;
 mod transactions;
 mod varint;
 mod wire_size;
@@ -40,7 +40,7 @@ pub use reassignments::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,
 };
+pub use share_fetch::*;
 pub use share_groups::*;
 pub use share_state::*;
-pub use share_fetch::*;
 pub use transactions::*;

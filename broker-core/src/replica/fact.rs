@@ -1,8 +1,8 @@
-//! What the replicas report to coordinators.
+//! What the replicas report to coordinators, and to the leader of share partitions.
 
 use alloc::vec::Vec;
 
-use crate::protocol::RecordBatch;
+use crate::protocol::{ErrorCode, RecordBatch};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
 
 /// A fact about a partition of a watched topic.
@@ -57,4 +57,18 @@ impl ReplicaFact {
             | ReplicaFact::Unreadable { partition } => *partition,
         }
     }
+}
+
+/// Names one read or lookup for the leader of share partitions.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct ReadId(pub(super) u64);
+
+/// What the replicas report to the leader of share partitions.
+pub(crate) enum ShareNotice {
+    /// More records of the partition may be visible.
+    Advanced(TopicPartition),
+    /// This broker does not lead the partition.
+    NotLed(TopicPartition),
+    Read(ReadId, Result<Vec<RecordBatch>, ErrorCode>),
+    Found(ReadId, Result<Offset, ErrorCode>),
 }

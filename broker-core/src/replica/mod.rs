@@ -15,6 +15,7 @@
 //! | `fetcher` | leaders | follow, truncate, append |
 //! | `isr` | the controller | AlterPartition |
 //! | `coordinated` | coordinators on this broker | their partitions' logs |
+//! | `share` | share partitions on this broker | their partitions' logs |
 //! | `record_deletion` | administrators | records that are to go before their time |
 //! | `log_dirs` | administrators | the sizes of logs |
 //! | `quotas` | producers and consumers | how long they have to pause |
@@ -46,6 +47,7 @@ mod record_deletion;
 mod removal;
 mod selector;
 mod sessions;
+mod share;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -91,6 +93,7 @@ use verification::Verifications;
 
 pub use crate::log::VerificationGuard;
 pub use fact::ReplicaFact;
+pub(crate) use fact::{ReadId, ShareNotice};
 pub use state::PartitionState;
 pub use verification::{Verification, VerificationId, Verified};
 pub use waiter::MarkerId;
@@ -137,6 +140,8 @@ pub struct Replicas {
     /// Topics that coordinators keep their state in; one or two at the most.
     watched: Vec<TopicId>,
     facts: VecDeque<ReplicaFact>,
+    /// Absent until this broker has had a request of a share consumer.
+    share_notices: Option<VecDeque<ShareNotice>>,
     /// The disk has given back damaged batches of this log.
     damaged: Option<TopicPartition>,
     /// What the current call moved and [`Replicas::settle`] has not yet followed up.
@@ -223,6 +228,7 @@ impl Replicas {
             alter: AlterPartitions::default(),
             watched: Vec::new(),
             facts: VecDeque::new(),
+            share_notices: None,
             damaged: None,
             moved: Vec::new(),
             upkeep: Upkeep::new(now, config),
@@ -241,6 +247,10 @@ impl Replicas {
     pub fn with_codecs(mut self, codecs: Codecs) -> Replicas {
         self.own.codecs = codecs;
         self
+    }
+
+    pub(crate) fn config(&self) -> &BrokerConfig {
+        &self.config
     }
 
     pub(crate) fn quirks(&self) -> &Quirks {
@@ -474,6 +484,7 @@ impl Replicas {
             }
             if moved.high_watermark {
                 self.report_committed(id);
+                self.notify_share_leader(id);
             }
             if moved.high_watermark || moved.log_end {
                 // A new log end is nothing to a consumer.

@@ -23,7 +23,7 @@ pub(super) struct ReadingOffsets {
 }
 
 /// Where an answer stands, or what has to be read for it.
-enum Lookup {
+pub(super) enum Lookup {
     Found(FoundOffset),
     OnDisk(Search, FileRead),
 }
@@ -76,21 +76,7 @@ impl Replicas {
         (answer, index, search): (AnswerId, usize, Search),
         read: Result<Vec<RecordBatch>, ErrorCode>,
     ) {
-        let partition = led(self.partitions.get(&id), None);
-        let found = partition.and_then(|partition| {
-            let batches = read?;
-            let batch = batches.first().ok_or(ErrorCode::KafkaStorageError)?;
-            match first_since(
-                batch,
-                search.timestamp,
-                partition.log().log_start_offset(),
-                self.own.codecs,
-            )? {
-                Some(found) => Ok(Lookup::Found(found)),
-                None => first_at(partition, search, batch.next_offset(), self.own.codecs),
-            }
-        });
-        let found = match found {
+        let found = match self.resume_search(id, search, read) {
             Ok(Lookup::OnDisk(search, next)) => {
                 let purpose = ReadFor::Offset { answer, index, search };
                 return self.reads.begin(ctx, id, next, purpose);
@@ -114,6 +100,23 @@ impl Replicas {
             && let Some(waiting) = self.listings.remove(&answer)
         {
             respond(ctx, waiting);
+        }
+    }
+
+    /// Continues a search with the batch that the disk gave for it.
+    pub(super) fn resume_search(
+        &self,
+        id: TopicPartition,
+        search: Search,
+        read: Result<Vec<RecordBatch>, ErrorCode>,
+    ) -> Result<Lookup, ErrorCode> {
+        let partition = led(self.partitions.get(&id), None)?;
+        let batches = read?;
+        let batch = batches.first().ok_or(ErrorCode::KafkaStorageError)?;
+        let log_start = partition.log().log_start_offset();
+        match first_since(batch, search.timestamp, log_start, self.own.codecs)? {
+            Some(found) => Ok(Lookup::Found(found)),
+            None => first_at(partition, search, batch.next_offset(), self.own.codecs),
         }
     }
 
@@ -179,7 +182,7 @@ fn respond(ctx: &mut Context<'_>, answer: ReadingOffsets) {
         .respond(answer.reply_to, ListOffsetsResponse { partitions }.into());
 }
 
-fn offset_of(
+pub(super) fn offset_of(
     partition: Option<&Partition>,
     epoch: Option<LeaderEpoch>,
     spec: OffsetSpec,

@@ -176,6 +176,7 @@ impl Replicas {
         let request_bytes = match request {
             Request::Produce(_) => request.wire_size(),
             Request::Fetch(body) if body.replica.is_none() => 0,
+            Request::ShareFetch(_) => 0,
             _ => return self.quotas.on_closed(connection),
         };
         let client = client();

@@ -6,7 +6,7 @@ use crate::disk::{DiskError, DiskReply, OpId};
 use crate::log::FileRead;
 use crate::machine::Context;
 use crate::protocol::{ErrorCode, IsolationLevel};
-use crate::replica::{ReplicaFact, Replicas};
+use crate::replica::{ReadId, ReplicaFact, Replicas};
 use crate::sorted::SortedMap;
 use crate::trace::Branch;
 use crate::types::{Timestamp, TopicPartition};
@@ -39,6 +39,10 @@ pub(super) enum ReadFor {
     Cleaner,
     /// The log is to be cut where only its index says how.
     Cut,
+    /// A share fetch, or a dead letter.
+    Share(ReadId),
+    /// The start offset of a share partition.
+    ShareOffset(ReadId, Search),
 }
 
 /// Every outstanding read.
@@ -71,7 +75,7 @@ impl Reads {
     pub fn orphan(&mut self, partition: TopicPartition) {
         self.0.retain(|_, read| {
             read.is_orphan |= read.partition == partition;
-            !read.is_orphan || matches!(read.purpose, ReadFor::Answer { .. } | ReadFor::Offset { .. })
+            !read.is_orphan || !matches!(read.purpose, ReadFor::Coordinator | ReadFor::Cleaner | ReadFor::Cut)
         });
     }
 
@@ -116,7 +120,7 @@ impl Replicas {
                 Err(error) => (Err(error), error == ErrorCode::CorruptMessage),
             },
             // Only fetches get bytes that the broker does not decode itself.
-            Ok(replica) if !verifies && matches!(purpose, ReadFor::Answer { .. }) => {
+            Ok(replica) if !verifies && matches!(purpose, ReadFor::Answer { .. } | ReadFor::Share(_)) => {
                 (replica.log().read_done_unverified(&read, result), false)
             }
             Ok(replica) => {
@@ -141,6 +145,11 @@ impl Replicas {
             }
             ReadFor::Offset { answer, index, search } => {
                 self.fill_offset(ctx, partition, (answer, index, search), batches)
+            }
+            ReadFor::Share(read_id) => self.report_share_read(read_id, batches),
+            ReadFor::ShareOffset(read_id, search) => {
+                let lookup = self.resume_search(partition, search, batches);
+                self.report_share_lookup(ctx, partition, read_id, lookup);
             }
             ReadFor::Cleaner => self.clean(ctx, batches.unwrap_or_default()),
             ReadFor::Coordinator if is_damaged => self.facts.push_back(ReplicaFact::Unreadable { partition }),

@@ -161,6 +161,7 @@ pub enum Event {
     ShareMemberChanged(ShareMemberChanged),
     ShareMemberRemoved(ShareMemberRemoved),
     ShareStateWritten(Box<ShareStateWritten>),
+
     // ---- share groups, stated by partition leaders
     SharePartitionChanged(Box<SharePartitionChanged>),
     ShareSessionClosed(ShareSessionClosed),

@@ -13,6 +13,7 @@ mod producer_ids;
 mod random;
 mod record_deletion;
 mod roles;
+mod share_fetch;
 mod shutdown;
 mod topics;
 mod transactions;

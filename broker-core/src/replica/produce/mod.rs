@@ -240,6 +240,7 @@ impl Replicas {
         self.notify_readers(id, |_| true);
         self.complete_fetches(ctx, id);
         self.report_leadership(id);
+        self.notify_share_leader(id);
     }
 
     fn complete_append(&mut self, ctx: &mut Context<'_>, request: ParkedId, id: TopicPartition, error: ErrorCode) {

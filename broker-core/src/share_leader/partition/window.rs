@@ -1,0 +1,204 @@
+//! The records in flight of a share partition, as runs of offsets that have the same state.
+//!
+//! Indexes find the available runs and the next lock to expire, so that no fetch or acknowledgement scans the window.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::ops::Range;
+
+use crate::machine::Instant;
+use crate::protocol::RecordState;
+use crate::types::{MemberId, Offset};
+
+/// The offsets from the start offset to the highest one that was fetched.
+pub(super) struct Window {
+    offsets: Range<Offset>,
+    /// By first offset. Invariant: the runs cover `offsets` without gaps or overlaps.
+    runs: BTreeMap<Offset, Run>,
+    /// The first offsets of the runs that can be acquired.
+    available: BTreeSet<Offset>,
+    /// When the lock of each acquired run expires, with its first offset.
+    expiries: BTreeSet<(Instant, Offset)>,
+    /// The number of offsets that are acknowledged or archived.
+    finished: i64,
+}
+
+/// Consecutive offsets in the same state.
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub offsets: Range<Offset>,
+    /// The offsets with which it was first acquired or loaded (Kafka's `InFlightBatch`). They are redelivered together.
+    pub batch: Option<Range<Offset>>,
+    pub state: RecordState,
+    pub delivery_count: u16,
+    /// The lock outlasts the acquired state until the next state is written, because a failed write restores it.
+    pub lock: Option<Lock>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Lock {
+    pub member: MemberId,
+    pub expires_at: Instant,
+}
+
+impl Run {
+    /// Offsets that have never been delivered.
+    pub fn new(offsets: Range<Offset>) -> Run {
+        Run {
+            offsets,
+            batch: None,
+            state: RecordState::Available,
+            delivery_count: 0,
+            lock: None,
+        }
+    }
+
+    pub fn is_available(&self) -> bool {
+        self.state == RecordState::Available && !self.awaits_write()
+    }
+
+    pub fn is_finished(&self) -> bool {
+        matches!(self.state, RecordState::Acknowledged | RecordState::Archived)
+    }
+
+    pub fn awaits_write(&self) -> bool {
+        self.state != RecordState::Acquired && self.lock.is_some()
+    }
+
+    pub fn holder(&self) -> Option<&MemberId> {
+        Some(&self.active_lock()?.member)
+    }
+
+    fn active_lock(&self) -> Option<&Lock> {
+        self.lock.as_ref().filter(|_| self.state == RecordState::Acquired)
+    }
+}
+
+/// The number of offsets in a range.
+pub(super) fn count(offsets: &Range<Offset>) -> i64 {
+    offsets.end.0 - offsets.start.0
+}
+
+impl Window {
+    pub fn new(start: Offset) -> Window {
+        Window {
+            offsets: start..start,
+            runs: BTreeMap::new(),
+            available: BTreeSet::new(),
+            expiries: BTreeSet::new(),
+            finished: 0,
+        }
+    }
+
+    pub fn start(&self) -> Offset {
+        self.offsets.start
+    }
+
+    pub fn end(&self) -> Offset {
+        self.offsets.end
+    }
+
+    /// The number of offsets that count against the limit of locks, which includes the finished ones.
+    pub fn size(&self) -> i64 {
+        count(&self.offsets)
+    }
+
+    pub fn finished(&self) -> i64 {
+        self.finished
+    }
+
+    pub fn run_at(&self, offset: Offset) -> Option<&Run> {
+        let (_, run) = self.runs.range(..=offset).next_back()?;
+        run.offsets.contains(&offset).then_some(run)
+    }
+
+    /// The runs that overlap `offsets`.
+    pub fn runs(&self, offsets: Range<Offset>) -> impl Iterator<Item = &Run> {
+        let from = self
+            .run_at(offsets.start)
+            .map_or(offsets.start, |run| run.offsets.start);
+        let runs = self.runs.range(from..).map(|(_, run)| run);
+        runs.take_while(move |run| run.offsets.start < offsets.end)
+    }
+
+    /// The available runs that end after `from`.
+    pub fn available(&self, from: Offset) -> impl Iterator<Item = &Run> {
+        let from = self.run_at(from).map_or(from, |run| run.offsets.start);
+        self.available.range(from..).map(|first| &self.runs[first])
+    }
+
+    /// The acquired run whose lock expires first, and when.
+    pub fn next_expiry(&self) -> Option<(Instant, &Run)> {
+        self.expiries.first().map(|(at, first)| (*at, &self.runs[first]))
+    }
+
+    /// Adds undelivered offsets until the window reaches `end`.
+    pub fn extend_to(&mut self, end: Offset) {
+        if end > self.end() {
+            self.insert(Run::new(self.end()..end));
+            self.offsets.end = end;
+        }
+    }
+
+    /// Changes the runs in `offsets`, after splitting those that reach beyond it. `change` must keep a run's offsets.
+    pub fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Run)) {
+        let mut next = offsets.start.max(self.start());
+        let end = offsets.end.min(self.end());
+        if next >= end {
+            return;
+        }
+        self.split_at(next);
+        self.split_at(end);
+        while next < end {
+            let mut run = self.remove(next);
+            change(&mut run);
+            next = run.offsets.end;
+            self.insert(run);
+        }
+    }
+
+    /// Drops the finished runs at the start that no failed write can bring back. Returns whether there were any.
+    pub fn advance(&mut self) -> bool {
+        let before = self.start();
+        let is_final = |run: &Run| run.is_finished() && !run.awaits_write();
+        while self.run_at(self.start()).is_some_and(is_final) {
+            self.offsets.start = self.remove(self.start()).offsets.end;
+        }
+        self.start() > before
+    }
+
+    fn split_at(&mut self, offset: Offset) {
+        let first = self.run_at(offset).map(|run| run.offsets.start);
+        if let Some(first) = first.filter(|first| *first < offset) {
+            let mut head = self.remove(first);
+            let mut tail = head.clone();
+            head.offsets.end = offset;
+            tail.offsets.start = offset;
+            self.insert(head);
+            self.insert(tail);
+        }
+    }
+
+    fn insert(&mut self, run: Run) {
+        let first = run.offsets.start;
+        if run.is_available() {
+            self.available.insert(first);
+        } else if let Some(lock) = run.active_lock() {
+            self.expiries.insert((lock.expires_at, first));
+        } else if run.is_finished() {
+            self.finished += count(&run.offsets);
+        }
+        self.runs.insert(first, run);
+    }
+
+    fn remove(&mut self, first: Offset) -> Run {
+        let run = self.runs.remove(&first).expect("the runs cover the window");
+        if run.is_available() {
+            self.available.remove(&first);
+        } else if let Some(lock) = run.active_lock() {
+            self.expiries.remove(&(lock.expires_at, first));
+        } else if run.is_finished() {
+            self.finished -= count(&run.offsets);
+        }
+        run
+    }
+}
