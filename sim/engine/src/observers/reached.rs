@@ -7,8 +7,8 @@ use std::fmt::{self, Display, Formatter};
 use broker_core::config::{QuotaKind, ThrottleSide};
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::trace::{
-    Branch, Event, GroupState, LogState, QuorumRole, RemovalCause, ReplicaRole, ResetCause, StartCause,
-    TransactionCause, TransactionPhase, TruncationCause,
+    Branch, Event, GroupState, LogState, QuorumRole, RecordCause, RemovalCause, ReplicaRole, ResetCause,
+    SharePartitionChange, SharePartitionChanged, StartCause, TransactionCause, TransactionPhase, TruncationCause,
 };
 use broker_core::types::NodeId;
 
@@ -159,6 +159,21 @@ facts! {
 
     Event::RackRegistered(_) => "a broker registered with a rack",
     Event::FetchRedirected(_) => "a consumer was sent to a follower",
+
+    Event::SharePartitionChanged(fact) if matches!(fact.change, SharePartitionChange::Loaded { .. }) => "a share partition was loaded",
+    Event::SharePartitionChanged(fact) if fact.change == SharePartitionChange::Unloaded => "a share partition was unloaded",
+    Event::SharePartitionChanged(fact) if cause(fact) == Some(RecordCause::LockExpired) => "an acquisition lock expired",
+    Event::SharePartitionChanged(fact) if cause(fact) == Some(RecordCause::Released) => "a member released a record",
+    Event::SharePartitionChanged(fact) if cause(fact) == Some(RecordCause::DeadLettered) => "a leader wrote a dead letter",
+    Event::SharePartitionChanged(_) => "records of a share partition changed their state",
+    Event::ShareSessionClosed(_) => "a share session ended",
+}
+
+fn cause(fact: &SharePartitionChanged) -> Option<RecordCause> {
+    match &fact.change {
+        SharePartitionChange::Records(records) => Some(records.cause),
+        _ => None,
+    }
 }
 
 fn has_open_transaction(log: &LogState) -> bool {
@@ -178,6 +193,10 @@ fn is_routine(event: &Event) -> bool {
         | Event::HeartbeatTaken(_) => true,
         Event::HighWatermarkChanged(fact) => fact.to >= fact.from,
         Event::ProduceAnswered(fact) => fact.error.is_ok(),
+        Event::SharePartitionChanged(fact) => {
+            matches!(fact.change, SharePartitionChange::StartMoved { .. })
+                || matches!(cause(fact), Some(RecordCause::Acquired { .. } | RecordCause::Accepted))
+        }
         Event::BatchSent(fact) => fact.attempt == 1,
         Event::BatchCompleted(fact) => fact.error.is_ok(),
         _ => false,
