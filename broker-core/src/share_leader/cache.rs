@@ -230,8 +230,8 @@ impl ShareLeader {
         let now = env.ctx.now;
         if let Some(Some(write)) = self.change(env, load, |records, policy| records.expire_locks(now, policy)) {
             self.store(env, load, write, None);
-            self.wake(load);
         }
+        self.wake(load);
     }
 
     pub(super) fn archive(&mut self, env: &mut Env<'_, '_>, outcome: Outcome) {

@@ -281,6 +281,7 @@ impl ShareLeader {
             if let Some(Some(write)) = self.change(env, load, |records, policy| records.release_all(member, policy)) {
                 self.store(env, load, write, None);
             }
+            self.wake(load);
         }
     }
 }

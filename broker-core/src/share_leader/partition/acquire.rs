@@ -88,11 +88,14 @@ impl SharePartition {
         for batch in removed {
             self.window.extend_to(batch.next_offset());
             self.discard(batch.base_offset()..batch.next_offset(), RecordCause::Compacted);
+            self.advance();
         }
         if self.quirks.share_batches_overlap {
             self.overlook_first_batch(batches);
         }
         let selected = self.select(demand, batches, policy);
+        // Only a write moves the start offset past these. As in Kafka 4.4, if they fill the window, nothing is left to
+        // acknowledge, and the partition stops for good.
         for offsets in fetched.aborted {
             self.discard(offsets.clone(), RecordCause::Aborted);
         }
@@ -119,9 +122,7 @@ impl SharePartition {
 
     /// Archives available records that no member should get. This is never written, since any leader finds it again.
     fn discard(&mut self, offsets: Range<Offset>, cause: RecordCause) {
-        if !self.transition(offsets, cause, Run::is_available, archive).is_empty() {
-            self.advance();
-        }
+        self.transition(offsets, cause, Run::is_available, archive);
     }
 
     /// How many more offsets the limit of locks admits to the window, if any.

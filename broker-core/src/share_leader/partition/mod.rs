@@ -22,6 +22,7 @@ use core::time::Duration;
 use crate::config::Quirks;
 use crate::machine::Instant;
 use crate::protocol::{ErrorCode, RecordState, StateBatch};
+use crate::sorted::SortedMap;
 use crate::trace::{RecordCause, RecordsChanged, SharePartitionChange};
 use crate::types::{MemberId, Offset};
 
@@ -36,6 +37,9 @@ use window::{Run, Window};
 /// takes the changes and the records that need dead letters.
 pub(super) struct SharePartition {
     window: Window,
+    /// The members that held records when these were deleted, and when their last lock ends. Kafka ignores their
+    /// acknowledgements, and keeps the start offset where it is until these locks have ended.
+    stranded: SortedMap<MemberId, Instant>,
     quirks: Quirks,
     changes: Vec<SharePartitionChange>,
     undeliverable: Vec<Undeliverable>,
@@ -74,6 +78,7 @@ impl SharePartition {
     pub fn load(start: Offset, stored: &[StateBatch], policy: Policy, quirks: Quirks) -> SharePartition {
         let mut partition = SharePartition {
             window: Window::new(start),
+            stranded: SortedMap::new(),
             quirks,
             changes: Vec::new(),
             undeliverable: Vec::new(),
@@ -125,7 +130,8 @@ impl SharePartition {
 
     /// When the next lock expires.
     pub fn deadline(&self) -> Option<Instant> {
-        self.window.next_expiry().map(|(at, _)| at)
+        let next = self.window.next_expiry().map(|(at, _)| at);
+        self.stranded.values().copied().chain(next).min()
     }
 
     pub fn take_changes(&mut self) -> Vec<SharePartitionChange> {
@@ -138,6 +144,9 @@ impl SharePartition {
 
     /// Ends the locks that have run out. Their records can be acquired at once, before the write completes.
     pub fn expire_locks(&mut self, now: Instant, policy: Policy) -> Option<Write> {
+        if self.stranded.extract_if(|_, until| *until <= now).count() > 0 {
+            self.advance();
+        }
         let mut changes = Vec::new();
         while let Some((_, run)) = self.window.next_expiry().filter(|(at, _)| *at <= now) {
             let offsets = run.offsets.clone();
@@ -156,6 +165,9 @@ impl SharePartition {
 
     /// Releases what a member holds, because its session has ended. The deliveries stay counted.
     pub fn release_all(&mut self, member: &MemberId, policy: Policy) -> Option<Write> {
+        if self.stranded.remove(member).is_some() {
+            self.advance();
+        }
         let mut held = Vec::new();
         let mut abandoned_batch = None;
         for run in self.window.runs(self.window.start()..self.window.end()) {
@@ -224,6 +236,10 @@ impl SharePartition {
     pub fn skip_to(&mut self, log_start: Offset) {
         self.window.extend_to(log_start);
         let deleted = self.window.start()..log_start;
+        for lock in self.window.runs(deleted.clone()).filter_map(Run::active_lock) {
+            let until = self.stranded.entry(lock.member.clone()).or_insert(lock.expires_at);
+            *until = lock.expires_at.max(*until);
+        }
         self.transition(
             deleted.clone(),
             RecordCause::LogStart,
@@ -231,10 +247,14 @@ impl SharePartition {
             archive,
         );
         self.window.update(deleted, |run| run.lock = None);
-        self.advance();
+        self.move_start();
     }
 
     fn advance(&mut self) -> bool {
+        self.stranded.is_empty() && self.move_start()
+    }
+
+    fn move_start(&mut self) -> bool {
         let has_moved = self.window.advance();
         if has_moved {
             let to = self.window.start();

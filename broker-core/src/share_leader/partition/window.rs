@@ -68,7 +68,7 @@ impl Run {
         Some(&self.active_lock()?.member)
     }
 
-    fn active_lock(&self) -> Option<&Lock> {
+    pub fn active_lock(&self) -> Option<&Lock> {
         self.lock.as_ref().filter(|_| self.state == RecordState::Acquired)
     }
 }

@@ -218,8 +218,40 @@ fn aborted_compacted_and_deleted_records_are_not_delivered() {
     assert_eq!(bench.fetch("a"), [(4, 5, 2)]);
     assert_eq!(bench.start(), 4);
     bench.partition.skip_to(Offset(9));
-    assert_eq!(bench.partition.deadline(), None);
     assert_eq!(bench.fetch("a"), [(9, 9, 1)]);
+}
+
+#[test]
+fn aborted_records_that_fill_the_window_stop_the_partition() {
+    for (aborted, expected) in [(99, &[(99, 99, 1)][..]), (100, &[])] {
+        let mut bench = Bench::new(&[aborted, 1]);
+        bench.policy.max_locks = 100;
+        bench.aborted.push(Offset(0)..Offset(aborted));
+        assert_eq!([bench.fetch("a"), bench.fetch("a")].concat(), expected);
+    }
+}
+
+#[test]
+fn the_lock_of_a_deleted_record_holds_back_the_start_offset() {
+    for is_session_closed in [false, true] {
+        let mut bench = Bench::new(&[2; 3]);
+        bench.demand.max_records = 1;
+        bench.fetch("a");
+        let deadline = bench.partition.deadline();
+        bench.partition.skip_to(Offset(4));
+        assert_eq!(bench.fetch("b"), [(4, 5, 1)]);
+        bench.acknowledge("b", 4, 5, &[Accept]).unwrap();
+        bench.acknowledge("a", 0, 1, &[Accept]).unwrap();
+        bench.pass(29);
+        assert_eq!(bench.start(), 4);
+        assert_eq!(bench.partition.deadline(), deadline);
+        if is_session_closed {
+            assert!(bench.partition.release_all(&"a".into(), POLICY).is_none());
+        } else {
+            bench.pass(1);
+        }
+        assert_eq!(bench.start(), 6);
+    }
 }
 
 #[test]
