@@ -17,6 +17,8 @@ mod apis;
 #[cfg(feature = "apis")]
 mod bounded;
 mod catalog;
+#[cfg(feature = "apis")]
+pub mod messages;
 mod need;
 mod plan;
 mod session;

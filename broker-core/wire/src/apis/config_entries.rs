@@ -1,8 +1,8 @@
 //! The entries of DescribeConfigs: each config with its value, where that comes from, and the values that it hides.
 
 use broker_core::config::{
-    BrokerConfig, BrokerConfigs, ConfiguredTopic, DynamicKey, GroupConfig, INERT_TOPIC_KEYS, Setting, SettingType,
-    TOPIC_SYNONYMS, TopicConfig, TopicSettings,
+    BrokerConfig, BrokerConfigs, ConfiguredTopic, Difference, DynamicKey, GroupConfig, INERT_TOPIC_KEYS, Setting,
+    SettingType, ShareGroupConfig, TOPIC_SYNONYMS, TopicConfig, TopicSettings,
 };
 use broker_core::types::{NodeId, TopicName};
 use kafka_protocol::messages::describe_configs_response::{
@@ -180,30 +180,48 @@ impl<'a> Sources<'a> {
 }
 
 /// The configs of a group. Kafka calls one that comes from the broker's file a default.
-pub(super) fn of_group(group: GroupConfig, broker: &BrokerConfig) -> Vec<Entry> {
-    let configs = [
+pub(super) fn of_group(group: GroupConfig, overrides: &[(String, String)], broker: &BrokerConfig) -> Vec<Entry> {
+    let millis = |key, set: Option<u64>, default: u64| {
         (
+            plain_entry(key, &set.unwrap_or(default).to_string(), INT),
+            set.is_some(),
+        )
+    };
+    let mut entries = vec![
+        millis(
             GroupConfig::SESSION_TIMEOUT,
             group.session_timeout_ms,
-            group.session_timeout(broker),
+            broker.group_consumer_session_timeout_ms,
         ),
-        (
+        millis(
             GroupConfig::HEARTBEAT_INTERVAL,
             group.heartbeat_interval_ms,
-            group.heartbeat_interval(broker),
+            broker.group_consumer_heartbeat_interval_ms,
         ),
     ];
-    let entries = configs.map(|(key, own, in_effect)| {
-        let (value, source) = (
-            in_effect.as_millis().to_string(),
-            own.map_or(DEFAULT, |_| DYNAMIC_GROUP),
-        );
-        with_synonyms(
-            plain_entry(key, &value, INT),
-            vec![synonym(key, Some(text(&value)), source)],
-        )
-    });
-    entries.into()
+    if broker.version.has(Difference::AssignmentInterval) {
+        entries.push(millis(
+            GroupConfig::ASSIGNMENT_INTERVAL,
+            GroupConfig::assignment_interval_ms(overrides),
+            broker.group_consumer_assignment_interval_ms,
+        ));
+    }
+    if broker.version.has(Difference::ShareGroups) {
+        let in_effect = values(&ShareGroupConfig::of(broker, overrides));
+        for setting in ShareGroupConfig::SETTINGS {
+            let mut entry = entry(setting, &in_effect[setting.key]);
+            if entry.config_type == LONG {
+                entry.config_type = INT;
+            }
+            entries.push((entry, overrides.iter().any(|(key, _)| key == setting.key)));
+        }
+    }
+    let with_source = |(entry, is_set): (Entry, bool)| {
+        let source = if is_set { DYNAMIC_GROUP } else { DEFAULT };
+        let synonyms = vec![synonym(&entry.name, entry.value.clone(), source)];
+        with_synonyms(entry, synonyms)
+    };
+    entries.into_iter().map(with_source).collect()
 }
 
 /// A struct of settings as JSON, which has Kafka's keys.

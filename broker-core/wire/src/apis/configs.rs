@@ -111,7 +111,7 @@ pub(super) fn describe(
                         (TOPIC, Err(_)) if !name.is_legal() => Err((ErrorCode::InvalidTopic, None)),
                         (_, Err(error)) => Err((*error, None)),
                         (GROUP, Ok(_)) if name.0.is_empty() => Err(invalid("A group's name must not be empty.")),
-                        (GROUP, Ok(_)) => Ok(of_group(answer.group_config, cx.config)),
+                        (GROUP, Ok(settings)) => Ok(of_group(answer.group_config, &settings.overrides, cx.config)),
                         (_, Ok(_)) => named_broker(call, &name.0).map(|broker| sources(broker).of_broker()),
                     }
                 }

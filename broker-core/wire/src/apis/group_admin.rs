@@ -13,7 +13,7 @@ use super::convert::{GROUP_OPERATIONS, by_topic, dedup, error_text, operations, 
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 /// The core does not know where a client connects from.
-const CLIENT_HOST: &str = "/127.0.0.1";
+pub(super) const CLIENT_HOST: &str = "/127.0.0.1";
 
 pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> Plan<kafka::ListGroupsResponse> {
     if asked.states_filter.len() + asked.types_filter.len() > MAX_KEYS {
@@ -26,7 +26,11 @@ pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> 
             filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
         };
         let groups = answer.groups.iter().filter_map(|group| {
-            let kind = if group.epochs.is_some() { "consumer" } else { "classic" };
+            let kind = match group.epochs {
+                None => "classic",
+                Some(_) if group.is_share() => "share",
+                Some(_) => "consumer",
+            };
             (passes(&states, group.state) && passes(&types, kind)).then(|| {
                 ListedGroup::default()
                     .with_group_id(text(&group.id).into())
@@ -59,7 +63,7 @@ fn of_protocol(answer: core::DescribeGroupsResponse, is_consumer: bool) -> Resul
         .ok_or(ErrorCode::GroupIdNotFound)
 }
 
-fn message(id: &GroupId, error: ErrorCode) -> Option<StrBytes> {
+pub(super) fn message(id: &GroupId, error: ErrorCode) -> Option<StrBytes> {
     (error == ErrorCode::GroupIdNotFound).then(|| error_text(&format!("Group {} not found.", id.as_str())))?
 }
 

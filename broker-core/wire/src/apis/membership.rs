@@ -32,6 +32,10 @@ pub(super) fn find_coordinator(
     let request = |key: &str| match asked.key_type {
         0 => Some(core::FindCoordinatorRequest::of_group(key.into())),
         1 => Some(core::FindCoordinatorRequest::of_transaction(key.into())),
+        2 if call.version >= 6 => Some(core::FindCoordinatorRequest {
+            group: key.into(),
+            key_type: core::CoordinatorType::Share,
+        }),
         _ => None,
     };
     let requests: Vec<_> = keys.iter().filter_map(|key| request(key)).collect();
@@ -55,7 +59,7 @@ pub(super) fn find_coordinator(
                 Some(answer) => none.with_error_code(answer.error as i16).with_error_message(None),
                 None => none
                     .with_error_code(ErrorCode::InvalidRequest as i16)
-                    .with_error_message(Some(text("Trial has no share groups."))),
+                    .with_error_message(None),
             }
         });
         if call.version >= 4 {

@@ -17,6 +17,9 @@ mod produce;
 mod quotas;
 mod reassignments;
 mod sasl;
+mod share_fetch;
+mod share_groups;
+mod share_state;
 mod topics;
 mod transaction_admin;
 mod transactions;
@@ -128,6 +131,18 @@ apis! {
     ConsumerGroupDescribe 0..=1 => group_admin::describe_consumer,
     ListConfigResources 0..=1 => configs::list_resources,
     DescribeTopicPartitions 0..=0 => metadata::describe_topic_partitions,
+    ShareGroupHeartbeat => share_groups::heartbeat,
+    ShareGroupDescribe => share_groups::describe,
+    ShareFetch => share_fetch::fetch,
+    ShareAcknowledge => share_fetch::acknowledge,
+    InitializeShareGroupState => share_state::initialize,
+    ReadShareGroupState => share_state::read,
+    WriteShareGroupState => share_state::write,
+    DeleteShareGroupState => share_state::delete,
+    ReadShareGroupStateSummary => share_state::read_summary,
+    DescribeShareGroupOffsets => share_groups::describe_offsets,
+    AlterShareGroupOffsets => share_groups::alter_offsets,
+    DeleteShareGroupOffsets => share_groups::delete_offsets,
 }
 
 /// Plans the response to a frame, and notes its `client.id`.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use broker_core::broker::{Broker, Roles, Server};
-use broker_core::config::{BrokerConfig, Quirks};
+use broker_core::config::{BrokerConfig, KafkaVersion, Quirks};
 use broker_core::disk::{DiskOp, DiskReply, FileName};
 use broker_core::machine::{CloseReason, ConnectionId, Input, Instant, Machine, Now, Output, ReplyTo};
 use broker_core::protocol as core;
@@ -75,7 +75,10 @@ impl Host {
             group_initial_rebalance_delay_ms: 0,
             controller_quorum_append_linger_ms: 0,
             group_coordinator_append_linger_ms: 0,
-            ..BrokerConfig::default()
+            share_coordinator_state_topic_num_partitions: 1,
+            share_coordinator_state_topic_replication_factor: 1,
+            share_coordinator_state_topic_min_isr: 1,
+            ..BrokerConfig::of(KafkaVersion::LATEST)
         };
         let listeners = [Listener::Broker, Listener::Controller].map(|of| (of, endpoint(BROKER, 9092 + of as u16)));
         let server = Server {

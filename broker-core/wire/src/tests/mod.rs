@@ -19,6 +19,7 @@ mod offsets_topic;
 mod pipelining;
 mod quotas;
 mod requests;
+mod share_groups;
 mod transactions;
 mod versions;
 

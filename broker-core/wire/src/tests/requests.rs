@@ -24,6 +24,8 @@ pub struct Names {
     pub modern: String,
     /// A group that only has offsets.
     pub idle: String,
+    /// A share group without members. A share session holds offset 0 of partition 0.
+    pub share: String,
     /// Producer 0 in epoch 0. Its open transaction has a record in partition 1, and may commit offsets.
     pub transactional_id: String,
 }
@@ -34,7 +36,7 @@ pub struct Sample {
     pub decode: fn(i16, Bytes) -> Box<dyn Debug>,
 }
 
-fn sample<Q: Request<Response: Debug + 'static>>(version: i16, request: Q) -> Sample {
+pub fn sample<Q: Request<Response: Debug + 'static>>(version: i16, request: Q) -> Sample {
     Sample {
         frame: frame(version, &request),
         decode: |version, frame| Box::new(decode::<Q::Response>(version, frame)),
@@ -63,6 +65,7 @@ impl Host {
             generation: -1,
             modern: "modern".into(),
             idle: "idle".into(),
+            share: "queue".into(),
             transactional_id: "payer".into(),
         };
         names.topic_id = host.call(7, &names.create_topics()).topics[0].topic_id;
@@ -82,6 +85,7 @@ impl Host {
         assert!(initialized);
         host.call(12, &names.produce_in_transaction(12, 1));
         host.call(4, &names.add_offsets());
+        host.populate_share_group(&names);
         (host, names)
     }
 }
@@ -98,6 +102,7 @@ impl Names {
             generation: 5,
             modern: String::new(),
             idle: "nobody".into(),
+            share: "nobody".into(),
             transactional_id: "nobody".into(),
         }
     }
@@ -493,7 +498,9 @@ impl Names {
                 transactional_ids: vec![name(&self.transactional_id)],
             }),
             ApiKey::ListTransactions => sample(v, ListTransactionsRequest::default()),
-            other => panic!("{other:?} is served, and needs a sample"),
+            other => self
+                .share_sample(other, v)
+                .unwrap_or_else(|| panic!("{other:?} is served, and needs a sample")),
         }
     }
 }

@@ -94,6 +94,13 @@ fn every_version_succeeds() {
             (ApiKey::ConsumerGroupDescribe, _) => "topic_name: \"orders\", partitions: [0, 1]",
             (ApiKey::ElectLeaders, _) => "partition_id: 0, error_code: 84,",
             (ApiKey::UnregisterBroker, _) => "error_code: 102,",
+            (ApiKey::ShareGroupHeartbeat, _) => "heartbeat_interval_ms: 5000,",
+            (ApiKey::ShareGroupDescribe, _) => "group_state: \"Empty\"",
+            (ApiKey::ShareFetch, _) => "first_offset: 1, last_offset: 1, delivery_count: 1",
+            (
+                ApiKey::ReadShareGroupState | ApiKey::ReadShareGroupStateSummary | ApiKey::DescribeShareGroupOffsets,
+                _,
+            ) => "start_offset: 0,",
             _ => "error_code: 0,",
         };
         assert!(shown.contains(expected), "{api:?} {version}: {shown}");
@@ -133,6 +140,12 @@ fn every_version_reports_what_does_not_exist() {
             (ApiKey::DescribeClientQuotas | ApiKey::AlterClientQuotas | ApiKey::DescribeUserScramCredentials, _) => {
                 E::None
             }
+            (ApiKey::ShareGroupHeartbeat | ApiKey::DescribeShareGroupOffsets, _) => E::None,
+            (ApiKey::ShareGroupDescribe | ApiKey::DeleteShareGroupOffsets, _) => E::GroupIdNotFound,
+            (ApiKey::ShareFetch, _) => E::UnknownTopicId,
+            // Kafka looks for the state before it looks for the topic.
+            (ApiKey::ReadShareGroupState | ApiKey::WriteShareGroupState, _) => E::InvalidRequest,
+            (ApiKey::ShareAcknowledge, _) => E::ShareSessionNotFound,
             _ => E::UnknownTopicOrPartition,
         };
         let expected = Vec::from_iter((!expected.is_ok()).then_some(expected as i16));
