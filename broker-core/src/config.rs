@@ -757,6 +757,17 @@ pub enum IsolationLevel {
     ReadCommitted,
 }
 
+/// How the application of a share consumer acknowledges records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AcknowledgementMode {
+    /// The next poll or commit accepts all records of the last poll.
+    Implicit,
+    /// The application acknowledges each record before it polls again.
+    Explicit,
+}
+
 config! {
     /// Settings of a consumer.
     #[derive(Eq)]
@@ -794,6 +805,10 @@ config! {
         default_api_timeout_ms: u64 = 60_000, "default.api.timeout.ms";
         /// The most records that one poll returns.
         max_poll_records: u32 = 500, "max.poll.records";
+        /// In a share group: whether the next poll or commit accepts all records, or the application acknowledges each.
+        share_acknowledgement_mode: AcknowledgementMode = AcknowledgementMode::Implicit, "share.acknowledgement.mode";
+        /// In a share group: whether a fetch acquires whole batches, or at most `max.poll.records`.
+        share_acquire_mode: AcquireMode = AcquireMode::BatchOptimized, "share.acquire.mode";
         /// The bytes that end a broker's wait for more in a fetch.
         fetch_min_bytes: u32 = 1, "fetch.min.bytes";
         /// The most bytes of one fetch.

@@ -1,6 +1,6 @@
-//! Client cores: what a producer and a consumer library do between the application and the sockets.
+//! Client cores: what a producer, a consumer and a share consumer do between the application and the sockets.
 //!
-//! Both stand on a private pair of modules: `network` (what is unanswered on each connection, timeouts, back-off) and
+//! All stand on a private pair of modules: `network` (what is unanswered on each connection, timeouts, back-off) and
 //! `metadata` (who leads what, and when to ask again).
 
 /// Lends time, randomness and the way out of a client, field by field.
@@ -21,6 +21,7 @@ pub mod consumer;
 mod metadata;
 mod network;
 pub mod producer;
+pub mod share;
 
 pub use consumer::Consumer;
 pub use producer::Producer;

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use serde::de::{DeserializeOwned, IntoDeserializer};
 
 use super::{
-    AcksSetting, AutoOffsetReset, CleanupPolicy, GroupProtocol, IsolationLevel, Limit, MigrationPolicy, Partitioner,
-    Ratio, ReplicaSelector, TopicCompression,
+    AcknowledgementMode, AcksSetting, AcquireMode, AutoOffsetReset, CleanupPolicy, GroupProtocol, IsolationLevel,
+    Limit, MigrationPolicy, Partitioner, Ratio, ReplicaSelector, TopicCompression,
 };
 use crate::types::{Compression, TimestampType};
 
@@ -138,6 +138,14 @@ impl Typed for AcksSetting {
 
 impl Typed for MigrationPolicy {
     const TYPE: SettingType = SettingType::Word(&["disabled", "downgrade", "upgrade", "bidirectional"]);
+}
+
+impl Typed for AcknowledgementMode {
+    const TYPE: SettingType = SettingType::Word(&["implicit", "explicit"]);
+}
+
+impl Typed for AcquireMode {
+    const TYPE: SettingType = SettingType::Word(&["batch_optimized", "record_limit"]);
 }
 
 impl Typed for GroupProtocol {

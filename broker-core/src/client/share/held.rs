@@ -1,0 +1,216 @@
+//! The records that a share consumer holds, from the fetch that acquires them to their acknowledgement.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::mem;
+
+use super::acknowledgements::{Acknowledgements, batch};
+use super::output::{ShareError, ShareRecord};
+use crate::client::consumer::ConsumerRecord;
+use crate::protocol::{
+    AcknowledgeType, AcknowledgementBatch, AcquiredRecords, Codecs, Record, RecordBatch, ShareFetchPartitionResponse,
+};
+use crate::sorted::SortedMap;
+use crate::types::{NodeId, Offset, TopicPartition};
+
+/// A partition, and the leader that has its locks. No other broker can take their acknowledgements.
+pub(super) type Source = (NodeId, TopicPartition);
+
+type Records = BTreeMap<(TopicPartition, Offset), (NodeId, ShareRecord)>;
+
+#[derive(Default)]
+pub(super) struct Held {
+    /// Acquired, and not yet returned by a poll. Their locks are already running.
+    buffer: VecDeque<Fetched>,
+    /// Returned by the last poll.
+    delivered: Records,
+    /// Invariant: each of their records is in `delivered`.
+    acknowledged: SortedMap<Source, Acknowledgements>,
+    /// Their renewals are on the way.
+    renewing: Records,
+    /// The next poll returns these again.
+    renewed: Records,
+}
+
+/// The acquired records of one batch, and the offsets around them that have none.
+struct Fetched {
+    source: Source,
+    records: Vec<ShareRecord>,
+    skipped: Vec<AcknowledgementBatch>,
+}
+
+impl Held {
+    /// Buffers the acquired records of a response. Returns false if a batch is corrupt, which Java rejects as a whole.
+    pub fn add(&mut self, leader: NodeId, response: ShareFetchPartitionResponse, codecs: Codecs) -> bool {
+        let source = (leader, response.partition);
+        let mut unseen = Unseen(response.acquired.into());
+        let mut is_intact = true;
+        for batch in response.records.iter().filter(|batch| !batch.is_control()) {
+            let mut fetched = Fetched {
+                source,
+                records: Vec::new(),
+                skipped: Vec::new(),
+            };
+            let records = decode(batch, codecs).unwrap_or_else(|| {
+                is_intact = false;
+                unseen.skip_below(batch.base_offset(), AcknowledgeType::Gap, &mut fetched.skipped);
+                unseen.skip_below(batch.next_offset(), AcknowledgeType::Reject, &mut fetched.skipped);
+                Vec::new()
+            });
+            for record in records {
+                unseen.skip_below(record.offset, AcknowledgeType::Gap, &mut fetched.skipped);
+                let Some(delivery_count) = unseen.take(record.offset) else {
+                    continue;
+                };
+                let record = ConsumerRecord {
+                    partition: response.partition,
+                    leader_epoch: batch.leader_epoch(),
+                    timestamp_type: batch.timestamp_type(),
+                    record,
+                };
+                fetched.records.push(ShareRecord {
+                    record,
+                    delivery_count,
+                    is_renewed: false,
+                });
+            }
+            self.push(fetched);
+        }
+        let mut skipped = Vec::new();
+        unseen.skip_below(Offset(i64::MAX), AcknowledgeType::Gap, &mut skipped);
+        self.push(Fetched {
+            source,
+            records: Vec::new(),
+            skipped,
+        });
+        is_intact
+    }
+
+    fn push(&mut self, fetched: Fetched) {
+        if !fetched.records.is_empty() || !fetched.skipped.is_empty() {
+            self.buffer.push_back(fetched);
+        }
+    }
+
+    /// Whether [`Held::deliver`] has anything to do.
+    pub fn can_deliver(&self) -> bool {
+        !self.renewed.is_empty() || self.renewing.is_empty() && !self.buffer.is_empty()
+    }
+
+    pub fn is_renewing(&self) -> bool {
+        !self.renewing.is_empty()
+    }
+
+    /// The records of a poll: the renewed ones alone while there are renewals, or else whole batches up to `limit`.
+    pub fn deliver(&mut self, limit: usize) -> Vec<ShareRecord> {
+        let mut records = mem::take(&mut self.renewed);
+        if records.is_empty() && self.renewing.is_empty() {
+            while let Some(fetched) = self.buffer.pop_front() {
+                if records.len() >= limit && !fetched.records.is_empty() {
+                    self.buffer.push_front(fetched);
+                    break;
+                }
+                let (leader, partition) = fetched.source;
+                for record in fetched.records {
+                    records.insert((partition, record.record.record.offset), (leader, record));
+                }
+                if !fetched.skipped.is_empty() {
+                    self.acknowledged
+                        .entry(fetched.source)
+                        .or_default()
+                        .skipped
+                        .extend(fetched.skipped);
+                }
+            }
+        }
+        let returned = records.values().map(|(_, record)| record.clone()).collect();
+        self.delivered.extend(records);
+        returned
+    }
+
+    pub fn acknowledge(
+        &mut self,
+        partition: TopicPartition,
+        offset: Offset,
+        kind: AcknowledgeType,
+    ) -> Result<(), ShareError> {
+        let (leader, _) = self.delivered.get(&(partition, offset)).ok_or(ShareError::NotHeld)?;
+        self.acknowledged
+            .entry((*leader, partition))
+            .or_default()
+            .records
+            .insert(offset, kind);
+        Ok(())
+    }
+
+    pub fn accept_all(&mut self) {
+        for ((partition, offset), (leader, _)) in &self.delivered {
+            let acknowledgements = self.acknowledged.entry((*leader, *partition)).or_default();
+            acknowledgements.records.insert(*offset, AcknowledgeType::Accept);
+        }
+    }
+
+    pub fn is_acknowledged(&self) -> bool {
+        let counts = self.acknowledged.values().map(|partition| partition.records.len());
+        counts.sum::<usize>() == self.delivered.len()
+    }
+
+    /// Makes the acknowledgements so far final.
+    pub fn take_acknowledged(&mut self) -> SortedMap<Source, Acknowledgements> {
+        for ((_, partition), acknowledgements) in &self.acknowledged {
+            for (offset, kind) in &acknowledgements.records {
+                let record = self.delivered.remove_entry(&(*partition, *offset));
+                self.renewing.extend(record.filter(|_| *kind == AcknowledgeType::Renew));
+            }
+        }
+        mem::take(&mut self.acknowledged)
+    }
+
+    /// Acknowledgements have ended. A record whose renewal has failed is forgotten.
+    pub fn completed(&mut self, partition: TopicPartition, acknowledgements: &Acknowledgements, is_ok: bool) {
+        for offset in acknowledgements.records.keys() {
+            if let Some((leader, mut record)) = self.renewing.remove(&(partition, *offset))
+                && is_ok
+            {
+                record.is_renewed = true;
+                self.renewed.insert((partition, *offset), (leader, record));
+            }
+        }
+    }
+}
+
+fn decode(batch: &RecordBatch, codecs: Codecs) -> Option<Vec<Record>> {
+    if !batch.is_intact() {
+        return None;
+    }
+    let plain = batch.decompressed(codecs).ok()?;
+    plain.records().map(Result::ok).collect()
+}
+
+/// The acquired offsets that the records of a response have not reached yet.
+struct Unseen(VecDeque<AcquiredRecords>);
+
+impl Unseen {
+    fn skip_below(&mut self, end: Offset, kind: AcknowledgeType, skipped: &mut Vec<AcknowledgementBatch>) {
+        while let Some(range) = self.0.front().filter(|range| range.first_offset < end) {
+            let last = range.last_offset.min(Offset(end.0 - 1));
+            skipped.push(batch(range.first_offset, last, kind));
+            self.pass(last);
+        }
+    }
+
+    /// The delivery count of `offset`, if it is the next acquired one.
+    fn take(&mut self, offset: Offset) -> Option<u16> {
+        let range = self.0.front().filter(|range| range.first_offset == offset)?;
+        let delivery_count = range.delivery_count.unsigned_abs();
+        self.pass(offset);
+        Some(delivery_count)
+    }
+
+    fn pass(&mut self, offset: Offset) {
+        match self.0.front_mut() {
+            Some(range) if offset < range.last_offset => range.first_offset = offset.next(),
+            _ => drop(self.0.pop_front()),
+        }
+    }
+}

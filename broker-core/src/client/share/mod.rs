@@ -1,0 +1,377 @@
+//! The share consumer: a member of a share group, which acquires records and acknowledges them one by one (KIP-932).
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::backoff::Backoff;
+use crate::client::metadata::Metadata;
+use crate::client::network::{Network, Reply};
+use crate::config::{AcknowledgementMode, ConsumerConfig, millis};
+use crate::machine::{Input, Instant, Machine, Now, Outbox, Output, earliest};
+use crate::protocol::{AcknowledgeType, Codecs, ErrorCode};
+use crate::random::Random;
+use crate::sorted::SortedMap;
+use crate::types::{ClientId, Endpoint, GroupId, NodeId, Offset, Timestamp, TopicId, TopicName, TopicPartition};
+
+mod acknowledgements;
+mod held;
+mod membership;
+mod output;
+mod requests;
+mod responses;
+mod session;
+
+use acknowledgements::Acknowledgements;
+use held::{Held, Source};
+use membership::Membership;
+pub use output::{ShareError, ShareNotice, ShareRecord};
+use session::{Pending, Sending, Session};
+
+/// How many requests to one broker may be unanswered (a constant of the Java consumer).
+const MAX_IN_FLIGHT: usize = 100;
+/// How long Java's `close()` waits for the brokers.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A share consumer: the semantics of Java's `KafkaShareConsumer` without its threads.
+///
+/// A poll of the application is [`ShareConsumer::begin_poll`], and then [`ShareConsumer::continue_poll`] whenever
+/// [`ShareConsumer::has_news`], until there are records or the time is over. After each call, and after
+/// [`Machine::handle`], drain [`Machine::poll`] and [`ShareConsumer::next_notice`], and ask [`Machine::deadline`].
+///
+/// The consumer fetches from a poll that finds no records until the first broker delivers some. What other brokers
+/// deliver then waits for the next poll, with its locks running. Each broker has one request at a time, so a commit
+/// waits for a fetch that is parked there, and no fetch is sent while a commit is under way.
+pub struct ShareConsumer {
+    config: ConsumerConfig,
+    codecs: Codecs,
+    rng: Random,
+    out: Outbox,
+    network: Network<Asked>,
+    metadata: Metadata,
+    retry_backoff: Backoff,
+    membership: Membership,
+    sessions: SortedMap<NodeId, Session>,
+    held: Held,
+    /// The names of all topics that it has fetched from, deleted ones too.
+    names: SortedMap<TopicId, TopicName>,
+    wants_records: bool,
+    /// In `record_limit` mode, the one broker whose fetch may acquire records.
+    fetching_from: Option<NodeId>,
+    /// The first error of the last synchronous commit.
+    commit_error: Option<ErrorCode>,
+    /// What the next poll fails with.
+    poll_error: Option<ErrorCode>,
+    notices: VecDeque<ShareNotice>,
+    life: Life,
+    /// What the wall clock shows at this input or call.
+    wall: Timestamp,
+    /// When something that waits for nothing but time comes due.
+    wake: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Life {
+    Open,
+    Closing { until: Instant },
+    Closed,
+}
+
+/// What an unanswered request is for.
+#[derive(Clone, Copy)]
+enum Asked {
+    Metadata,
+    Membership,
+    Session(NodeId),
+}
+
+impl ShareConsumer {
+    /// A consumer in `group` that knows the cluster by `bootstrap`.
+    #[must_use]
+    pub fn new(group: GroupId, config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, mut rng: Random) -> Self {
+        let retry_backoff = Backoff {
+            initial: millis(config.retry_backoff_ms),
+            max: millis(config.retry_backoff_max_ms),
+        };
+        let reconnect = Backoff {
+            initial: millis(config.reconnect_backoff_ms),
+            max: millis(config.reconnect_backoff_max_ms),
+        };
+        let mut out = Outbox::with_set_up_timeout(
+            millis(config.socket_connection_setup_timeout_ms),
+            millis(config.socket_connection_setup_timeout_max_ms),
+        )
+        .with_client_id(ClientId::from(config.client_id.as_deref().unwrap_or("consumer")));
+        let max_age = millis(config.metadata_max_age_ms);
+        let max_idle = millis(config.connections_max_idle_ms);
+        ShareConsumer {
+            network: Network::new(millis(config.request_timeout_ms), max_idle, reconnect, MAX_IN_FLIGHT),
+            metadata: Metadata::new(
+                &mut out,
+                bootstrap,
+                max_age,
+                retry_backoff,
+                config.allow_auto_create_topics,
+            ),
+            membership: Membership::new(group, &mut rng),
+            config,
+            codecs: Codecs::NONE,
+            rng,
+            out,
+            retry_backoff,
+            sessions: SortedMap::new(),
+            held: Held::default(),
+            names: SortedMap::new(),
+            wants_records: false,
+            fetching_from: None,
+            commit_error: None,
+            poll_error: None,
+            notices: VecDeque::new(),
+            life: Life::Open,
+            wall: Timestamp::NONE,
+            wake: None,
+        }
+    }
+
+    /// Adds the host's codecs, without which the consumer cannot read compressed records.
+    #[must_use]
+    pub fn with_codecs(mut self, codecs: Codecs) -> ShareConsumer {
+        self.codecs = codecs;
+        self
+    }
+
+    /// Replaces the subscription. The next poll joins the group; an empty subscription leaves it.
+    pub fn subscribe(&mut self, now: Now, topics: Vec<TopicName>) {
+        let now = self.note(now);
+        self.metadata.retain(|name| topics.contains(name));
+        topics.iter().for_each(|name| self.metadata.want(name));
+        self.membership.subscribe(topics);
+        self.pump(now);
+    }
+
+    /// Sends the acknowledgements of the last poll, and returns the records that are at hand, or starts to fetch.
+    ///
+    /// # Errors
+    /// As Java's `poll` throws.
+    pub fn begin_poll(&mut self, now: Now) -> Result<Vec<ShareRecord>, ShareError> {
+        let now = self.note(now);
+        self.accept_implicitly();
+        if !self.held.is_acknowledged() {
+            return Err(ShareError::Unacknowledged);
+        }
+        if self.membership.topics.is_empty() {
+            return Err(ShareError::NotSubscribed);
+        }
+        let acknowledged = self.held.take_acknowledged();
+        let result = self.deliver(now);
+        if result
+            .as_ref()
+            .is_ok_and(|records| records.is_empty() || self.held.is_renewing())
+        {
+            self.wants_records = true;
+            self.enqueue(now, acknowledged, Sending::Piggyback);
+        } else {
+            self.enqueue(now, acknowledged, Sending::Async);
+        }
+        self.pump(now);
+        result
+    }
+
+    /// Whether a poll that is waiting should call [`ShareConsumer::continue_poll`].
+    #[must_use]
+    pub fn has_news(&self) -> bool {
+        self.held.can_deliver() || self.poll_error.is_some() || self.membership.failure().is_some()
+    }
+
+    /// The records that have arrived for a poll that is waiting.
+    ///
+    /// # Errors
+    /// [`ShareError::Broker`] or [`ShareError::Group`].
+    pub fn continue_poll(&mut self, now: Now) -> Result<Vec<ShareRecord>, ShareError> {
+        let now = self.note(now);
+        let result = self.deliver(now);
+        self.pump(now);
+        result
+    }
+
+    /// Acknowledges a record of the last poll. The next poll or commit sends that; until then it can be changed.
+    ///
+    /// # Errors
+    /// [`ShareError::Implicit`] or [`ShareError::NotHeld`].
+    pub fn acknowledge(
+        &mut self,
+        partition: TopicPartition,
+        offset: Offset,
+        kind: AcknowledgeType,
+    ) -> Result<(), ShareError> {
+        if self.config.share_acknowledgement_mode == AcknowledgementMode::Implicit {
+            return Err(ShareError::Implicit);
+        }
+        self.held.acknowledge(partition, offset, kind)
+    }
+
+    /// Sends the acknowledgements so far. [`ShareConsumer::commit_result`] tells when they have ended.
+    pub fn commit_sync(&mut self, now: Now) {
+        self.commit_error = None;
+        self.commit(now, Sending::Sync);
+    }
+
+    /// Sends the acknowledgements so far. Only a notice tells their result.
+    pub fn commit_async(&mut self, now: Now) {
+        self.commit(now, Sending::Async);
+    }
+
+    /// Success or the first error of the last [`ShareConsumer::commit_sync`]; `None` while it is under way.
+    #[must_use]
+    pub fn commit_result(&self) -> Option<ErrorCode> {
+        let is_under_way = self.sessions.values().any(|session| session.has(Sending::Sync));
+        (!is_under_way).then(|| self.commit_error.unwrap_or(ErrorCode::None))
+    }
+
+    /// Sends the explicit acknowledgements so far, closes the sessions, which releases all other records, and leaves
+    /// the group. Unlike a poll, it accepts nothing implicitly.
+    pub fn close(&mut self, now: Now) {
+        let now = self.note(now);
+        if self.life == Life::Open {
+            self.life = Life::Closing {
+                until: now + CLOSE_TIMEOUT,
+            };
+            let acknowledged = self.held.take_acknowledged();
+            self.enqueue(now, acknowledged, Sending::Piggyback);
+            self.pump(now);
+        }
+    }
+
+    /// Whether [`ShareConsumer::close`] has ended.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.life == Life::Closed
+    }
+
+    /// The name of a topic from which it has records.
+    #[must_use]
+    pub fn topic_name(&self, topic: TopicId) -> Option<&TopicName> {
+        self.names.get(&topic)
+    }
+
+    /// The next notice.
+    pub fn next_notice(&mut self) -> Option<ShareNotice> {
+        self.notices.pop_front()
+    }
+
+    fn deliver(&mut self, now: Instant) -> Result<Vec<ShareRecord>, ShareError> {
+        if let Some(error) = self.membership.failure() {
+            return Err(ShareError::Group(error));
+        }
+        self.membership.polled(now + millis(self.config.max_poll_interval_ms));
+        if let Some(error) = self.poll_error.take() {
+            return Err(ShareError::Broker(error));
+        }
+        let records = self.held.deliver(self.config.max_poll_records.max(1) as usize);
+        if records.is_empty() {
+            let gaps = self.held.take_acknowledged();
+            self.enqueue(now, gaps, Sending::Async);
+        }
+        Ok(records)
+    }
+
+    fn commit(&mut self, now: Now, sending: Sending) {
+        let now = self.note(now);
+        self.accept_implicitly();
+        let acknowledged = self.held.take_acknowledged();
+        self.enqueue(now, acknowledged, sending);
+        self.pump(now);
+    }
+
+    fn accept_implicitly(&mut self) {
+        if self.config.share_acknowledgement_mode == AcknowledgementMode::Implicit {
+            self.held.accept_all();
+        }
+    }
+
+    fn enqueue(&mut self, now: Instant, acknowledged: SortedMap<Source, Acknowledgements>, sending: Sending) {
+        let deadline = now + millis(self.config.default_api_timeout_ms);
+        for ((leader, partition), acknowledgements) in acknowledged {
+            if !acknowledgements.records.is_empty() {
+                self.notices
+                    .push_back(ShareNotice::Acknowledged(partition, acknowledgements.offsets()));
+            }
+            let pending = Pending {
+                partition,
+                acknowledgements,
+                sending,
+                deadline,
+                failures: 0,
+            };
+            self.sessions.entry(leader).or_default().enqueue(pending);
+        }
+    }
+
+    fn complete(&mut self, pending: &Pending, error: ErrorCode) {
+        self.held
+            .completed(pending.partition, &pending.acknowledgements, error.is_ok());
+        if pending.sending == Sending::Sync && !error.is_ok() {
+            self.commit_error.get_or_insert(error);
+        }
+        let offsets = pending.acknowledgements.offsets();
+        if !offsets.is_empty() {
+            self.notices
+                .push_back(ShareNotice::Completed(pending.partition, offsets, error));
+        }
+    }
+
+    /// Keeps the wall clock's time for all that this input or call leads to, and returns the monotonic clock's.
+    fn note(&mut self, now: Now) -> Instant {
+        self.wall = now.wall;
+        now.monotonic
+    }
+}
+
+impl Machine for ShareConsumer {
+    fn handle(&mut self, now: Now, input: Input) {
+        if self.is_closed() {
+            return;
+        }
+        let now = self.note(now);
+        match input {
+            Input::Response { connection, id, body } => {
+                if let Some(peer) = self.out.peer(connection)
+                    && let Some((asked, body)) = self.network.answered(now, peer, id, body)
+                {
+                    self.replied(now, asked, Reply::Answer(body));
+                }
+            }
+            Input::Connected { connection } => {
+                if let Some(peer) = self.out.connected(connection) {
+                    self.network.connected(&mut context!(self, now), peer);
+                }
+            }
+            Input::Closed { connection, .. } => {
+                if let Some(peer) = self.out.closed(connection) {
+                    let lost = self.network.lost(&mut context!(self, now), peer);
+                    self.connection_lost(now, lost);
+                }
+            }
+            _ => {}
+        }
+        while let Some(lost) = self.network.expire(&mut context!(self, now)) {
+            self.connection_lost(now, lost);
+        }
+        self.pump(now);
+    }
+
+    fn poll(&mut self) -> Option<Output> {
+        self.out.poll()
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        if self.is_closed() {
+            return None;
+        }
+        let own = earliest([self.wake, self.network.deadline(), self.out.deadline()]);
+        earliest([
+            own,
+            self.metadata.asks_at(&self.network, self.metadata.refresh_at(), own),
+        ])
+    }
+}
