@@ -308,7 +308,7 @@ fn write_section(text: &mut String, table: &Value, section: &Section) {
                 }
             }
             (Type::Table(inner), Value::Table(_)) if !is_in_list => write_section(&mut body, value, inner),
-            (Type::Settings(_), Value::Table(settings)) if !is_in_list => {
+            (Type::Settings(_) | Type::GroupConfigs, Value::Table(settings)) if !is_in_list => {
                 body.extend(
                     settings
                         .iter()

@@ -11,6 +11,7 @@ mod producers;
 mod readers;
 mod retention;
 mod settings;
+mod share;
 mod timestamps;
 mod transactions;
 mod workers;
@@ -52,6 +53,7 @@ fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     lint.timestamps();
     lint.readers();
     lint.workers();
+    lint.share_groups();
     lint.transactions();
     lint.pipelines();
     lint.load();

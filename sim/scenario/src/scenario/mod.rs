@@ -18,6 +18,7 @@ mod expectation;
 mod failure;
 mod faults;
 mod filter;
+mod groups;
 mod hardware;
 mod hosts;
 mod injected;
@@ -52,6 +53,7 @@ mod security;
 mod seeds;
 mod serializers;
 mod service;
+mod share;
 mod surroundings;
 mod template;
 mod time;
@@ -87,6 +89,7 @@ pub use evidence::Evidence;
 pub use expectation::{Bounds, Expectation};
 pub use failure::Failure;
 pub use filter::Filter;
+pub use groups::GroupSettings;
 pub use hardware::{Hardware, Network};
 pub use injected::parse_fault;
 pub use invariants::Invariant;
@@ -108,6 +111,7 @@ pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
 pub use service::Service;
+pub use share::{OnFailure, ShareMember};
 pub use template::{Template, TemplateError};
 pub use time::Time;
 pub use topic::Topic;
@@ -223,7 +227,9 @@ section! {
         key("consumers", Tables(&consumers::CONSUMER), Value("[]"), "groups of identical consumers");
     workers: Vec<WorkerGroup> => tables(|table| Some(WorkerGroup::read(table, &topics)), |group| group.write(&topics)),
         key("workers", Tables(&workers::WORKER), Value("[]"),
-            "groups of identical simulated applications, which join a consumer group");
+            "groups of identical simulated applications, which join a consumer group or a share group");
+    groups: Vec<GroupSettings> => tables(|table| Some(GroupSettings::read(table)), GroupSettings::write),
+        key("groups", Tables(&groups::GROUP), Value("[]"), "group configs, set before the load begins");
     services: Vec<Service> => tables(|table| Some(Service::read(table)), Service::write),
         key("services", Tables(&service::SERVICE), Value("[]"),
             "simulated dependencies that workers call, such as a payment API. Real services go in `programs`");

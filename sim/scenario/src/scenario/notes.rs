@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use broker_core::config::AutoOffsetReset;
 
 use super::Scenario;
+use super::groups::OFFSET_RESET;
 use super::reading::USER_PROGRAMS;
 use super::sample::Sample;
 use super::validate::place;
@@ -214,12 +215,20 @@ fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
     let would_skip = |start| adds_partitions || first_send.is_some_and(|first| first <= start);
     let mut readers = scenario
         .readers()
-        .filter(|reader| reader.config.auto_offset_reset == AutoOffsetReset::Earliest);
+        .filter(|reader| !reader.is_share && reader.config.auto_offset_reset == AutoOffsetReset::Earliest);
     if readers.any(|reader| would_skip(reader.start) && is_unset(format!("{}.auto.offset.reset", reader.config_path))) {
         differences.push("`auto.offset.reset` is `earliest` (Kafka: `latest`)".to_owned());
     }
 
-    if has_faults && (0..scenario.workers.len()).any(|index| is_unset(format!("workers.{index}.commit"))) {
+    let mut sharing = scenario.workers.iter().filter(|workers| workers.is_share());
+    if sharing
+        .any(|workers| would_skip(workers.start) && scenario.group_setting(&workers.group, OFFSET_RESET).is_none())
+    {
+        differences.push("`share.auto.offset.reset` is `earliest` (Kafka: `latest`)".to_owned());
+    }
+
+    let mut committing = (0..scenario.workers.len()).filter(|index| !scenario.workers[*index].is_share());
+    if has_faults && committing.any(|index| is_unset(format!("workers.{index}.commit"))) {
         differences.push("workers commit after processing (Kafka: `enable.auto.commit`)".to_owned());
     }
     let deletes_topic = faults.any(|fault| fault.of_kind::<DeleteTopic>().is_some());

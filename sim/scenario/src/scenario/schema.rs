@@ -3,7 +3,7 @@
 //! It takes every file that the program takes. What names mean together, and numbers that text hides, it cannot see.
 //! Nothing is referred to by `$ref`: editors would lose the description that stands beside one.
 
-use broker_core::config::{Quirks, Setting, SettingType};
+use broker_core::config::{GroupConfig, Quirks, Setting, SettingType};
 use serde_json::{Map, Value, json};
 
 use super::keys::{INCLUDE, TOP};
@@ -191,6 +191,14 @@ fn of_type(takes: Type) -> Value {
             json!({ "type": "object", "properties": properties, "additionalProperties": false })
         }
         Type::Settings(settings) => of_settings(settings),
+        Type::GroupConfigs => {
+            let value = json!({ "type": ["string", "integer", "boolean"] });
+            let drawn = json!({ "anyOf": [value, chosen(&value), range(&value)] });
+            let properties: Map<String, Value> =
+                GroupConfig::keys().map(|key| (key.to_owned(), drawn.clone())).collect();
+            // Any other table is the first part of a key without quotes.
+            json!({ "type": "object", "properties": properties, "additionalProperties": { "type": "object" } })
+        }
         Type::Either(types) => {
             let types: Vec<Value> = types.iter().map(|one| of_type(*one)).collect();
             json!({ "anyOf": types })

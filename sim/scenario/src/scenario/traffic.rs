@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::{ConsumerConfig, ProducerConfig, TopicCompression};
 use broker_core::types::Compression;
 
+use super::groups::DEAD_LETTER_TOPIC;
 use super::{CommitMode, KeyStrategy, Keys, ProducerGroup, Scenario, Topic, Transactions};
 use crate::faults::create_partitions::CreatePartitions;
 
@@ -20,6 +21,8 @@ pub(super) struct Reader<'a> {
     pub name: &'a str,
     /// The consumer group that it is a member of.
     pub group: Option<&'a str>,
+    /// Whether that is a share group, in which several members read one partition.
+    pub is_share: bool,
     pub count: u32,
     pub topics: Vec<&'a Topic>,
     pub start: Duration,
@@ -96,6 +99,7 @@ impl Scenario {
             config_path: format!("consumers.{index}.config"),
             name: &group.name,
             group: None,
+            is_share: false,
             count: group.count,
             topics: self.topic(&group.topic).into_iter().collect(),
             start: group.start,
@@ -113,6 +117,7 @@ impl Scenario {
                 config_path: format!("workers.{index}.consumer"),
                 name: &group.name,
                 group: Some(&group.group),
+                is_share: group.is_share(),
                 count: group.count,
                 topics: group.subscription().filter_map(|name| self.topic(name)).collect(),
                 start: group.start,
@@ -149,10 +154,11 @@ impl Scenario {
         producers.filter(|group| group.highest_rate() > 0.0 && group.topics.contains(&topic.name))
     }
 
-    /// Whether workers write to a topic, at a rate that the settings do not tell.
+    /// Whether workers or dead letters write to a topic, at a rate that the settings do not tell.
     pub(super) fn is_output(&self, topic: &Topic) -> bool {
         let mut outputs = self.workers.iter().flat_map(|group| group.outputs());
-        outputs.any(|name| name == topic.name)
+        let mut dead_letters = self.groups.iter().filter_map(|group| group.get(DEAD_LETTER_TOPIC));
+        outputs.any(|name| name == topic.name) || dead_letters.any(|name| name == topic.name)
     }
 
     /// The most partitions that a topic can have during a trial.

@@ -1,10 +1,12 @@
 //! What must hold between the parts of a scenario: topologies are possible, names resolve, times fit.
 
+mod groups;
 mod measures;
 mod programs;
 mod quotas;
 mod rates;
 mod security;
+mod share;
 mod transactions;
 mod workers;
 mod zones;
@@ -48,6 +50,8 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.producers();
     judge.consumers();
     judge.workers();
+    judge.groups();
+    judge.share_workers();
     judge.transactions();
     judge.services();
     judge.programs();

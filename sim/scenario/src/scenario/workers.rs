@@ -1,18 +1,19 @@
-//! `[[workers]]`: application programs in a consumer group.
+//! `[[workers]]`: application programs in a consumer group or a share group.
 
 use core::time::Duration;
 
-use broker_core::config::{ConsumerConfig, IsolationLevel, ProducerConfig};
+use broker_core::config::{AcknowledgementMode, ConsumerConfig, IsolationLevel, ProducerConfig};
 use broker_core::topic_pattern::TopicPattern;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
+use super::share::{SHARE, ShareMember};
 use super::topic::Topic;
 use super::transactions::{self, Transactions};
 use super::worker_program::{CommitMode, WorkerProgram};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Rule, Settings, belongs};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{plain, section, settings, together};
+use crate::toml_file::section::{plain, section, settings, together, value};
 use crate::toml_file::settings::consumer_defaults;
 use crate::toml_file::writer::texts;
 
@@ -59,7 +60,14 @@ section! {
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     group: String => plain().or(name.clone()),
-        key("group", String, Words("their name"), "the consumer group");
+        key("group", String, Words("their name"), "the consumer group or share group");
+    share: Option<ShareMember> => value(
+        |value| Some(Some(ShareMember::read(&value.table()?))),
+        |share: &Option<ShareMember>| Some(share.as_ref()?.write().inline()),
+    ),
+        key("share", Table(&SHARE), Words("none: a consumer group"),
+            "makes them members of a share group: `share = {}`. They acknowledge explicitly by default, and `commit` \
+             says when they send the acknowledgements; `auto` sends them with the next poll");
     pattern: Option<String>,
         key("pattern", String, Words("none: it or `topics` must be given"),
             "a regular expression (RE2) over whole names of topics that they subscribe to, instead of `topics`: \
@@ -117,7 +125,7 @@ section! {
     stop: Option<Duration>,
         key("stop", Duration, Words("never"), "when they leave their group and end");
     /// [`WorkerGroup::consumer_of`] adds to them.
-    consumer: ConsumerConfig => settings(default_consumer(commit)),
+    consumer: ConsumerConfig => settings(default_consumer(commit, share.is_some())),
         key("consumer", Settings(&WORKER_CONSUMER_SETTINGS), Value("{ \"auto.offset.reset\" = \"earliest\" }"),
             "settings of their consumers; each static member has its number appended to `group.instance.id`, and \
              `transaction` defaults to `read_committed`");
@@ -127,6 +135,12 @@ section! {
 }
 
 impl WorkerGroup {
+    /// Whether their group is a share group.
+    #[must_use]
+    pub fn is_share(&self) -> bool {
+        self.share.is_some()
+    }
+
     /// The settings of the consumer of program `number`, from 1: with the group, an instance id of its own if they are
     /// static members, and auto-commit if that is how they commit.
     #[must_use]
@@ -167,8 +181,11 @@ impl WorkerGroup {
     }
 }
 
-fn default_consumer(commit: CommitMode) -> ConsumerConfig {
+fn default_consumer(commit: CommitMode, is_share: bool) -> ConsumerConfig {
     let mut config = consumer_defaults();
+    if is_share {
+        config.share_acknowledgement_mode = AcknowledgementMode::Explicit;
+    }
     if commit == CommitMode::Transaction {
         config.isolation_level = IsolationLevel::ReadCommitted;
     }

@@ -24,7 +24,7 @@ fn visit(value: &mut DeValue<'_>, takes: Type, problems: &mut Vec<Problem>) {
                 visit(choices.get_mut(), takes, problems);
             } else if let Some(section) = takes.section() {
                 join_keys(table, section, problems);
-            } else if takes.settings().is_some() {
+            } else if takes.settings().is_some() || matches!(takes, Type::GroupConfigs) {
                 for (key, value) in core::mem::take(table) {
                     insert(table, key, value, problems);
                 }

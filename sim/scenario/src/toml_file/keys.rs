@@ -127,6 +127,8 @@ pub enum Type {
     Settings(&'static Settings),
     /// One of several types, of which no two are numbers, tables or lists.
     Either(&'static [Type]),
+    /// A table of Kafka's group configs, which are kept as text for the cluster to parse.
+    GroupConfigs,
 }
 
 /// A form that strings have.
@@ -328,7 +330,7 @@ impl Type {
         self.items().is_none()
             && self.section().is_none()
             && self.settings().is_none()
-            && !matches!(self, Type::Strings)
+            && !matches!(self, Type::Strings | Type::GroupConfigs)
     }
 
     /// The settings of a table of them.
@@ -402,7 +404,7 @@ impl Display for Type {
             Type::NonEmptyTables(_) => f.write_str("list of tables, at least one"),
             Type::Counts => f.write_str("table of checks and whole numbers of at least 1"),
             Type::Strings => f.write_str("table of strings"),
-            Type::Settings(_) => f.write_str("table of Kafka's settings"),
+            Type::Settings(_) | Type::GroupConfigs => f.write_str("table of Kafka's settings"),
             Type::Either(_) => f.write_str(&one_of(self.choices())),
         }
     }

@@ -85,6 +85,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         producers: Vec::new(),
         consumers: Vec::new(),
         workers: Vec::new(),
+        groups: Vec::new(),
         services: Vec::new(),
         faults: Vec::new(),
         nemesis: None,

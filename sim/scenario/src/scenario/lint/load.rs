@@ -69,14 +69,19 @@ impl<'a> Lint<'a> {
         let topics: Vec<&Topic> = scenario.topics.iter().filter(is_read).collect();
         let partitions: u32 = topics.iter().map(|topic| scenario.most_partitions(topic)).sum();
 
-        // Each partition is read by one member, so at best by the fastest ones.
+        // Outside share groups each partition is read by one member, so at best by the fastest ones.
         let speed = |member: &Reader<'_>| f64::from(member.tasks) / member.seconds_per_record;
         let speeds = members
             .iter()
             .flat_map(|it| core::iter::repeat_n(speed(it), it.count as usize));
         let mut speeds: Vec<f64> = speeds.collect();
         speeds.sort_by(|a, b| b.total_cmp(a));
-        let capacity: f64 = speeds.iter().take(partitions as usize).sum();
+        let busy = if first.is_share {
+            speeds.len()
+        } else {
+            partitions as usize
+        };
+        let capacity: f64 = speeds.iter().take(busy).sum();
 
         let start = members.iter().map(|member| member.start).min().unwrap_or_default();
         let time = (scenario.duration.saturating_sub(start) + scenario.settle).as_secs_f64();
@@ -98,7 +103,7 @@ impl<'a> Lint<'a> {
         };
 
         let name = first.group.unwrap_or(first.name);
-        let hottest = topics.iter().find_map(|topic| {
+        let hottest = topics.iter().filter(|_| !first.is_share).find_map(|topic| {
             let rate = excess(&[topic], ProducerGroup::hottest_share, speeds[0])?;
             // The hottest keys of several tables need not be the same key.
             (scenario.writers(topic).count() == 1).then_some((topic, rate))
@@ -110,7 +115,7 @@ impl<'a> Lint<'a> {
                     show_rate(rate),
                     show_rate(capacity)
                 ),
-                match speeds.len() < partitions as usize {
+                match first.is_share || speeds.len() < partitions as usize {
                     true => "raise `count`, or lower `processing`",
                     false => "add partitions and raise `count`, or lower `processing`",
                 },

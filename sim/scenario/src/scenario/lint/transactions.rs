@@ -3,6 +3,7 @@
 use broker_core::config::{IsolationLevel, millis};
 
 use super::Lint;
+use crate::scenario::groups::ISOLATION_LEVEL;
 use crate::scenario::traffic::TransactionalGroup;
 use crate::scenario::{OnFenced, TransactionalIds};
 use crate::units::show_duration;
@@ -57,17 +58,24 @@ impl Lint<'_> {
     fn uncommitted_readers(&mut self, group: &TransactionalGroup<'_>) {
         for reader in self.scenario.readers() {
             let path = format!("{}.isolation.level", reader.config_path);
-            if reader.config.isolation_level == IsolationLevel::ReadCommitted || self.marks.contains_key(&path) {
+            let (key, is_set) = match reader.group.filter(|_| reader.is_share) {
+                Some(id) => (
+                    ISOLATION_LEVEL,
+                    self.scenario.group_setting(id, ISOLATION_LEVEL).is_some(),
+                ),
+                None => ("isolation.level", self.marks.contains_key(&path)),
+            };
+            if reader.config.isolation_level == IsolationLevel::ReadCommitted || is_set {
                 continue;
             }
             if let Some(topic) = reader.topics.iter().find(|it| group.topics.contains(&&*it.name)) {
                 self.add(
                     &path,
                     format!(
-                        "`{}` also reads the aborted records in `{}`: the default `isolation.level` is `read_uncommitted`",
+                        "`{}` also reads the aborted records in `{}`: the default `{key}` is `read_uncommitted`",
                         reader.name, topic.name
                     ),
-                    "set `\"isolation.level\" = \"read_committed\"`, or `\"read_uncommitted\"` if that is meant",
+                    format!("set `\"{key}\" = \"read_committed\"`, or `\"read_uncommitted\"` if that is meant"),
                 );
             }
         }

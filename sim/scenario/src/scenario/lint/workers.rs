@@ -15,6 +15,10 @@ impl<'a> Lint<'a> {
         let scenario = self.scenario;
         let readers = scenario.readers().filter(|reader| reader.group.is_some());
         for (group, reader) in scenario.workers.iter().zip(readers) {
+            if group.is_share() {
+                self.commit_mode(&reader.path, group);
+                continue;
+            }
             self.group_size(&reader, group);
             self.commit_mode(&reader.path, group);
             self.retries(&reader.path, group);

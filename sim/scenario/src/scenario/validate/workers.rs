@@ -51,7 +51,9 @@ impl Judge<'_> {
                 );
             }
             self.settings(Kind::Consumer, &format!("{path}.consumer"), &group.consumer);
-            self.membership(&format!("{path}.consumer"), &group.consumer);
+            if !group.is_share() {
+                self.membership(&format!("{path}.consumer"), &group.consumer);
+            }
             self.settings(Kind::Producer, &format!("{path}.producer"), &group.producer);
             self.producer_settings(&format!("{path}.producer"), &group.producer);
         }

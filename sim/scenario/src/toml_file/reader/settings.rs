@@ -3,7 +3,7 @@
 use core::ops::Range;
 use core::time::Duration;
 
-use broker_core::config::Setting;
+use broker_core::config::{GroupConfig, Properties, Setting};
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, DeValue};
 
@@ -64,6 +64,42 @@ impl Value<'_> {
         settings.extend(values);
         let parsed = toml::Value::Table(settings).try_into();
         Some((parsed.expect("each value is of its setting's type"), keys))
+    }
+
+    /// A table of group configs, with their values as text, in the order of their names.
+    #[must_use]
+    pub fn group_configs(&self) -> Option<Properties> {
+        let DeValue::Table(table) = self.value else {
+            return self.wrong("a table", "`{ \"share.auto.offset.reset\" = \"earliest\" }`");
+        };
+        let known: Vec<&str> = GroupConfig::keys().collect();
+        let mut properties = Properties::new();
+        for entry in entries(table) {
+            let name = entry.name;
+            self.mark(format!("{}.{name}", self.path), &entry.span);
+            let text = entry.text.as_deref().filter(|_| !entry.is_list);
+            let problem = match text {
+                _ if !known.contains(&name) => {
+                    let hint = match nearest(name, known.iter().copied()) {
+                        Some(near) => format!("did you mean `\"{near}\"`?"),
+                        None => format!("one of {}", known.join(", ")),
+                    };
+                    Problem::new(entry.name_span, format!("unknown group config `{name}`")).hint(hint)
+                }
+                None => Problem::new(entry.span, format!("`{name}` takes a single value"))
+                    .hint("write a number, a string, `true` or `false`"),
+                Some(text) if name.ends_with(".ms") && in_its_unit(name, text).is_some() => {
+                    invalid(&entry, "expected a whole number")
+                }
+                Some(text) => {
+                    properties.push((name.to_owned(), text.to_owned()));
+                    continue;
+                }
+            };
+            self.notes.problem(problem);
+        }
+        properties.sort();
+        Some(properties)
     }
 
     fn mark(&self, path: String, span: &Range<usize>) {

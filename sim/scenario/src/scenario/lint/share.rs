@@ -1,0 +1,55 @@
+//! Warnings about share groups: settings that Kafka accepts, and that silently lose or repeat work.
+
+use broker_core::config::millis;
+
+use super::Lint;
+use crate::scenario::WorkerGroup;
+use crate::scenario::groups::{DEAD_LETTER_TOPIC, LOCK_DURATION};
+use crate::units::show_duration;
+
+impl Lint<'_> {
+    pub(super) fn share_groups(&mut self) {
+        let scenario = self.scenario;
+        if self.expects_anything() {
+            return;
+        }
+        for (index, group) in scenario.groups.iter().enumerate() {
+            if let Some(topic) = group.get(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty()) {
+                self.dead_letter_topic(&format!("groups.{index}.config.{DEAD_LETTER_TOPIC}"), topic);
+            }
+        }
+        for (index, workers) in scenario.workers.iter().enumerate() {
+            self.lock_duration(&format!("workers.{index}.processing"), workers);
+        }
+    }
+
+    fn dead_letter_topic(&mut self, path: &str, name: &str) {
+        let hint = match self.scenario.topic(name) {
+            None if self.scenario.admits_real_clients() => return,
+            None => "add it to `topics`, with `errors.deadletterqueue.group.enable`",
+            Some(topic) if topic.config.errors_deadletterqueue_group_enable => return,
+            Some(_) => "set `errors.deadletterqueue.group.enable` in that topic's `config`",
+        };
+        let message = format!("`{name}` takes no dead letters, so failed records are archived without one");
+        self.add(path, message, hint);
+    }
+
+    fn lock_duration(&mut self, path: &str, workers: &WorkerGroup) {
+        let Some(share) = &workers.share else { return };
+        let own = self.scenario.group_setting(&workers.group, LOCK_DURATION);
+        let default = self.scenario.cluster.config.group_share_record_lock_duration_ms;
+        let lock = millis(own.and_then(|text| text.parse().ok()).unwrap_or(default));
+        if workers.processing >= lock && share.renew.is_none_or(|interval| interval >= lock) {
+            let message = format!(
+                "a record takes {} and its lock ends after {}, so it is delivered again meanwhile",
+                show_duration(workers.processing),
+                show_duration(lock)
+            );
+            self.add(
+                path,
+                message,
+                format!("set `share.renew` below that, or raise `{LOCK_DURATION}`"),
+            );
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Validates `[[groups]]` as the controller would.
+
+use std::collections::BTreeSet;
+
+use broker_core::config::{BrokerConfig, ConfigChange, KafkaVersion, change_group_configs};
+
+use super::Judge;
+use crate::scenario::GroupSettings;
+
+/// The administrator configures one group after the other, before the load begins.
+const MOST_GROUPS: usize = 100;
+
+impl Judge<'_> {
+    pub(super) fn groups(&mut self) {
+        let groups = &self.scenario.groups;
+        if groups.len() > MOST_GROUPS {
+            let hint = "set the defaults of all groups in `cluster.config`";
+            return self.add("groups", format!("more than {MOST_GROUPS} groups have configs"), hint);
+        }
+        let mut seen = BTreeSet::new();
+        for (index, group) in groups.iter().enumerate() {
+            let path = format!("groups.{index}.name");
+            if group.name.is_empty() {
+                self.add(&path, "`name` is empty", "give the group id");
+            } else if !seen.insert(&group.name) {
+                let message = format!("the group `{}` is configured twice", group.name);
+                self.add(&path, message, "give all its configs in one table");
+            }
+            self.group_config(&format!("groups.{index}.config"), group);
+        }
+    }
+
+    fn group_config(&mut self, path: &str, group: &GroupSettings) {
+        let broker = &self.scenario.cluster.config;
+        let changes = group.changes();
+        let Some(reason) = refusal(broker, &changes) else {
+            return;
+        };
+        // Some configs bound each other, so the culprit is one without which the refusal changes.
+        let is_culprit = |index: &usize| {
+            let mut others = changes.clone();
+            others.remove(*index);
+            refusal(broker, &others).as_ref() != Some(&reason)
+        };
+        let (key, _) = &changes[(0..changes.len()).find(is_culprit).unwrap_or(0)];
+        let newer = BrokerConfig {
+            version: KafkaVersion::V4_4,
+            ..broker.clone()
+        };
+        let path = format!("{path}.{key}");
+        if refusal(&newer, &changes).as_ref() == Some(&reason) {
+            self.add(&path, format!("Kafka refuses this `{key}`"), reason);
+        } else {
+            self.add(
+                &path,
+                format!("`{key}` needs Kafka 4.4"),
+                "set `version = \"4.4\"` in `[cluster]`",
+            );
+        }
+    }
+}
+
+fn refusal(broker: &BrokerConfig, changes: &[(String, ConfigChange)]) -> Option<String> {
+    change_group_configs(broker, Default::default(), changes).err()
+}

@@ -1,0 +1,130 @@
+//! Validates workers that are members of a share group.
+
+use core::time::Duration;
+
+use broker_core::config::{AcknowledgementMode, Difference};
+
+use super::Judge;
+use crate::scenario::{CommitMode, OnFailure, ShareMember, WorkerGroup, WorkerProgram};
+
+/// The settings with which Java's share consumer does not start, and the group configs that replace them.
+const REFUSED_SETTINGS: &[(&str, Option<&str>)] = &[
+    ("auto.offset.reset", Some("share.auto.offset.reset")),
+    ("isolation.level", Some("share.isolation.level")),
+    ("session.timeout.ms", Some("share.session.timeout.ms")),
+    ("heartbeat.interval.ms", Some("share.heartbeat.interval.ms")),
+    ("group.instance.id", None),
+    ("group.protocol", None),
+    ("group.remote.assignor", None),
+    ("partition.assignment.strategy", None),
+    ("interceptor.classes", None),
+];
+
+/// A shorter interval would fill a trial with renewals.
+const SHORTEST_RENEWAL: Duration = Duration::from_millis(10);
+
+impl Judge<'_> {
+    pub(super) fn share_workers(&mut self) {
+        let scenario = self.scenario;
+        for (index, workers) in scenario.workers.iter().enumerate() {
+            let Some(share) = &workers.share else { continue };
+            let path = format!("workers.{index}");
+            if !scenario.cluster.config.version.has(Difference::ShareGroups) {
+                let hint = "set `version = \"4.4\"` in `[cluster]`";
+                self.add(&format!("{path}.share"), "share groups need Kafka 4.4", hint);
+            }
+            let mut others = scenario.workers.iter();
+            if let Some(other) = others.find(|other| other.group == workers.group && !other.is_share()) {
+                let message = format!("`{}` is the consumer group of `{}`", workers.group, other.name);
+                self.add(
+                    &format!("{path}.share"),
+                    message,
+                    "a share group needs a `group` of its own",
+                );
+            }
+            self.share_program(&path, workers);
+            self.share_acknowledgements(&path, workers, share);
+            for (key, replacement) in REFUSED_SETTINGS {
+                let place = format!("{path}.consumer.{key}");
+                if self.marks.contains_key(&place) {
+                    let hint = match replacement {
+                        Some(config) => format!("set `{config}` in `[[groups]]` instead"),
+                        None => "remove it".to_owned(),
+                    };
+                    self.add(&place, format!("Kafka's share consumer refuses `{key}`"), hint);
+                }
+            }
+        }
+        for (index, producers) in scenario.producers.iter().enumerate() {
+            let Some(backpressure) = &producers.backpressure else {
+                continue;
+            };
+            if scenario
+                .workers
+                .iter()
+                .any(|workers| workers.is_share() && workers.group == backpressure.group)
+            {
+                self.add(
+                    &format!("producers.{index}.backpressure.group"),
+                    "`backpressure` watches committed offsets, and a share group has none",
+                    "name a consumer group",
+                );
+            }
+        }
+    }
+
+    fn share_program(&mut self, path: &str, workers: &WorkerGroup) {
+        if workers.pattern.is_some() {
+            let message = "a share consumer cannot subscribe by pattern";
+            self.add(&format!("{path}.pattern"), message, "name the topics with `topics`");
+        }
+        if !matches!(workers.program, WorkerProgram::Plain | WorkerProgram::Transform { .. }) {
+            self.add(
+                &format!("{path}.program"),
+                "members of a share group are `plain` or `transform`",
+                "the broker retries for them: set `share.delivery.count.limit` and `errors.deadletterqueue.topic.name` \
+                 in `[[groups]]`",
+            );
+        }
+        if matches!(
+            workers.commit,
+            CommitMode::AsyncPool { .. } | CommitMode::Transaction | CommitMode::None
+        ) {
+            self.add(
+                &format!("{path}.commit"),
+                "a share consumer cannot acknowledge records in this way",
+                "use `before`, `after`, `async` or `auto`",
+            );
+        }
+    }
+
+    fn share_acknowledgements(&mut self, path: &str, workers: &WorkerGroup, share: &ShareMember) {
+        let renew = format!("{path}.share.renew");
+        if share.renew.is_some_and(|interval| interval < SHORTEST_RENEWAL) {
+            self.add(
+                &renew,
+                "`renew` is too short",
+                "at least 10ms; a third of the lock duration is usual",
+            );
+        }
+        let (message, hint) = if workers.consumer.share_acknowledgement_mode == AcknowledgementMode::Implicit {
+            (
+                "implicit acknowledgement can only accept records",
+                "remove this, or `share.acknowledgement.mode`",
+            )
+        } else if workers.commit == CommitMode::Before {
+            (
+                "these workers accept each record before they process it",
+                "remove this, or commit `after`",
+            )
+        } else {
+            return;
+        };
+        if share.renew.is_some() {
+            self.add(&renew, message, hint);
+        }
+        if share.on_failure == OnFailure::Reject {
+            self.add(&format!("{path}.share.on_failure"), message, hint);
+        }
+    }
+}
