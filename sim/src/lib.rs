@@ -55,7 +55,7 @@
 //! | to | use |
 //! |---|---|
 //! | set up and run trials | [`Trial`], [`Scenario`], [`Keep`] |
-//! | write a program | [`Env`], [`ProducerClient`], [`ConsumerClient`], [`Clock`]; more in [`program`] |
+//! | write a program | [`Env`], [`ProducerClient`], [`ConsumerClient`], [`ShareConsumerClient`], [`Clock`]; more in [`program`] |
 //! | write a check | [`Trial::check`], [`Trial::invariant`], [`History`]; more in [`trial`] |
 //! | read results | [`Sweep`], [`Run`], [`Outcome`], [`Findings`] |
 //!
@@ -75,9 +75,10 @@ pub use sim_history::verdict::{Check, Finding, Findings, Ruling};
 pub use sim_scenario::{scenario::Scenario, toml_file::error::ScenarioError};
 #[doc(inline)]
 pub use sim_world::program::{
-    self, AcksSetting, AutoOffsetReset, Clock, CommitError, ConsumerClient, ConsumerConfig, ConsumerRecord, Env,
-    GroupMetadata, Instances, IsolationLevel, PollError, ProducerClient, ProducerConfig, ProducerRecord,
-    RebalanceListener, SendError, TopicPartition, TransactionError,
+    self, AcknowledgementMode, AcksSetting, AcquireMode, AutoOffsetReset, Clock, CommitError, ConsumerClient,
+    ConsumerConfig, ConsumerRecord, Env, GroupMetadata, Instances, IsolationLevel, PollError, ProducerClient,
+    ProducerConfig, ProducerRecord, RebalanceListener, SendError, ShareConsumerClient, ShareError, TopicPartition,
+    TransactionError,
 };
 
 /// Trials, their outcomes, and the history that user-defined checks read.

@@ -22,9 +22,11 @@ use twox_hash::XxHash3_64;
 use crate::units::show_seconds;
 
 mod exchange;
+mod share;
 mod transaction;
 
 pub use exchange::{Exchange, ExchangeStep};
+pub use share::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep};
 pub use transaction::{Decision, TransactionNumber, TransactionStep, Transactional, Transformed};
 
 /// The node of the first client. Servers have lower ids.
@@ -121,6 +123,18 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// The entry that any other consumer would have recorded, if this is such a step of a share consumer.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn as_consumer_entry(&self) -> Option<Entry> {
+        let What::Share(event) = &self.what else { return None };
+        Some(Entry {
+            what: event.as_consumer_step()?,
+            ..*self
+        })
+    }
+
     /// The line by itself, or one line for each of the sends that it is about.
     #[doc(hidden)]
     pub fn singly(&self) -> impl Iterator<Item = Cow<'_, Entry>> {
@@ -195,6 +209,8 @@ pub enum What {
     Transformed(Transformed),
     /// Something happened on a connection between two real programs.
     Exchange(Exchange),
+    /// A member of a share group took a step.
+    Share(Box<ShareEvent>),
 }
 
 // Lines are moved by value.

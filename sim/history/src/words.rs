@@ -14,6 +14,8 @@ mod share_partitions;
 mod tests;
 mod transactions;
 
+pub use history::acknowledged_offsets;
+
 use broker_core::machine::ConnectionId;
 use broker_core::protocol::{Acks, ErrorCode, OffsetSpec, RecordBatch};
 use broker_core::trace::{GroupState, RemovalCause, StartCause, TruncationCause};

@@ -559,6 +559,7 @@ fn workers(work: Work, name: &str, group: &str) -> WorkerGroup {
         },
     };
     WorkerGroup {
+        share: None,
         name: name.to_owned(),
         count: 2,
         zone: None,

@@ -409,6 +409,7 @@ impl Observer for Metrics {
             | What::Transaction(_)
             | What::Transformed(_)
             | What::Exchange(_)
+            | What::Share(_)
             | What::ServiceCalled(_) => {}
         }
     }

@@ -3,7 +3,7 @@
 use core::fmt;
 use std::sync::Arc;
 
-use broker_core::protocol::{Acks, ErrorCode, OffsetSpec};
+use broker_core::protocol::{AcknowledgeType, Acks, ErrorCode, OffsetSpec};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicId};
 use bytes::Bytes;
@@ -11,8 +11,8 @@ use reports::numbers::size;
 
 use crate::history::{
     At, CommitEnded, CommitInvoked, ConsumerFailure, Entry, Environment, Paused, ProcessEnded, ProcessOutcome,
-    Processing, SendFailed, SendPromise, SendUnknown, SendsOk, ServiceCalled, Sought, SoughtTo, TransactionStep, Uid,
-    What,
+    Processing, SendFailed, SendPromise, SendUnknown, SendsOk, ServiceCalled, ShareStep, Sought, SoughtTo,
+    TransactionStep, Uid, What,
 };
 use crate::words::{self, error_name};
 
@@ -209,6 +209,18 @@ pub enum Happened {
         /// The output.
         output: Uid,
     },
+    /// Acknowledgements of a share consumer have ended.
+    #[non_exhaustive]
+    Acknowledged {
+        /// The share group.
+        group: Arc<str>,
+        /// The partition.
+        partition: Partition,
+        /// The offsets, each with its type.
+        offsets: Vec<(Offset, AcknowledgeType)>,
+        /// Why they failed, although they may have taken effect; none if they succeeded.
+        error: Option<ErrorCode>,
+    },
 }
 
 impl History {
@@ -300,7 +312,7 @@ impl History {
         self.topics.insert(topic, name.into());
     }
 
-    /// Whether the line is about nothing but records that close a trial.
+    /// Whether the line is about nothing but records that close a trial, or is a detail of a share consumer.
     pub(crate) fn leaves_out(&mut self, entry: &Entry) -> bool {
         match &entry.what {
             What::SendInvoked(sent) if sent.is_probe => self.probes.insert(sent.uid),
@@ -309,6 +321,7 @@ impl History {
                 self.probes.contains(uid)
             }
             What::Polled(records) => records.iter().all(|record| record.is_probe),
+            What::Share(event) => !matches!(event.step, ShareStep::AcknowledgeEnded(..) | ShareStep::Closed),
             _ => false,
         }
     }
@@ -430,6 +443,16 @@ impl History {
                 offset: step.offset,
                 output: step.output,
             },
+            What::Share(event) => match &event.step {
+                ShareStep::AcknowledgeEnded(sent, error) => Happened::Acknowledged {
+                    group: Arc::clone(&event.group.0),
+                    partition: self.partition(sent.partition),
+                    offsets: sent.offsets.clone(),
+                    error: (!error.is_ok()).then_some(*error),
+                },
+                ShareStep::Closed => Happened::ConsumerClosed,
+                _ => unreachable!("the other steps are left out"),
+            },
             What::Exchange(_) => unreachable!("exchanges are not kept"),
             What::Environment(what) => Happened::Environment(what.clone()),
         }
@@ -524,6 +547,18 @@ impl fmt::Display for Happened {
                 "has no pending sends, but still holds {bytes} bytes of buffer.memory"
             ),
             Happened::ConsumerClosed => f.write_str("has closed its consumer"),
+            Happened::Acknowledged {
+                partition,
+                offsets,
+                error,
+                ..
+            } => {
+                let offsets = words::acknowledged_offsets(offsets);
+                match error {
+                    None => write!(f, "completes its request to {offsets} of {partition}"),
+                    Some(error) => write!(f, "fails to {offsets} of {partition}: {}", error_name(*error)),
+                }
+            }
             Happened::Notified => f.write_str("is notified of a rebalance"),
             Happened::ConsumerFailed(why) => write!(f, "gets an error from its consumer: {why}"),
             Happened::Polled(reads) => match &reads[..] {

@@ -64,9 +64,29 @@ macro_rules! forward {
     reason = "a callback that is not forwarded is lost silently"
 )]
 impl Observer for FanOut {
+    /// Only the checks and the metrics tell the polls and the processing of a share consumer from those of others.
+    fn entry(&mut self, entry: &Entry) {
+        let FanOut {
+            checks,
+            timer,
+            causes,
+            own,
+            reached,
+            metrics,
+            journey,
+            timeline,
+        } = self;
+        let converted = entry.as_consumer_entry();
+        let common = converted.as_ref().unwrap_or(entry);
+        forward!(@each entry (common): Some(timer), Some(causes), own, reached, journey, timeline);
+        forward!(@each entry (entry): metrics, Some(checks));
+        if self.timeline.as_ref().is_some_and(Recorder::is_full) {
+            self.thin_timeline();
+        }
+    }
+
     forward! {
         fn fact(at: At, node: NodeId, event: &Event);
-        fn entry(entry: &Entry);
         fn not_durable(at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>);
         fn segments(node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]);
         fn spins(at: At, node: NodeId, wakes: u32);

@@ -1,14 +1,14 @@
 //! Describes the history: what programs did, and what faults did to the nodes.
 
 use broker_core::client::consumer::Rebalance;
-use broker_core::protocol::ErrorCode;
+use broker_core::protocol::{AcknowledgeType, ErrorCode};
 use broker_core::types::{Offset, TopicPartition};
 use reports::numbers::{counted, size};
 
 use super::{Words, acks, edge, error_name, key, listed, offsets};
 use crate::history::{
-    CommitEnded, ConsumerFailure, Environment, Exchange, ExchangeStep, PolledRecord, ProcessEnded, ProcessOutcome,
-    Processing, SendPromise, SendsOk, SentRecord, ServiceCalled, What,
+    Acknowledgements, CommitEnded, ConsumerFailure, Environment, Exchange, ExchangeStep, PolledRecord, ProcessEnded,
+    ProcessOutcome, Processing, SendPromise, SendsOk, SentRecord, ServiceCalled, ShareEvent, ShareStep, What,
 };
 
 impl Words<'_> {
@@ -86,7 +86,38 @@ impl Words<'_> {
             What::Transaction(call) => self.transactional(call),
             What::Transformed(step) => self.transformed(step),
             What::Exchange(exchange) => self.exchange(exchange),
+            What::Share(event) => self.share_step(event),
         }
+    }
+
+    fn share_step(&self, event: &ShareEvent) -> String {
+        if let Some(what) = event.as_consumer_step() {
+            return self.what(&what);
+        }
+        match &event.step {
+            ShareStep::Polled(records) => format!("polled {} again", counted(records.len() as u64, "renewed record")),
+            ShareStep::Acknowledged(sent) => format!("asked to {}", self.member_acknowledgements(sent)),
+            ShareStep::AcknowledgeEnded(sent, error) => {
+                let result = if error.is_ok() {
+                    "the ack".to_owned()
+                } else {
+                    error_name(*error)
+                };
+                format!(
+                    "received {result} for its request to {}",
+                    self.member_acknowledgements(sent)
+                )
+            }
+            _ => "closed its share consumer".to_owned(),
+        }
+    }
+
+    fn member_acknowledgements(&self, sent: &Acknowledgements) -> String {
+        format!(
+            "{} of {}",
+            acknowledged_offsets(&sent.offsets),
+            self.0.partition(sent.partition)
+        )
     }
 
     fn exchange(&self, exchange: &Exchange) -> String {
@@ -221,6 +252,23 @@ impl Words<'_> {
             Environment::Healed => "the scenario's duration is over: no fault is active from now on".to_owned(),
         }
     }
+}
+
+/// Describes ascending acknowledgements: `accept offsets 3 to 5, release offset 6`.
+#[must_use]
+pub fn acknowledged_offsets(acknowledged: &[(Offset, AcknowledgeType)]) -> String {
+    let runs = acknowledged.chunk_by(|(offset, kind), next| (offset.next(), *kind) == *next);
+    listed(runs.map(|run| {
+        let (first, kind) = run[0];
+        let verb = match kind {
+            AcknowledgeType::Gap => "skip",
+            AcknowledgeType::Accept => "accept",
+            AcknowledgeType::Release => "release",
+            AcknowledgeType::Reject => "reject",
+            AcknowledgeType::Renew => "renew",
+        };
+        format!("{verb} {}", offsets(first, run[run.len() - 1].0))
+    }))
 }
 
 fn sent(record: &SentRecord) -> String {

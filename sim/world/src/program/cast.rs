@@ -19,7 +19,7 @@ use super::partition::TopicPartition;
 use super::station::{RESTART_PAUSE, Shared, Station};
 use super::workers;
 use crate::history::{FIRST_CLIENT, SimTime, What};
-use crate::scenario::{ClientQuota, ConsumerGroup, ProducerGroup, Scenario, WorkerGroup};
+use crate::scenario::{ClientQuota, ConsumerGroup, GroupSettings, ProducerGroup, Scenario, WorkerGroup};
 
 /// How many clients (producers and consumers together) a program of a user may have.
 pub const MOST_CLIENTS: usize = 4;
@@ -74,10 +74,11 @@ pub(crate) enum Role {
         topics: Vec<(TopicName, u32)>,
         config: Box<ProducerConfig>,
     },
-    /// Sets the quotas and creates the topics. It is all machine and has no program.
+    /// Sets the quotas and group configs, and creates the topics. It is all machine and has no program.
     Admin {
         topics: Vec<NewTopic>,
         quotas: Vec<ClientQuota>,
+        groups: Vec<GroupSettings>,
     },
     /// Works on records as a member of a group.
     Worker { group: Arc<WorkerGroup>, number: u32 },
@@ -239,6 +240,7 @@ impl Role {
         Role::Admin {
             topics: new.collect(),
             quotas: scenario.quotas.clone(),
+            groups: scenario.group_configs(),
         }
     }
 
@@ -262,9 +264,12 @@ impl Role {
             }
             Role::Probe { config, .. } => new.producer(config),
             Role::Reader { group, .. } => new.consumer(group.config.clone()),
-            Role::Admin { topics, quotas } => {
+            Role::Admin { topics, quotas, groups } => {
                 let machine = Admin::new(topics.clone(), new.bootstrap, new.random);
-                (ClientMachine::Admin(Box::new(machine.with_quotas(quotas))), None)
+                (
+                    ClientMachine::Admin(Box::new(machine.with_quotas(quotas).with_groups(groups))),
+                    None,
+                )
             }
             Role::Real => (ClientMachine::Real(Box::default()), None),
             Role::Worker { .. } | Role::Own { .. } => return None,

@@ -7,9 +7,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use broker_core::config::{ConsumerConfig, ProducerConfig};
+use broker_core::config::{ConsumerConfig, Difference, ProducerConfig};
 use broker_core::random::Random;
-use broker_core::types::Timestamp;
+use broker_core::types::{GroupId, Timestamp};
 
 use super::client::{ClientMachine, NewClient};
 use super::clock::Clock;
@@ -18,6 +18,7 @@ use super::guard::Guarded;
 use super::producer::ProducerClient;
 use super::received::ConsumerRecord;
 use super::service::ServiceClient;
+use super::share_consumer::ShareConsumerClient;
 use super::station::Shared;
 use super::work::Work;
 use crate::history::What;
@@ -85,6 +86,40 @@ impl Env {
         station.programs[self.program].has_consumed = true;
         drop(station);
         ConsumerClient::new(self.shared.clone(), client)
+    }
+
+    /// A new member of the share group of its `group.id`. The group's configs, such as `share.auto.offset.reset`, are
+    /// in the scenario's `[[groups]]`.
+    ///
+    /// # Panics
+    /// When the cluster has no share groups, or the program has [`super::MOST_CLIENTS`] clients. As in Java, also when
+    /// `config` has no `group.id`, or changes `auto.offset.reset`, `isolation.level` or `group.instance.id`.
+    #[must_use]
+    pub fn share_consumer(&self, config: ConsumerConfig) -> ShareConsumerClient {
+        let version = self.shared.lock().version;
+        assert!(
+            version.has(Difference::ShareGroups),
+            "share groups need Kafka 4.4: set `version = \"4.4\"` in `[cluster]`"
+        );
+        let defaults = ConsumerConfig::default();
+        assert!(
+            config.auto_offset_reset == defaults.auto_offset_reset
+                && config.isolation_level == defaults.isolation_level,
+            "a share consumer has no auto.offset.reset or isolation.level: set share.auto.offset.reset or \
+             share.isolation.level in the scenario's `[[groups]]`"
+        );
+        assert!(
+            config.group_instance_id.is_none(),
+            "a share group has no static members: remove group_instance_id"
+        );
+        let group = config.group_id.as_deref().filter(|id| !id.trim().is_empty());
+        let group = GroupId::from(group.expect("a share consumer needs a group.id: set group_id in its config"));
+        let max_poll_interval = Duration::from_millis(config.max_poll_interval_ms);
+        let client = self.open(|new| new.share_consumer(group.clone(), config));
+        let mut station = self.shared.lock();
+        station.clients[client].consuming.group = Some(group);
+        station.programs[self.program].has_consumed = true;
+        ShareConsumerClient::new(self.shared.clone(), client, max_poll_interval)
     }
 
     /// A client of a service of the scenario.

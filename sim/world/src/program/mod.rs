@@ -44,16 +44,19 @@ mod partition;
 mod producer;
 mod received;
 mod service;
+mod share_consumer;
 pub(crate) mod station;
 mod transactions;
 mod work;
 mod workers;
 
 pub use broker_core::client::producer::{TransactionCall, TransactionError};
+pub use broker_core::client::share::ShareError;
 pub use broker_core::config::{
-    AcksSetting, AutoOffsetReset, ConsumerConfig, GroupProtocol, IsolationLevel, ProducerConfig,
+    AcknowledgementMode, AcksSetting, AcquireMode, AutoOffsetReset, ConsumerConfig, GroupProtocol, IsolationLevel,
+    ProducerConfig,
 };
-pub use broker_core::protocol::Header;
+pub use broker_core::protocol::{AcknowledgeType, Header};
 pub use broker_core::random::Random;
 pub use broker_core::topic_pattern::InvalidPattern;
 pub use broker_core::types::{Offset, PartitionIndex, Timestamp, TimestampType, TopicName};
@@ -63,7 +66,7 @@ pub(crate) use cast::{Cast, Role, cast, play};
 pub use clock::Clock;
 pub use consumer::{ConsumerClient, GroupMetadata, RebalanceListener};
 pub use env::Env;
-pub use outcome::{CommitError, PollError, RecordMetadata, SendError};
+pub use outcome::{AcknowledgeError, CommitError, PollError, RecordMetadata, SendError};
 pub use own::Instances;
 #[doc(hidden)]
 pub use own::OwnProgram;
@@ -71,4 +74,5 @@ pub use partition::TopicPartition;
 pub use producer::{Delivery, ProducerClient, ProducerRecord};
 pub use received::ConsumerRecord;
 pub use service::{ServiceClient, ServiceError};
+pub use share_consumer::ShareConsumerClient;
 pub use work::Work;

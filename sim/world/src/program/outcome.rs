@@ -31,6 +31,19 @@ pub enum SendError {
 #[error("the commit failed with {0:?}")]
 pub struct CommitError(pub ErrorCode);
 
+/// Acknowledgements of a share consumer that failed, so that their records may be delivered again.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
+#[error("acknowledgements for {partition} failed with {}", crate::words::error_name(*error))]
+#[non_exhaustive]
+pub struct AcknowledgeError {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The offsets of the records.
+    pub offsets: Vec<Offset>,
+    /// Kafka's error: INVALID_RECORD_STATE says that a lock had expired.
+    pub error: ErrorCode,
+}
+
 /// Why a poll ended without records, by Kafka's exceptions. Unless its group has failed the consumer goes on: the
 /// partition is stalled until a seek, and the next poll reads the others.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]

@@ -21,6 +21,8 @@ pub struct ConsumerRecord {
     timestamp_type: TimestampType,
     id: types::TopicPartition,
     record: Record,
+    /// The share consumer that acquired it, by its index at the station, and the delivery count.
+    acquired: Option<(u32, u16)>,
 }
 
 impl ConsumerRecord {
@@ -31,7 +33,24 @@ impl ConsumerRecord {
             timestamp_type: fetched.timestamp_type,
             id: fetched.partition,
             record: fetched.record,
+            acquired: None,
         }
+    }
+
+    pub(super) fn acquired_by(mut self, client: usize, delivery_count: u16) -> ConsumerRecord {
+        self.acquired = Some((client as u32, delivery_count));
+        self
+    }
+
+    /// The index of the share consumer that acquired it.
+    pub(super) fn share_consumer(&self) -> Option<usize> {
+        self.acquired.map(|(client, _)| client as usize)
+    }
+
+    /// How often its share group has delivered it, from 1; `None` outside share groups.
+    #[must_use]
+    pub fn delivery_count(&self) -> Option<u16> {
+        self.acquired.map(|(_, count)| count)
     }
 
     /// The name of its topic.

@@ -5,13 +5,14 @@ use core::ops::Range;
 use super::hop;
 use super::received::ConsumerRecord;
 use super::station::Shared;
-use crate::history::{ProcessEnded, ProcessOutcome, Processing, What};
+use crate::history::{ProcessEnded, ProcessOutcome, Processing, ShareEvent, ShareStep, What};
 
 /// The work on one record, from [`super::Env::process`] to [`Work::done`] or [`Work::end`].
 #[must_use = "say how the work ended"]
 pub struct Work {
     shared: Shared,
     client: usize,
+    is_share: bool,
     pub(super) processing: Processing,
 }
 
@@ -20,8 +21,17 @@ impl Work {
     pub(super) fn begin(shared: &Shared, endpoints: Range<usize>, record: &ConsumerRecord, attempt: u32) -> Work {
         let mut station = shared.lock();
         let has_read = |client: &usize| station.clients[*client].consuming.read.contains(&record.partition_id());
-        let client = endpoints.clone().find(has_read).unwrap_or(endpoints.start);
-        let before = hop::read(record.headers()).map_or(0, |hop| hop.attempts);
+        let share_consumer = record
+            .share_consumer()
+            .filter(|client| station.clients[*client].consuming.group.is_some());
+        let is_share = share_consumer.is_some();
+        let client = share_consumer
+            .or_else(|| endpoints.clone().find(has_read))
+            .unwrap_or(endpoints.start);
+        let before = match record.delivery_count() {
+            Some(count) => count.saturating_sub(1).into(),
+            None => hop::read(record.headers()).map_or(0, |hop| hop.attempts),
+        };
         let processing = Processing {
             group: station.clients[client].consuming.group.clone(),
             partition: record.partition_id(),
@@ -29,11 +39,16 @@ impl Work {
             uid: record.uid(),
             attempt: before + attempt,
         };
-        station.write(client, What::ProcessBegun(processing.clone()));
+        if is_share {
+            station.write_share(client, ShareStep::ProcessBegun(processing.clone()));
+        } else {
+            station.write(client, What::ProcessBegun(processing.clone()));
+        }
         drop(station);
         Work {
             shared: shared.clone(),
             client,
+            is_share,
             processing,
         }
     }
@@ -46,7 +61,14 @@ impl Work {
     /// The work ended like this.
     pub fn end(self, outcome: ProcessOutcome) {
         let processing = self.processing;
-        let what = What::ProcessEnded(ProcessEnded { processing, outcome });
+        let ended = ProcessEnded { processing, outcome };
+        let what = match &ended.processing.group {
+            Some(group) if self.is_share => What::Share(Box::new(ShareEvent {
+                group: group.clone(),
+                step: ShareStep::ProcessEnded(ended),
+            })),
+            _ => What::ProcessEnded(ended),
+        };
         self.shared.lock().write(self.client, what);
     }
 

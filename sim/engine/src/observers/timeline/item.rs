@@ -6,7 +6,9 @@ use broker_core::trace::{Event, RecordCause, SharePartitionChange, TransactionCa
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports_html::timeline::Kind;
 
-use crate::history::{At, Environment, Exchange, ExchangeStep, Link, ProcessOutcome, TransactionStep, Uid, What};
+use crate::history::{
+    At, Environment, Exchange, ExchangeStep, Link, ProcessOutcome, ShareStep, TransactionStep, Uid, What,
+};
 use crate::words::{Names, Words};
 
 pub(super) struct Item {
@@ -147,6 +149,9 @@ pub(super) fn kind_of_entry(what: &What) -> Option<Kind> {
         What::Transaction(call) if matches!(call.step, TransactionStep::Ended(.., error) if !error.is_ok()) => {
             Kind::Error
         }
+        What::Share(event) if matches!(event.step, ShareStep::AcknowledgeEnded(_, error) if !error.is_ok()) => {
+            Kind::Error
+        }
         What::ServiceCalled(call) if !call.ok => Kind::Error,
         What::SendFailed(_) | What::SendUnknown(_) | What::ConsumerFailed(_) | What::BufferHeld(_) => Kind::Error,
         What::ProducerOpened(_) | What::ConsumerOpened(_) | What::ConsumerClosed(_) => Kind::Node,
@@ -162,6 +167,7 @@ pub(super) fn kind_of_entry(what: &What) -> Option<Kind> {
         | What::Transaction(_)
         | What::Transformed(_)
         | What::Exchange(_)
+        | What::Share(_)
         | What::ServiceCalled(_) => Kind::Record,
     })
 }
@@ -333,6 +339,10 @@ fn partition_of_entry(what: &What) -> Option<TopicPartition> {
         What::SoughtTo(seek) => Some(seek.partition),
         What::Paused(paused) => Some(paused.partition),
         What::ProcessBegun(processing) => Some(processing.partition),
+        What::Share(event) => match &event.step {
+            ShareStep::Acknowledged(sent) | ShareStep::AcknowledgeEnded(sent, _) => Some(sent.partition),
+            _ => None,
+        },
         What::ProcessEnded(ended) => Some(ended.processing.partition),
         What::Environment(Environment::BatchDamaged { partition, .. }) => Some(*partition),
         _ => None,

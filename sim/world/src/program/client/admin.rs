@@ -16,7 +16,7 @@ use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName,
 use super::moves::{self, Cleanup, Move};
 use crate::address;
 use crate::faults::Procedure;
-use crate::scenario::ClientQuota;
+use crate::scenario::{ClientQuota, GroupSettings};
 
 /// How long an answer is waited for.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,8 +32,9 @@ const STRAGGLERS: Duration = Duration::from_secs(1);
 pub(crate) struct Admin {
     cluster: Cluster,
     missing: Vec<NewTopic>,
-    /// The quotas of the scenario that are not set yet. They come before the topics, and so before the load.
-    missing_quotas: Vec<AlterClientQuotasRequest>,
+    /// The requests for those settings of the scenario that are not made yet, such as quotas. They come before the
+    /// topics, and so before the load.
+    missing_settings: Vec<Request>,
     /// The quotas as the orders so far have left them.
     quotas: BTreeMap<QuotaEntity, BTreeMap<QuotaKind, Option<u64>>>,
     /// The topics of the scenario, with as many partitions as they got.
@@ -90,7 +91,7 @@ impl Admin {
         Admin {
             cluster: Cluster::Empty,
             missing: topics.clone(),
-            missing_quotas: Vec::new(),
+            missing_settings: Vec::new(),
             quotas: BTreeMap::new(),
             topics,
             orders: VecDeque::new(),
@@ -112,13 +113,28 @@ impl Admin {
             changes: QuotaKind::ALL.map(|kind| (kind, quota.rates().get(kind))).into(),
             validate_only: false,
         };
-        self.missing_quotas = quotas.iter().map(request).collect();
+        self.missing_settings
+            .extend(quotas.iter().map(request).map(Request::from));
         self
     }
 
-    /// Whether every topic and quota is there.
+    /// Also sets these group configs.
+    pub(crate) fn with_groups(mut self, groups: &[GroupSettings]) -> Admin {
+        let request = |group: &GroupSettings| IncrementalAlterConfigsRequest {
+            resource: ConfigResource::Group,
+            topic: group.name.as_str().into(),
+            replaces_all: false,
+            changes: group.changes(),
+            validate_only: false,
+        };
+        self.missing_settings
+            .extend(groups.iter().map(request).map(Request::from));
+        self
+    }
+
+    /// Whether every topic and setting is there.
     pub(crate) fn is_done(&self) -> bool {
-        self.missing.is_empty() && self.missing_quotas.is_empty()
+        self.missing.is_empty() && self.missing_settings.is_empty()
     }
 
     /// Whether a topic is still to be deleted or recreated.
@@ -285,7 +301,7 @@ impl Admin {
                 allow_auto_topic_creation: false,
             }
             .into(),
-            None if !self.missing_quotas.is_empty() => self.missing_quotas[0].clone().into(),
+            None if !self.missing_settings.is_empty() => self.missing_settings[0].clone(),
             None => CreateTopicsRequest {
                 topics: self.missing.clone(),
                 validate_only: false,
@@ -368,6 +384,14 @@ impl Machine for Admin {
                 body: Response::Metadata(body),
                 ..
             } if self.asked.is_some_and(|(asked, _)| asked == id) => self.on_brokers(clocks, body.brokers.len()),
+            Input::Response { id, body, .. }
+                if self.asked.is_some_and(|(asked, _)| asked == id) && !self.missing_settings.is_empty() =>
+            {
+                if !body.errors().into_iter().any(ErrorCode::is_retriable) {
+                    self.missing_settings.remove(0);
+                }
+                self.pause(now);
+            }
             Input::Response {
                 id,
                 body: Response::CreateTopics(body),
@@ -445,10 +469,8 @@ impl Machine for Admin {
                 body: Response::AlterClientQuotas(body),
                 ..
             } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                match self.missing_quotas.is_empty() {
-                    _ if body.error.is_retriable() => {}
-                    true => drop(self.orders.pop_front()),
-                    false => drop(self.missing_quotas.remove(0)),
+                if !body.error.is_retriable() {
+                    self.orders.pop_front();
                 }
                 self.pause(now);
             }

@@ -8,8 +8,10 @@ mod moves;
 use broker_core::client::consumer::Consumer;
 use broker_core::client::producer::Producer;
 use broker_core::config::{ConsumerConfig, KafkaVersion, ProducerConfig, Quirks};
+use broker_core::client::share::ShareConsumer;
 use broker_core::machine::Machine;
 use broker_core::random::Random;
+use broker_core::types::GroupId;
 
 pub(crate) use admin::Admin;
 pub(crate) use lag::LagProbe;
@@ -18,7 +20,7 @@ pub(crate) use moves::Move;
 
 use crate::address::Bootstrap;
 use crate::codec_time::CODECS;
-use crate::history::What;
+use crate::history::{ShareEvent, ShareStep, What};
 use crate::scenario::{TransactionalIds, Transactions};
 
 /// The settings of a shipped program's producer for one run, in which a random transactional id gets its suffix.
@@ -39,6 +41,7 @@ pub(crate) fn config_of_run(
 pub(crate) enum ClientMachine {
     Producer(Box<Producer>),
     Consumer(Box<Consumer>),
+    Share(Box<ShareConsumer>),
     Admin(Box<Admin>),
     Lag(Box<LagProbe>),
     Real(Box<Mailbox>),
@@ -49,6 +52,7 @@ impl ClientMachine {
         match self {
             ClientMachine::Producer(machine) => &mut **machine,
             ClientMachine::Consumer(machine) => &mut **machine,
+            ClientMachine::Share(machine) => &mut **machine,
             ClientMachine::Admin(machine) => &mut **machine,
             ClientMachine::Lag(machine) => &mut **machine,
             ClientMachine::Real(machine) => &mut **machine,
@@ -75,6 +79,16 @@ impl NewClient {
         (
             ClientMachine::Producer(Box::new(machine)),
             Some(What::ProducerOpened(config.clone().into())),
+        )
+    }
+
+    pub(crate) fn share_consumer(self, group: GroupId, config: ConsumerConfig) -> (ClientMachine, Option<What>) {
+        let machine =
+            ShareConsumer::new(group.clone(), config.clone(), self.bootstrap, self.random).with_codecs(CODECS);
+        let step = ShareStep::Opened(config.into());
+        (
+            ClientMachine::Share(Box::new(machine)),
+            Some(What::Share(Box::new(ShareEvent { group, step }))),
         )
     }
 

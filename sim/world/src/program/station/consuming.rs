@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::task::Waker;
 
 use broker_core::client::consumer::{CommitId, Consumer, ConsumerNotice, ConsumerRecords, Rebalance};
+use broker_core::client::share::ShareConsumer;
 use broker_core::protocol::{ErrorCode, OffsetSpec};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{self, GroupId, Offset, TopicName};
@@ -13,9 +14,11 @@ use crate::history::{
     CommitEnded, CommitInvoked, ConsumerFailure, Paused, PolledRecord, SimTime, Sought, SoughtTo, What,
 };
 use crate::program::client::ClientMachine;
-use crate::program::outcome::PollError;
+use crate::program::outcome::{AcknowledgeError, PollError};
 use crate::program::partition::TopicPartition;
 use crate::program::received::polled_records;
+
+type ShareCondition = fn(&ShareConsumer) -> bool;
 
 /// What is kept between a consumer's machine and its program.
 #[derive(Default)]
@@ -38,6 +41,10 @@ pub(crate) struct Consuming {
     pub(crate) rebalances_alone: bool,
     /// The ends of commits that the program waits for; none while they are under way.
     commits: SortedMap<CommitId, Option<ErrorCode>>,
+    /// The acknowledgements of a share consumer that have failed since its program last asked.
+    pub(crate) failed_acknowledgements: Vec<AcknowledgeError>,
+    /// What the program of a share consumer waits for.
+    pub(crate) share_wait: Option<(ShareCondition, Waker)>,
     waiting: Option<Waker>,
     /// When its program last polled, if it got nothing then.
     polled_in_vain: Option<SimTime>,

@@ -7,6 +7,7 @@ mod consuming;
 mod records;
 mod running;
 mod sends;
+mod sharing;
 mod timers;
 mod transactions;
 mod values;
@@ -38,7 +39,7 @@ use super::client::{ClientMachine, NewClient};
 use crate::address;
 use crate::clocks::NodeClocks;
 use crate::codec_time;
-use crate::history::{At, Entry, SendPromise, SendUnknown, SimTime, What};
+use crate::history::{At, Entry, SendPromise, SendUnknown, ShareStep, SimTime, What};
 use crate::panics::Panic;
 use crate::scenario::Scenario;
 
@@ -94,7 +95,7 @@ pub(crate) struct Station {
     pub(crate) services: Vec<ServiceState>,
     /// Defects that clients are to have.
     pub(crate) quirks: Quirks,
-    version: KafkaVersion,
+    pub(crate) version: KafkaVersion,
     /// What records cost loads and plain readers.
     pub(crate) record_costs: RecordCosts,
     /// Whether a producer or a topic of the scenario compresses records.
@@ -156,6 +157,10 @@ impl SocketBuffers {
         let (send, receive) = match opening {
             Some(What::ProducerOpened(config)) => (config.send_buffer_bytes, config.receive_buffer_bytes),
             Some(What::ConsumerOpened(config)) => (config.send_buffer_bytes, config.receive_buffer_bytes),
+            Some(What::Share(event)) => match &event.step {
+                ShareStep::Opened(config) => (config.send_buffer_bytes, config.receive_buffer_bytes),
+                _ => (Limit::NONE, Limit::NONE),
+            },
             _ => (Limit::NONE, Limit::NONE),
         };
         SocketBuffers { send, receive }
@@ -234,8 +239,8 @@ impl Station {
         station.end_of_duration = SimTime::after(scenario.duration);
         station.producers_stop_at = station.end_of_duration + scenario.settle / 2;
         station.quirks = scenario.quirk_set;
-        station.version = scenario.cluster.config.version;
         station.compresses = scenario.compresses();
+        station.version = scenario.cluster.config.version;
         station.brokers = scenario.cluster.brokers;
         let hardware = &scenario.cluster.hardware;
         station.record_costs = RecordCosts {
@@ -257,9 +262,9 @@ impl Station {
             producers_stop_at: SimTime::default(),
             services: Vec::new(),
             quirks: Quirks::default(),
-            version: KafkaVersion::default(),
             record_costs: RecordCosts::default(),
             compresses: false,
+            version: KafkaVersion::default(),
             brokers: 0,
             ended: Vec::new(),
             panicked: Vec::new(),
@@ -457,6 +462,7 @@ impl Station {
                 ended |= self.clients[index].transacting.is_some() && self.after_transactional_turn(index);
             }
             Some(ClientMachine::Consumer(_)) => return self.after_consumer_turn(index),
+            Some(ClientMachine::Share(_)) => return self.after_share_turn(index),
             Some(ClientMachine::Admin(admin)) => {
                 if admin.is_done() && !self.topics_ready {
                     self.announce_topics();

@@ -35,8 +35,13 @@ impl Hands {
 
     /// Whether the worker has to end: it was asked to, its time is over, or its group has no place for it.
     pub(super) fn are_done(&self, consumer: &ConsumerClient) -> bool {
+        self.should_stop() || consumer.failure().is_some()
+    }
+
+    /// Whether the worker was asked to end, or its time is over.
+    pub(super) fn should_stop(&self) -> bool {
         let is_over = |stop| self.env.clock.now() >= SimTime::after(stop);
-        self.env.is_stopping() || self.group.stop.is_some_and(is_over) || consumer.failure().is_some()
+        self.env.is_stopping() || self.group.stop.is_some_and(is_over)
     }
 
     /// Works on a record. False if it fails.

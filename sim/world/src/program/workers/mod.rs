@@ -2,6 +2,7 @@
 //!
 //! All of them poll, process, commit, poll again. They differ in what they do when a record fails, and in when they
 //! commit. `plain` · `pool` plain with many tasks · `retry_topic` · `blocking` · `batch` · `aggregator` · `transform`.
+//! `share` has the members of share groups.
 
 mod aggregator;
 mod batch;
@@ -12,6 +13,7 @@ mod hands;
 mod plain;
 mod pool;
 mod retry_topic;
+mod share;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -55,6 +57,10 @@ pub(super) fn has_producer(group: &WorkerGroup) -> bool {
 /// Runs program `number` of `group` until it is asked to end, its time is over, its transactional producer fails, or a poll
 /// does: no position and no reset policy, no place in its group.
 pub(super) async fn run(group: Arc<WorkerGroup>, number: u32, mut env: Env) -> Exit {
+    if let Some(member) = &group.share {
+        Box::pin(share::run(Hands::new(Arc::clone(&group), env), number, member)).await;
+        return Exit::Done;
+    }
     let mut consumer = env.consumer(group.consumer_of(number));
     match &group.pattern {
         Some(pattern) => consumer

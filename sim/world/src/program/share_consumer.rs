@@ -1,0 +1,177 @@
+//! The share consumer as an application sees it.
+
+use std::future::{Future, poll_fn};
+use std::mem;
+use std::pin::pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use broker_core::client::share::{ShareConsumer, ShareError, ShareRecord};
+use broker_core::machine::Now;
+use broker_core::protocol::{AcknowledgeType, ErrorCode};
+use broker_core::types::TopicName;
+
+use super::clock::Clock;
+use super::outcome::{AcknowledgeError, CommitError};
+use super::received::ConsumerRecord;
+use super::station::Shared;
+use crate::history::ShareStep;
+
+/// A handle on a member of a share group, like Java's `KafkaShareConsumer`.
+///
+/// A poll acquires records, each with a lock of `share.record.lock.duration.ms`. By default the next poll or commit
+/// accepts them all. With [`AcknowledgementMode::Explicit`](super::AcknowledgementMode::Explicit) the program must
+/// accept, release, reject or renew each of them before it polls again. A record whose lock expires is delivered again.
+pub struct ShareConsumerClient {
+    shared: Shared,
+    client: usize,
+    max_poll_interval: Duration,
+}
+
+impl ShareConsumerClient {
+    pub(super) fn new(shared: Shared, client: usize, max_poll_interval: Duration) -> ShareConsumerClient {
+        ShareConsumerClient {
+            shared,
+            client,
+            max_poll_interval,
+        }
+    }
+
+    /// Shares the records of these topics with the other members of its group. Without topics it leaves the group.
+    pub fn subscribe(&mut self, topics: &[&str]) {
+        let topics = topics.iter().map(|topic| TopicName::from(*topic)).collect();
+        self.call(|consumer, now| consumer.subscribe(now, topics));
+    }
+
+    /// Sends the acknowledgements of the last poll, and returns the next records; none if `timeout` passes without any.
+    /// They are whole batches, and so may exceed `max.poll.records`, unless `share.acquire.mode` is `record_limit`.
+    ///
+    /// # Errors
+    /// As Java's `poll` throws: a record of the last poll is not acknowledged, or a broker or the group refuses.
+    pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, ShareError> {
+        let clock = Clock::new(self.shared.clone());
+        let end = clock.now() + timeout;
+        // A long poll begins anew now and then, to show that the application is alive.
+        let longest = (self.max_poll_interval / 2).max(Duration::from_millis(1));
+        loop {
+            let acquired = self.acquire(clock.sleep_until(end.min(clock.now() + longest))).await?;
+            if !acquired.is_empty() {
+                let records = self.shared.lock().share_polled(self.client, acquired);
+                if !records.is_empty() {
+                    return Ok(records);
+                }
+            } else if clock.now() >= end {
+                return Ok(Vec::new());
+            }
+        }
+    }
+
+    async fn acquire(&mut self, timeout: impl Future) -> Result<Vec<ShareRecord>, ShareError> {
+        let mut timeout = pin!(timeout);
+        let mut records = self.call(ShareConsumer::begin_poll)?;
+        while records.is_empty() {
+            let has_news = poll_fn(|context| match self.wait(context, ShareConsumer::has_news) {
+                Poll::Ready(()) => Poll::Ready(true),
+                Poll::Pending => timeout.as_mut().poll(context).map(|_| false),
+            });
+            if !has_news.await {
+                break;
+            }
+            records = self.call(ShareConsumer::continue_poll)?;
+        }
+        Ok(records)
+    }
+
+    /// Marks a record of the last poll as processed. Like the next three, this is sent by the next poll or commit.
+    ///
+    /// # Errors
+    /// In implicit mode, or if the consumer no longer holds the record.
+    pub fn accept(&mut self, record: &ConsumerRecord) -> Result<(), ShareError> {
+        self.acknowledge(record, AcknowledgeType::Accept)
+    }
+
+    /// Gives a record back for another delivery, unless it has reached `share.delivery.count.limit`.
+    ///
+    /// # Errors
+    /// As [`ShareConsumerClient::accept`].
+    pub fn release(&mut self, record: &ConsumerRecord) -> Result<(), ShareError> {
+        self.acknowledge(record, AcknowledgeType::Release)
+    }
+
+    /// Gives a record up for good. It goes to the group's dead-letter topic, if there is one.
+    ///
+    /// # Errors
+    /// As [`ShareConsumerClient::accept`].
+    pub fn reject(&mut self, record: &ConsumerRecord) -> Result<(), ShareError> {
+        self.acknowledge(record, AcknowledgeType::Reject)
+    }
+
+    /// Restarts the lock of a record. Once that has succeeded, a poll returns the record again, with the same delivery
+    /// count, and only then can it be acknowledged anew.
+    ///
+    /// # Errors
+    /// As [`ShareConsumerClient::accept`].
+    pub fn renew(&mut self, record: &ConsumerRecord) -> Result<(), ShareError> {
+        self.acknowledge(record, AcknowledgeType::Renew)
+    }
+
+    fn acknowledge(&mut self, record: &ConsumerRecord, kind: AcknowledgeType) -> Result<(), ShareError> {
+        let mut station = self.shared.lock();
+        station
+            .share_consumer(self.client)
+            .acknowledge(record.partition_id(), record.offset(), kind)
+    }
+
+    /// Sends the acknowledgements so far, and waits for their end.
+    ///
+    /// # Errors
+    /// With the first error of any partition. [`ShareConsumerClient::take_failures`] has the records.
+    pub async fn commit(&mut self) -> Result<(), CommitError> {
+        self.call(ShareConsumer::commit_sync);
+        poll_fn(|context| self.wait(context, |consumer| consumer.commit_result().is_some())).await;
+        match self.shared.lock().share_consumer(self.client).commit_result() {
+            None | Some(ErrorCode::None) => Ok(()),
+            Some(error) => Err(CommitError(error)),
+        }
+    }
+
+    /// Sends the acknowledgements so far without waiting.
+    pub fn commit_async(&mut self) {
+        self.call(ShareConsumer::commit_async);
+    }
+
+    /// The acknowledgements that have failed since the last call, as Java's `AcknowledgementCommitCallback` gets them.
+    pub fn take_failures(&mut self) -> Vec<AcknowledgeError> {
+        mem::take(
+            &mut self.shared.lock().clients[self.client]
+                .consuming
+                .failed_acknowledgements,
+        )
+    }
+
+    /// Sends the explicit acknowledgements so far, releases all other records, and leaves the group. In implicit mode,
+    /// commit first: otherwise the records of the last poll are delivered again.
+    pub async fn close(mut self) {
+        self.call(ShareConsumer::close);
+        poll_fn(|context| self.wait(context, ShareConsumer::is_closed)).await;
+        self.shared.lock().write_share(self.client, ShareStep::Closed);
+    }
+
+    fn wait(&self, context: &Context<'_>, is_ready: fn(&ShareConsumer) -> bool) -> Poll<()> {
+        let mut station = self.shared.lock();
+        if is_ready(station.share_consumer(self.client)) {
+            return Poll::Ready(());
+        }
+        station.clients[self.client].consuming.share_wait = Some((is_ready, context.waker().clone()));
+        Poll::Pending
+    }
+
+    fn call<T>(&mut self, call: impl FnOnce(&mut ShareConsumer, Now) -> T) -> T {
+        let mut station = self.shared.lock();
+        let now = station.local_time(self.client);
+        let result = call(station.share_consumer(self.client), now);
+        station.take_share_notices(self.client);
+        station.touch(self.client);
+        result
+    }
+}
