@@ -19,6 +19,7 @@ mod palette;
 mod raster;
 mod rebalances;
 mod scene;
+mod share;
 mod sheet;
 mod stable;
 mod storage;
@@ -66,8 +67,8 @@ pub enum PlotError {
 /// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
 /// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
 /// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment`,
-/// `throttle-time` and `cross-zone`, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and
-/// returns their paths in this order. Each file is there whole or not at all.
+/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries` and `dead-letters`, each as `.svg` and `.png`, into the
+/// folder `dir`, which is created if need be, and returns their paths in this order. Each file is there whole or not at all.
 ///
 /// # Errors
 /// [`PlotError::Invalid`] for a record that does not pass [`RunRecord::validate`], and what the file system says.
@@ -89,17 +90,20 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
     }
     if !record.groups.is_empty() {
         scenes.push(("group-lag".to_owned(), groups::lag_scene(record)));
-        scenes.push(("assignment".to_owned(), groups::assignment_scene(record)));
+        if record.groups.iter().any(|group| share::series(record, group).is_none()) {
+            scenes.push(("assignment".to_owned(), groups::assignment_scene(record)));
+        }
         scenes.push(("processing".to_owned(), groups::processing_scene(record)));
     }
-    scenes.extend(operations::scenes(record));
+    scenes.extend(operations::scenes(operations::CHARTS, record));
+    scenes.extend(operations::scenes(share::CHARTS, record));
     write(scenes, dir)
 }
 
 /// Draws the lag of several runs side by side, in the same scale, into `compare-<name>.svg` and `.png` in the folder
 /// `dir`; each run in a field of its own, the worst first. Up to four runs of which any moved partitions, was throttled
 /// or measures a time get a column each instead, with latency, the load of brokers and the progress of the move below
-/// the lag.
+/// the lag. So do runs with share groups, with records in flight, retries and dead letters.
 ///
 /// # Errors
 /// As [`write_plots`].

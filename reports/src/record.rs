@@ -10,10 +10,12 @@ mod file;
 mod json;
 mod operations;
 mod owners;
+mod share;
 
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
 pub use operations::{MoveSeries, NetworkSeries, Operations, ThrottleSeries};
+pub use share::ShareSeries;
 
 use serde::{Deserialize, Serialize};
 
@@ -95,7 +97,7 @@ pub struct RunRecord {
     /// The last stable offset of each partition that had transactions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable: Vec<StableSeries>,
-    /// The load of brokers, reassignments and throttling.
+    /// The load of brokers, reassignments, throttling and share groups.
     #[serde(flatten)]
     pub operations: Operations,
 }
@@ -314,7 +316,8 @@ pub struct GroupSeries {
     pub retried: Vec<f64>,
     /// Records given up a second: handed to a dead-letter topic, or skipped over.
     pub dead_lettered: Vec<f64>,
-    /// Committed records that the group's committed position has not passed, at the end of each bucket.
+    /// Committed records that the group's committed position has not passed, or that a share group has not finished, at
+    /// the end of each bucket.
     pub lag: Vec<PartitionLag>,
     /// Which program owned which partition when, in the order of their beginnings.
     pub owners: Vec<OwnerBand>,

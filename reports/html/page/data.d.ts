@@ -100,7 +100,8 @@ interface Link {
 }
 
 interface Series {
-  chart: "throughput" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle";
+  chart: "throughput" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle"
+    | "inflight" | "redelivered" | "dead";
   name: string;
   unit: "records/s" | "records" | "ms" | "bytes";
   /** Value `i` is of the time from `i * step` to `(i + 1) * step`. */

@@ -3,7 +3,8 @@
 /** @type {[Series["chart"], string][]} */
 const CHARTS = [["throughput", "Throughput"], ["lag", "Lag"], ["unstable", "Beyond the LSO"], ["latency", "Latency"], ["disk", "Disk"],
   ["received", "Bytes in"], ["sent", "Bytes out"], ["zones", "Across zones"],
-  ["moving", "Being reassigned"], ["uncopied", "Left to copy"], ["throttle", "Throttle time"]];
+  ["moving", "Being reassigned"], ["uncopied", "Left to copy"], ["throttle", "Throttle time"],
+  ["inflight", "In flight"], ["redelivered", "Redeliveries"], ["dead", "Dead letters"]];
 
 /** How many series a legend or a tooltip names. */
 const NAMED_SERIES = 9;

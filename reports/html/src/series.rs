@@ -134,6 +134,22 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
     for client in &operations.throttles {
         add("throttle", client.client.clone(), "ms", &mut counts(&client.millis));
     }
+    for share in &operations.share_groups {
+        for (chart, suffix, values) in [
+            ("inflight", "", &share.in_flight),
+            ("inflight", ": acquired", &share.acquired),
+            ("redelivered", "", &share.redelivered),
+            ("dead", "", &share.dead_letters),
+            ("dead", ": dropped", &share.dropped),
+        ] {
+            add(
+                chart,
+                format!("group {}{suffix}", share.group),
+                "records",
+                &mut counts(values),
+            );
+        }
+    }
     all
 }
 

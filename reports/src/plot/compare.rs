@@ -6,7 +6,7 @@ use super::lag::{HOT, OTHERS};
 use super::operations::{self, CROSS_ZONE, Line, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
 use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
-use super::{text, ticks};
+use super::{share, text, ticks};
 use crate::latency::Span;
 use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
@@ -32,8 +32,13 @@ struct Field<'a> {
 
 /// Fields in a grid, the worst first, in the same scale: what is low in one is low in all.
 pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
+    if records.len() <= COLUMNS && records.iter().any(|record| !record.operations.share_groups.is_empty()) {
+        let said = "a line for each group; retries and the rows below them are totals so far; a row shares one scale";
+        return in_columns(name, said, records, &queue_rows(records));
+    }
     if records.len() <= COLUMNS && records.iter().any(is_about_more_than_lag) {
-        return in_columns(name, records);
+        let said = "a line for each consumer, broker (smoothed), topic or client; the panels of a row share one scale";
+        return in_columns(name, said, records, &operations_rows(records));
     }
     let mut fields: Vec<Field<'_>> = records.iter().map(Field::of).collect();
     // The sort is stable: equals stay in the given order.
@@ -82,10 +87,26 @@ fn is_about_more_than_lag(record: &RunRecord) -> bool {
     is_timed || !record.operations.moves.is_empty() || !record.operations.throttles.is_empty()
 }
 
-/// A column for each run, in the given order, and a row for each quantity that any of them has.
-fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
-    let mut rows: Vec<(&str, Unit, Vec<Vec<Line>>)> =
-        vec![("Lag", Unit::Records, records.iter().map(total_lag).collect())];
+/// A quantity, and its lines in each run.
+type Row = (&'static str, Unit, Vec<Vec<Line>>);
+
+/// The lag, and each quantity of share groups that is not zero throughout.
+fn queue_rows(records: &[RunRecord]) -> Vec<Row> {
+    let mut rows: Vec<Row> = Vec::new();
+    for (title, lines) in records.iter().flat_map(share::compared) {
+        match rows.iter_mut().find(|(known, ..)| *known == title) {
+            Some((.., runs)) => runs.push(lines),
+            None => rows.push((title, Unit::Records, vec![lines])),
+        }
+    }
+    rows.retain(|(.., runs)| runs.iter().flatten().any(|line| operations::peak(line) > 0.0));
+    rows.insert(0, ("Lag", Unit::Records, records.iter().map(total_lag).collect()));
+    rows
+}
+
+/// A row for each quantity that any of the runs has.
+fn operations_rows(records: &[RunRecord]) -> Vec<Row> {
+    let mut rows: Vec<Row> = vec![("Lag", Unit::Records, records.iter().map(total_lag).collect())];
     for (title, span) in [("Publish p99", Span::Publish), ("End to end p99", Span::EndToEnd)] {
         let runs = records.iter().map(|record| operations::p99(record, span));
         rows.push((title, Unit::Millis, runs.collect()));
@@ -104,13 +125,16 @@ fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
         rows.push((chart.title, chart.unit, runs));
     }
     rows.retain(|(_, _, runs)| runs.iter().any(|lines| !lines.is_empty()));
+    rows
+}
 
+/// A column for each run, in the given order.
+fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Scene {
     let mut scene = Scene {
         title: format!("Compared: {name}"),
         ..Scene::default()
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
-    let said = "a line for each consumer, broker (smoothed), topic or client; the panels of a row share one scale";
     scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
     let (left, top) = (MARGIN + 100.0, TOP + 14.0);
     let width = (WIDTH - MARGIN - left) / records.len() as f64;

@@ -8,7 +8,7 @@ use super::scene::{Colour, Point, Scene, Text};
 use super::sheet::{BOTTOM, INK, LEGEND, QUIET, SMALL};
 use super::throughput::{CUT, mean_while_active};
 use super::ticks;
-use super::{rebalances, text};
+use super::{rebalances, share, text};
 use crate::numbers::{counted, decimal, rate, thousands};
 use crate::record::{GroupSeries, LagSeries, OwnerBand, RunRecord};
 
@@ -49,7 +49,11 @@ pub fn lag_scene(record: &RunRecord) -> Scene {
     let series: Vec<LagSeries> = record.groups.iter().flat_map(of_group).collect();
     let words = Words {
         title: "Group lag",
-        subtitle: "past the committed offset",
+        subtitle: if record.operations.share_groups.is_empty() {
+            "past the committed offset"
+        } else {
+            "records not yet finished"
+        },
         nobody: "no group committed an offset: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
@@ -60,6 +64,10 @@ pub fn lag_scene(record: &RunRecord) -> Scene {
 pub fn assignment_scene(record: &RunRecord) -> Scene {
     let mut rows: Vec<(&str, &str)> = Vec::new();
     for group in &record.groups {
+        // No member of a share group owns a partition.
+        if group.owners.is_empty() && share::series(record, group).is_some() {
+            continue;
+        }
         let partitions = group.owners.iter().map(|band| &*band.partition);
         let mut partitions: Vec<&str> = partitions.chain(group.lag.iter().map(|lag| &*lag.partition)).collect();
         partitions.sort_by_key(|partition| by_number(partition));

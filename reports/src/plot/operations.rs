@@ -13,7 +13,7 @@ pub struct Chart {
     /// The name of its files.
     pub file: &'static str,
     pub title: &'static str,
-    subtitle: &'static str,
+    pub subtitle: &'static str,
     pub unit: Unit,
     /// The lines of a run, each with its name and a value per bucket. A bucket without one is left out.
     pub lines: fn(&RunRecord) -> Vec<Line>,
@@ -132,10 +132,13 @@ pub fn points((_, values): &Line, record: &RunRecord) -> impl Iterator<Item = (f
     values.filter_map(|(bucket, value)| Some(((bucket + 1) as f64 * record.bucket_seconds, (*value)?)))
 }
 
-/// The plots for which a run has series, each with the name of its files.
-pub fn scenes(record: &RunRecord) -> impl Iterator<Item = (String, Scene)> {
-    let charts = [RECEIVED, SENT, TO_COPY, THROTTLE_TIME, CROSS_ZONE].into_iter();
-    charts.filter_map(|chart| Some((chart.file.to_owned(), scene(&chart, record)?)))
+pub const CHARTS: &[Chart] = &[RECEIVED, SENT, TO_COPY, THROTTLE_TIME, CROSS_ZONE];
+
+/// The plots of those `charts` for which a run has series, each with the name of its files.
+pub fn scenes(charts: &[Chart], record: &RunRecord) -> impl Iterator<Item = (String, Scene)> {
+    charts
+        .iter()
+        .filter_map(|chart| Some((chart.file.to_owned(), scene(chart, record)?)))
 }
 
 fn scene(chart: &Chart, record: &RunRecord) -> Option<Scene> {

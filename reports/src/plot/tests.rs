@@ -515,13 +515,14 @@ fn operated() -> RunRecord {
             millis: during(30),
         }],
         cross_zone: during(1_000),
+        ..Operations::default()
     };
     RunRecord { operations, ..record }
 }
 
 #[test]
 fn load_moves_and_throttles_have_plots_with_their_peaks() {
-    assert_eq!(operations::scenes(&calm()).count(), 0);
+    assert_eq!(operations::scenes(operations::CHARTS, &calm()).count(), 0);
     let expected = [
         ("network-in", "12.0 MB/s"),
         ("network-out", "24.0 MB/s"),
@@ -530,7 +531,7 @@ fn load_moves_and_throttles_have_plots_with_their_peaks() {
         ("cross-zone", "20.0 kB/s"),
     ];
     let record = operated();
-    let scenes: Vec<_> = operations::scenes(&record).collect();
+    let scenes: Vec<_> = operations::scenes(operations::CHARTS, &record).collect();
     assert_eq!(scenes.len(), expected.len());
     for ((file, scene), (name, peak)) in scenes.into_iter().zip(expected) {
         assert_eq!(file, name);
@@ -540,6 +541,42 @@ fn load_moves_and_throttles_have_plots_with_their_peaks() {
     let mut short = record;
     short.operations.moves[0].records.pop();
     assert!(matches!(short.validate(), Err(Invalid::Length { .. })));
+}
+
+#[test]
+fn share_groups_have_plots_and_rows_in_a_comparison() {
+    assert_eq!(share::series(&shared(), &shared().groups[0]), None);
+    let mut record = shared();
+    let level = |value: u64| vec![value; record.throughput.produced.len()];
+    record.operations.share_groups.push(crate::record::ShareSeries {
+        group: record.groups[0].group.clone(),
+        in_flight: level(123),
+        acquired: level(7),
+        redelivered: level(4_567),
+        dead_letters: level(89),
+        dropped: level(0),
+    });
+    let scenes: Vec<_> = operations::scenes(share::CHARTS, &record).collect();
+    let expected = [("in-flight", "123"), ("redeliveries", "4,567"), ("dead-letters", "89")];
+    assert_eq!(scenes.len(), expected.len());
+    for ((file, scene), (name, peak)) in scenes.into_iter().zip(expected) {
+        assert_eq!(file, name);
+        assert!(scene.texts().any(|text| text.text == peak), "{name}");
+        apart(name, &scene.fitted());
+    }
+    let scene = compare::scene("queue", &[calm(), record.clone()]);
+    for (row, count) in [
+        ("Lag", 1),
+        ("In flight", 1),
+        ("Retries", 1),
+        ("Dead letters", 1),
+        ("Dropped", 0),
+    ] {
+        assert_eq!(scene.texts().filter(|text| text.text == row).count(), count, "{row}");
+    }
+    apart("queue", &scene);
+    record.operations.share_groups[0].dropped.pop();
+    assert!(matches!(record.validate(), Err(Invalid::Length { .. })));
 }
 
 #[test]

@@ -1,6 +1,8 @@
-//! The series by which a cluster is operated: the load of brokers, reassignments and throttling.
+//! The series by which a cluster is operated: the load of brokers, reassignments, throttling and share groups.
 
 use serde::{Deserialize, Serialize};
+
+use super::share::ShareSeries;
 
 /// Each series has one value per bucket. Older records have none of them.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -18,6 +20,9 @@ pub struct Operations {
     /// Bytes per second between zones; empty if there were none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cross_zone: Vec<u64>,
+    /// The state of the records of each share group.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub share_groups: Vec<ShareSeries>,
 }
 
 /// Bytes per second over a network card, of clients and of replication.
@@ -65,7 +70,9 @@ impl Operations {
             .throttles
             .iter()
             .map(|it| ("throttle time", &it.client, &it.millis));
-        let all = network.chain(moves).chain(throttles);
+        let shares = self.share_groups.iter();
+        let shares = shares.flat_map(|share| share.named().map(|(what, values)| (what, &share.group, values)));
+        let all = network.chain(moves).chain(throttles).chain(shares);
         let all = all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]));
         all.chain((!self.cross_zone.is_empty()).then(|| ("bytes across zones".to_owned(), &self.cross_zone[..])))
     }

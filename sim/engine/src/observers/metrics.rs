@@ -9,7 +9,7 @@ use core::time::Duration;
 use broker_core::protocol::RecordBatch;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, ReplicaRole, StartCause};
-use broker_core::types::{NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use broker_core::types::{GroupId, NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use reports::record::{
     DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, Operations, StableSeries, Throughput,
 };
@@ -25,6 +25,7 @@ mod measured;
 mod moves;
 mod operations;
 mod progress;
+mod share;
 mod steps;
 mod times;
 mod transactions;
@@ -36,6 +37,7 @@ pub use measured::Length;
 use moves::Moves;
 use operations::{Network, Throttles};
 use progress::{Position, Progress, Reader};
+use share::ShareGroup;
 use steps::Steps;
 pub use times::{Timer, Times};
 use work::Work;
@@ -59,6 +61,7 @@ pub struct Metrics {
     /// Where each consumer group stands: the offset that it wants next.
     positions: SortedMap<(usize, TopicPartition), Position>,
     consumer_groups: Groups,
+    share_groups: SortedMap<GroupId, ShareGroup>,
     /// Whether any leader has appended a transactional batch.
     has_transactions: bool,
     /// The clients that have fetched with `read_committed`.
@@ -158,6 +161,7 @@ impl Metrics {
             probes: SortedSet::new(),
             positions: SortedMap::new(),
             consumer_groups: Groups::default(),
+            share_groups: SortedMap::new(),
             has_transactions: false,
             read_committed: SortedSet::new(),
             disks: SortedMap::new(),
@@ -209,7 +213,7 @@ impl Metrics {
                 partition: name.to_string(),
                 records: progress::lag(self.committed.get(partition), position, buckets, reader(group)),
             });
-        let lag: Vec<LagSeries> = lag.collect();
+        let mut lag: Vec<LagSeries> = lag.collect();
         let disks = self.disks.iter().map(|(node, stored)| DiskSeries {
             node: self.node_name(*node),
             bytes: stored.bytes.in_buckets(buckets),
@@ -225,7 +229,7 @@ impl Metrics {
         let stable: SortedMap<_, _> = stable.collect();
         let gathered = core::mem::take(&mut self.consumer_groups);
         let (partition, owner) = (|id| self.partition_name(id), |node| self.program_name(node));
-        let groups = gathered.finish(end, buckets, bucket_seconds, &self.committed, partition, owner);
+        let mut groups = gathered.finish(end, buckets, bucket_seconds, &self.committed, partition, owner);
         let mut committed = Counts::default();
         let mut of_topics: SortedMap<(Quantity, String), Counts> = SortedMap::new();
         for (partition, progress) in &self.committed {
@@ -242,6 +246,7 @@ impl Metrics {
         let crossed = self.work.total(Quantity::CrossZone);
         let crossed = (!crossed.0.is_empty()).then(|| crossed.rates(buckets, bucket_seconds));
         let operations = Operations {
+            share_groups: self.share_series(buckets, &mut lag, &mut groups),
             cross_zone: crossed.into_iter().flatten().map(|rate| rate.round() as u64).collect(),
             network: self
                 .network
@@ -358,6 +363,7 @@ impl Observer for Metrics {
                 self.position(at.time, node, *partition, *to, *to);
                 self.group_fact(at.time, node, event);
             }
+            Event::SharePartitionChanged(fact) => self.share_fact(at.time, node, fact),
             Event::GroupChanged(_)
             | Event::OffsetCommitted(_)
             | Event::TxnOffsetApplied(_)
@@ -392,6 +398,7 @@ impl Observer for Metrics {
                     self.consumer_groups.ended(bucket, group, *outcome);
                 }
             }
+            What::Share(event) => self.share_entry(entry, event),
             What::Environment(event) => self.environment(time, entry.process, event),
             What::ProducerOpened(_)
             | What::ConsumerOpened(_)
@@ -409,7 +416,6 @@ impl Observer for Metrics {
             | What::Transaction(_)
             | What::Transformed(_)
             | What::Exchange(_)
-            | What::Share(_)
             | What::ServiceCalled(_) => {}
         }
     }
@@ -641,6 +647,7 @@ impl Metrics {
             self.moves.halve();
             self.throttles.halve();
             self.consumer_groups.halve();
+            self.share_groups.values_mut().for_each(ShareGroup::halve);
             let positions = self.positions.values_mut().map(|position| &mut position.steps);
             positions.for_each(Steps::halve);
             self.committed.values_mut().for_each(Progress::halve);

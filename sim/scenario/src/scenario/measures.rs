@@ -113,6 +113,8 @@ pub enum Quantity {
     Reassigning,
     LeftToCopy,
     CrossZone,
+    InFlight,
+    Redelivered,
 }
 
 /// How a quantity is read.
@@ -168,8 +170,8 @@ impl Quantity {
             Whose::Readers,
             Reading::Level,
             "records",
-            "records between a group's committed offsets and the high watermarks, or committed records that plain \
-             consumers have not received",
+            "records between a group's committed offsets and the high watermarks, those that a share group has not \
+             finished, or committed records that plain consumers have not received",
         ),
         (
             Quantity::Sent,
@@ -354,6 +356,22 @@ impl Quantity {
             Reading::Rate,
             "MB/s",
             "millions of bytes that these programs send to and receive from other zones; that of all includes replication",
+        ),
+        (
+            Quantity::InFlight,
+            "in_flight",
+            Whose::Group,
+            Reading::Level,
+            "records",
+            "records between a share group's start offsets and the last ones that it was delivered",
+        ),
+        (
+            Quantity::Redelivered,
+            "redelivered",
+            Whose::Group,
+            Reading::Count,
+            "records",
+            "deliveries of records that a share group had been delivered before",
         ),
     ];
 

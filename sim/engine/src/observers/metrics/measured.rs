@@ -130,6 +130,7 @@ impl Series {
             let all: Vec<Vec<f64>> = named.map(|(_, values)| in_unit(values)).collect();
             (of.is_none() || !all.is_empty()).then(|| sum(&mut all.iter().map(Vec::as_slice)))
         };
+        let shares = self.operations.share_groups.iter();
         let network = self.operations.network.iter();
         match quantity {
             Quantity::Lag => self.lag_of(of?),
@@ -158,6 +159,18 @@ impl Series {
                     _ => (&it.topic, &it.records),
                 });
                 Some(of_named(&mut moves, 1.0).unwrap_or_else(|| vec![0.0; buckets]))
+            }
+            Quantity::InFlight => of_named(&mut shares.map(|share| (&share.group, &share.in_flight)), 1.0),
+            Quantity::Redelivered => {
+                let totals = of_named(&mut shares.map(|share| (&share.group, &share.redelivered)), 1.0)?;
+                let before = [&0.0].into_iter().chain(&totals);
+                Some(
+                    totals
+                        .iter()
+                        .zip(before)
+                        .map(|(total, before)| total - before)
+                        .collect(),
+                )
             }
             Quantity::BytesIn => of_named(&mut network.map(|card| (&card.node, &card.received)), 1e6),
             Quantity::BytesOut => of_named(&mut network.map(|card| (&card.node, &card.sent)), 1e6),

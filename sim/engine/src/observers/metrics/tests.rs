@@ -8,6 +8,7 @@ use crate::history::{
 };
 
 mod operations;
+mod share;
 mod transactions;
 
 const PRODUCER: NodeId = NodeId(1000);
