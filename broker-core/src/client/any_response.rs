@@ -9,6 +9,7 @@ use proptest::prelude::*;
 
 use super::consumer::ConsumerGroupMetadata;
 use super::producer::ProducerRecord;
+use super::share::ShareConsumer;
 use super::{Consumer, Producer};
 use crate::config::{AcksSetting, AutoOffsetReset, ConsumerConfig, GroupProtocol, ProducerConfig};
 use crate::machine::{CloseReason, ConnectionId, Input, Instant, Machine, Now, Output, ReplyTo, RequestId};
@@ -120,6 +121,40 @@ impl<M: Machine> Client<M> {
             }
         }
     }
+}
+
+#[test]
+fn a_share_consumer_takes_any_response_and_closes() {
+    let mut fetches = 0;
+    for seed in 0..40 {
+        let mut random = Random::new(seed, "answers");
+        let config = ConsumerConfig::default();
+        let consumer = ShareConsumer::new(
+            "queue".into(),
+            config,
+            super::two_brokers(),
+            Random::new(seed, "client"),
+        );
+        let mut client = Client::new(consumer);
+        client.machine.subscribe(client.now(), vec!["orders".into()]);
+        for _ in 0..STEPS {
+            match random.below(10) {
+                0 => _ = client.machine.begin_poll(client.now()),
+                1 => client.machine.commit_sync(client.now()),
+                _ => client.step(&mut random),
+            }
+        }
+        client.machine.close(client.now());
+        client.now = client.now + Duration::from_secs(30);
+        client.handle(Input::Wake);
+        assert!(client.machine.is_closed() && client.machine.commit_result().is_some());
+        fetches += client
+            .asked
+            .iter()
+            .filter(|(.., request)| matches!(request, Request::ShareFetch(_)))
+            .count();
+    }
+    assert!(fetches > 0);
 }
 
 fn produce(seed: u64, transactional_id: Option<&str>) {

@@ -202,7 +202,7 @@ impl Unseen {
     /// The delivery count of `offset`, if it is the next acquired one.
     fn take(&mut self, offset: Offset) -> Option<u16> {
         let range = self.0.front().filter(|range| range.first_offset == offset)?;
-        let delivery_count = range.delivery_count.unsigned_abs();
+        let delivery_count = range.delivery_count;
         self.pass(offset);
         Some(delivery_count)
     }
@@ -211,6 +211,86 @@ impl Unseen {
         match self.0.front_mut() {
             Some(range) if offset < range.last_offset => range.first_offset = offset.next(),
             _ => drop(self.0.pop_front()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::AcknowledgeType::{Accept, Gap, Reject, Renew};
+    use crate::protocol::{BatchBuilder, ErrorCode};
+    use crate::types::{LeaderEpoch, Timestamp, TopicId};
+
+    fn jobs() -> TopicPartition {
+        TopicPartition::new(TopicId(100), 0)
+    }
+
+    /// Holds the `acquired` ranges of two batches, which have the offsets 0 to 3 and 6 to 9.
+    fn holding(acquired: &[(i64, i64)]) -> Held {
+        let mut response = ShareFetchPartitionResponse::error(jobs(), ErrorCode::None);
+        for base in [0, 6] {
+            let mut builder = BatchBuilder::new();
+            for _ in 0..4 {
+                builder.push(Timestamp(1), None, Some(b"job"), &[]);
+            }
+            response
+                .records
+                .push(builder.build().stamped(Offset(base), LeaderEpoch(0)));
+        }
+        response
+            .acquired
+            .extend(acquired.iter().map(|(first, last)| AcquiredRecords {
+                first_offset: Offset(*first),
+                last_offset: Offset(*last),
+                delivery_count: 1,
+            }));
+        let mut held = Held::default();
+        assert!(held.add(NodeId(1), response, Codecs::NONE));
+        held
+    }
+
+    fn poll(held: &mut Held, limit: usize) -> Vec<i64> {
+        held.deliver(limit)
+            .iter()
+            .map(|record| record.record.record.offset.0)
+            .collect()
+    }
+
+    fn commit(held: &mut Held) -> Acknowledgements {
+        held.take_acknowledged().into_values().next().unwrap()
+    }
+
+    #[test]
+    fn only_acquired_records_are_delivered_and_other_acquired_offsets_are_gaps() {
+        let mut held = holding(&[(1, 6), (9, 11)]);
+        assert_eq!(poll(&mut held, 500), [1, 2, 3, 6, 9]);
+        assert_eq!(held.acknowledge(jobs(), Offset(7), Accept), Err(ShareError::NotHeld));
+        held.accept_all();
+        held.acknowledge(jobs(), Offset(3), Reject).unwrap();
+        let expected = [
+            (1, 2, Accept),
+            (3, 3, Reject),
+            (4, 5, Gap),
+            (6, 6, Accept),
+            (9, 9, Accept),
+            (10, 11, Gap),
+        ];
+        let expected = expected.map(|(first, last, kind)| batch(Offset(first), Offset(last), kind));
+        assert_eq!(commit(&mut held).batches(), expected);
+    }
+
+    #[test]
+    fn a_renewal_keeps_other_records_back_until_it_ends() {
+        for (is_ok, next) in [(true, &[2][..]), (false, &[6, 7, 8, 9])] {
+            let mut held = holding(&[(0, 9)]);
+            assert_eq!(poll(&mut held, 1), [0, 1, 2, 3]);
+            held.accept_all();
+            held.acknowledge(jobs(), Offset(2), Renew).unwrap();
+            let sent = commit(&mut held);
+            assert!(!held.can_deliver() && poll(&mut held, 1).is_empty());
+            held.completed(jobs(), &sent, is_ok);
+            assert_eq!(poll(&mut held, 1), next);
         }
     }
 }

@@ -9,6 +9,7 @@ mod rates;
 mod records;
 mod security;
 mod settings;
+mod share;
 mod transactions;
 mod workers;
 mod zones;

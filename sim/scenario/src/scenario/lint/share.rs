@@ -24,8 +24,14 @@ impl Lint<'_> {
     }
 
     fn dead_letter_topic(&mut self, path: &str, name: &str) {
+        let broker = &self.scenario.cluster.config;
         let hint = match self.scenario.topic(name) {
-            None if self.scenario.admits_real_clients() => return,
+            _ if !name.starts_with(&broker.errors_deadletterqueue_topic_name_prefix) => {
+                "begin its name with `errors.deadletterqueue.topic.name.prefix`, which is `dlq.` by default"
+            }
+            None if broker.errors_deadletterqueue_auto_create_topics_enable || self.scenario.admits_real_clients() => {
+                return;
+            }
             None => "add it to `topics`, with `errors.deadletterqueue.group.enable`",
             Some(topic) if topic.config.errors_deadletterqueue_group_enable => return,
             Some(_) => "set `errors.deadletterqueue.group.enable` in that topic's `config`",

@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::GroupProtocol;
 
 use super::Lint;
+use crate::scenario::measures::Quantity;
 use crate::scenario::traffic::Reader;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::units::{show_count, show_duration};
@@ -70,7 +71,8 @@ impl<'a> Lint<'a> {
         let members: u32 = tables.clone().filter(competes).map(running).sum();
         let partitions: u32 = reader.topics.iter().map(|it| scenario.most_partitions(it)).sum();
         let path = format!("{}.count", reader.path);
-        if members > partitions {
+        // A scenario that requires a lag shows the idle members on purpose.
+        if members > partitions && !self.requires(Quantity::Lag) {
             let idle = members - partitions;
             let message = format!("{idle} of {members} members of `{}` have no partition", group.group);
             self.add(&path, message, format!("their topics have {partitions}"));
