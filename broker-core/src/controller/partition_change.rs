@@ -85,14 +85,18 @@ impl PartitionChange<'_> {
     /// Whether a reassignment is in progress, and the replicas that it waits for are in sync (`maybeCompleteReassignment`).
     fn completes(&self, replicas: &[NodeId], reassignment: &Reassignment) -> bool {
         let stays = |replica: &&NodeId| !reassignment.removing.contains(replica);
-        let is_shrinking = reassignment.adding.len() < reassignment.removing.len();
-        let awaits_all = (is_shrinking || !self.version.has(Difference::AddedReplicasCompleteMove))
-            && !self.quirks.reassignment_shrinks_isr;
-        let is_awaited = |replica: &&NodeId| awaits_all || reassignment.adding.contains(replica);
-        let mut awaited = replicas.iter().filter(stays).filter(is_awaited);
-        reassignment.is_in_progress()
-            && self.target_isr.iter().any(|member| stays(&member))
-            && awaited.all(|replica| self.target_isr.contains(replica))
+        let is_in_sync = |replica: &NodeId| stays(&replica) && self.target_isr.contains(replica);
+        let has_target = replicas.iter().filter(stays).all(is_in_sync);
+        let is_ready = if self.quirks.reassignment_shrinks_isr {
+            reassignment.adding.iter().filter(stays).all(is_in_sync)
+        } else if self.version.has(Difference::AddedReplicasCompleteMove) {
+            // A replica that a replaced move has left among both the added and the removed ones is awaited for ever.
+            let is_shrinking = reassignment.adding.len() < reassignment.removing.len();
+            reassignment.adding.iter().all(is_in_sync) && (has_target || !is_shrinking)
+        } else {
+            has_target
+        };
+        reassignment.is_in_progress() && self.target_isr.iter().any(|member| stays(&member)) && is_ready
     }
 
     /// Below `min.insync.replicas` the high watermark stands still, so replicas that leave the ISR stay complete. As in

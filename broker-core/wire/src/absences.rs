@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use broker_core::config::{Difference, KafkaVersion};
-use broker_core::types::TopicName;
 use bytes::Bytes;
 
-use crate::Catalog;
 #[cfg(feature = "apis")]
 use crate::apis::need;
 use crate::need::{Absent, Need};
@@ -69,14 +67,14 @@ impl Absences {
 
     /// What was missing, as of the end of a trial.
     #[must_use]
-    pub fn list(&self, catalog: &Catalog) -> Vec<Absence> {
+    pub fn list(&self, has_coordinators: bool) -> Vec<Absence> {
         let groups = |is_served: bool| -> BTreeSet<&String> {
             let clients = self.clients.values().filter(|client| client.is_served == is_served);
             clients.filter_map(|client| client.group.as_ref()).collect()
         };
         let mut found = self.found.clone();
-        // Without that topic no coordinator was found, which explains the silence.
-        if catalog.id(TopicName::CONSUMER_OFFSETS).is_some() {
+        // A client that finds no coordinator is silent for that reason.
+        if has_coordinators {
             let silent = &groups(false) - &groups(true);
             found.extend(silent.into_iter().cloned().map(Absent::GroupProtocol));
         }

@@ -8,6 +8,8 @@ use broker_core::protocol::ErrorCode;
 pub(crate) enum Change {
     /// A member that is still in its group can join with epoch 0.
     KnownMemberRejoins,
+    /// Target assignments are an interval apart.
+    AssignmentsSpaced,
     /// A member can commit in an older epoch for a partition that it has held since then.
     OlderEpochCommits,
     /// A marker of transaction version 2 cannot end a transaction of its own epoch.
@@ -22,6 +24,7 @@ impl Change {
     pub fn applies(self, config: &BrokerConfig) -> bool {
         match self {
             Change::KnownMemberRejoins
+            | Change::AssignmentsSpaced
             | Change::OlderEpochCommits
             | Change::LateMarkersRefused
             | Change::LastEpochFenced

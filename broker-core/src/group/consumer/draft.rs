@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 
 use super::reconcile::Reconciliation;
 use super::*;
-use crate::config::millis;
+use crate::config::{GroupConfig, millis};
 use crate::group::assignor::{self, Subscriber};
 
 /// Each step of a decision builds on the one before, so every record goes into the draft as well as into the decision.
@@ -173,7 +173,9 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         }
         self.set_target_epoch();
         if self.turn.config.version.has(Difference::AssignmentInterval) {
-            let interval_ms = self.turn.config.group_consumer_assignment_interval_ms;
+            let overrides = self.turn.topics.group_overrides(&self.turn.group);
+            let interval_ms = GroupConfig::assignment_interval_ms(overrides)
+                .unwrap_or(self.turn.config.group_consumer_assignment_interval_ms);
             if interval_ms > 0 {
                 self.turn.start(Timer::AssignmentInterval, millis(interval_ms));
             }

@@ -248,3 +248,22 @@ fn a_batch_may_be_as_large_as_the_topic_says() {
         assert_eq!(send(&config, &batch).map(drop), expected, "{name}");
     }
 }
+
+#[test]
+fn the_limit_after_decompression_applies_to_each_compressed_record() {
+    let plain = batch(&[("a", at(0)), ("b", at(0))]);
+    let compressed = plain.clone().compressed(Compression::Gzip, codecs::<PRODUCER>());
+    // A record's length takes one byte.
+    let record = (plain.size() as u32 - HEADER_SIZE as u32) / 2 - 1;
+    for (batch, max_decompressed_message_bytes, expected) in [
+        (&compressed, record, Ok(())),
+        (&compressed, record - 1, Err(ErrorCode::InvalidRecord)),
+        (&plain, 1, Ok(())),
+    ] {
+        let config = TopicConfig {
+            max_decompressed_message_bytes,
+            ..TopicConfig::default()
+        };
+        assert_eq!(send(&config, batch).map(drop), expected);
+    }
+}

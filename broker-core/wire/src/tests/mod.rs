@@ -11,6 +11,7 @@ macro_rules! message {
     }};
 }
 
+mod absences;
 mod batches;
 mod fuzz;
 mod host;

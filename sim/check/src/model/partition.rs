@@ -117,7 +117,10 @@ impl ControllerState {
 
     /// The replicas that joined the ISR on the leader's proposal. One that completes a reassignment may end its epoch.
     pub fn expansion_to(&self, next: &ControllerState) -> ReplicaSet {
-        let has_completed = self.leader.is_some() && self.is_completed_by(next) && next.isr == next.replicas;
+        // Kafka 4.4 needs only the added replicas.
+        let has_added = self.adding.without(self.isr).len() > 0 && self.adding.without(next.isr).len() == 0;
+        let has_completed =
+            self.leader.is_some() && self.is_completed_by(next) && (next.isr == next.replicas || has_added);
         match self.leader_epoch == next.leader_epoch || has_completed {
             true => next.isr.without(self.isr),
             false => ReplicaSet::default(),

@@ -5,7 +5,7 @@ use broker_core::config::millis;
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::kafka::Change;
-use crate::model::{Model, ReplicaRef, Scene, StateChange};
+use crate::model::{ControllerState, Model, ReplicaRef, ReplicaSet, Scene, StateChange};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
@@ -23,20 +23,13 @@ impl Rule for Reassignments {
         let Some(before) = change.before else { return };
         let has_dropped = before.replicas.without(state.replicas).len() > 0;
         let target = state.replicas.without(state.removing);
-        // A move that replaces another one counts what that one added as original replicas, and may end in the same step.
-        let original = if state.is_reassigning() {
-            state.replicas.without(state.adding)
-        } else if target == before.replicas.without(before.removing) {
-            before.replicas.without(before.adding)
-        } else {
-            before.replicas
-        };
-        let awaited = if Change::MovesAwaitAddedReplicas.applies(&model.config) && target.len() >= original.len() {
-            target.without(original)
+        let awaited = if Change::MovesAwaitAddedReplicas.applies(&model.config) {
+            awaited_replicas(before, state)
         } else {
             target
         };
-        let is_in_sync = target.without(state.isr) != target && awaited.without(state.isr).len() == 0;
+        let synced = state.isr.without(state.removing);
+        let is_in_sync = synced.len() > 0 && awaited.without(synced).len() == 0;
         let has_ended = has_dropped || before.is_reassigning() && !state.is_reassigning();
         // Kafka looks at the ISR before it elects, so a leader from outside of it does not complete the move.
         let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;
@@ -59,6 +52,24 @@ impl Rule for Reassignments {
         violation!(scene, partition, Check::R16 => shape,
             "metadata offset {offset} set replicas [{replicas}] and ISR {isr} (was [{}] and {})",
             partition.names(before.replicas), partition.members(before));
+    }
+}
+
+/// The replicas that the move in `state`, or the one that ends there, has to wait for in Kafka 4.4.
+fn awaited_replicas(before: &ControllerState, state: &ControllerState) -> ReplicaSet {
+    // A move that replaces another keeps its list of added replicas, unless it adds one itself.
+    let (adding, removing) = if state.is_reassigning() {
+        (state.adding, state.removing)
+    } else {
+        (
+            before.adding.with(state.replicas.without(before.replicas)),
+            before.replicas.without(state.replicas),
+        )
+    };
+    if adding.len() < removing.len() {
+        adding.with(state.replicas.without(removing))
+    } else {
+        adding
     }
 }
 

@@ -35,6 +35,7 @@ mod stage_retention;
 mod stage_wire;
 mod throttling;
 mod transactions;
+mod versions;
 mod weaknesses;
 mod witness;
 

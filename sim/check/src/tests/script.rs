@@ -115,8 +115,8 @@ use core::ops::Range;
 use core::time::Duration;
 
 use broker_core::config::{
-    AcksSetting, AutoOffsetReset, BrokerConfig, CleanupPolicy, ConsumerConfig, GroupProtocol, Limit, NEVER,
-    ProducerConfig, Quirks, TopicCompression, TopicConfig,
+    AcksSetting, AutoOffsetReset, BrokerConfig, CleanupPolicy, ConsumerConfig, GroupProtocol, KafkaVersion, Limit,
+    NEVER, ProducerConfig, Quirks, TopicCompression, TopicConfig,
 };
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, Request, Response};
@@ -139,6 +139,7 @@ use crate::scenario::{
 pub struct Contract {
     pub min_insync_replicas: u32,
     pub unclean: bool,
+    pub release: KafkaVersion,
     /// `eligible.leader.replicas.version=1`. Scripts must then name the ELR.
     pub elr: bool,
     /// `flush.messages=1`.
@@ -191,6 +192,7 @@ pub enum Program {
 pub const PLAIN: Contract = Contract {
     min_insync_replicas: 2,
     unclean: false,
+    release: KafkaVersion::V4_1,
     elr: false,
     flushes_each: false,
     flush_ms: NEVER,
@@ -417,7 +419,7 @@ pub fn scenario(contract: Contract) -> Scenario {
                 log_flush_scheduler_interval_ms: 1_000,
                 log_cleaner_enable: contract.cleaner,
                 eligible_leader_replicas_version: contract.elr.into(),
-                ..BrokerConfig::default()
+                ..BrokerConfig::of(contract.release)
             },
             hardware: Hardware {
                 cpu_per_request: ms,

@@ -8,7 +8,7 @@ use broker_core::broker::Roles;
 use broker_core::digest::DigestHasher;
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
-use broker_core::types::{Endpoint, Listener, NodeId};
+use broker_core::types::{Endpoint, Listener, NodeId, TopicName};
 use reports::numbers::counted;
 
 use super::backlog::Backlog;
@@ -565,10 +565,11 @@ impl<'a> World<'a> {
 
     fn finish(mut self, end: End) -> Report {
         self.sample_network(self.now);
-        let absences = self
-            .external
-            .iter()
-            .flat_map(|external| external.absences.list(&external.catalog));
+        let absences = self.external.iter().flat_map(|external| {
+            external
+                .absences
+                .list(external.catalog.id(TopicName::CONSUMER_OFFSETS).is_some())
+        });
         let report = Report {
             absences: absences.collect(),
             digest: self.digest.finish(),

@@ -1,10 +1,13 @@
 //! The transaction coordinator with its log, its timers and its markers.
 
+use alloc::rc::Rc;
+use core::cell::Cell;
+
 use super::*;
-use crate::config::ConfigChange;
+use crate::config::{ConfigChange, KafkaVersion};
 use crate::protocol::{
-    ConfigResource, DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest, ListTransactionsRequest,
-    TopicReference,
+    ApiKey, ConfigResource, DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    ListTransactionsRequest, TopicReference,
 };
 use crate::trace::TransactionPhase;
 use crate::types::TopicId;
@@ -304,5 +307,42 @@ fn a_coordinator_that_is_elected_again_completes_what_it_had_begun() {
         producer.cluster.forger = None;
         producer.cluster.pass(40 * SECOND);
         assert_eq!(producer.state(), Ok(expected));
+    }
+}
+
+#[test]
+fn a_second_copy_of_a_marker_ends_the_next_transaction_unless_both_versions_are_new() {
+    for (version, transaction_version, expected) in [
+        (KafkaVersion::V4_1, 2, None),
+        (KafkaVersion::V4_4, 1, None),
+        (KafkaVersion::V4_4, 2, Some(ErrorCode::InvalidProducerEpoch)),
+    ] {
+        let mut producer = Producer::with(
+            BrokerConfig {
+                version,
+                transaction_version,
+                ..config()
+            },
+            Quirks::NONE,
+        );
+        let copy = Rc::new(Cell::new(None));
+        let seen = Rc::clone(&copy);
+        producer.cluster.forger = Some(Box::new(move |request: &Request| {
+            if request.api_key() == ApiKey::WriteTxnMarkers {
+                seen.set(Some(request.clone()));
+            }
+            None
+        }));
+        producer.add(&[producer.orders]);
+        producer.end(TransactionResult::Abort);
+        producer.wait_for(TransactionState::CompleteAbort);
+        let marker = copy.take().expect("a marker was sent");
+        let leader = producer.leader();
+        assert_eq!(producer.cluster.ask(leader, marker.clone()).errors(), [], "a retry");
+
+        producer.add(&[producer.orders]);
+        assert_eq!(producer.produce(), ErrorCode::None);
+        let errors = producer.cluster.ask(leader, marker).errors();
+        assert_eq!(errors.first().copied(), expected, "{version}, {transaction_version}");
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::client::producer::outcome::{Outcome, excludes_append, outcome};
+use crate::config::KafkaVersion;
 
 /// The row of a code: without idempotence, with idempotence, and whether the answer excludes an append. The match is
 /// exhaustive, so that a new code needs a row.
@@ -405,4 +406,27 @@ fn an_uncompressed_batch_that_is_too_large_is_split_into_itself() {
         }
         assert_eq!(bench.results(), []);
     }
+}
+
+#[test]
+fn kafka_4_4_splits_a_batch_until_it_fits() {
+    let mut bench = Bench::warm(
+        ProducerConfig {
+            linger_ms: 10,
+            ..config()
+        },
+        1,
+    );
+    bench.producer.version = KafkaVersion::V4_4;
+    for value in ["a", "b", "c"] {
+        bench.send(value);
+    }
+    bench.pass(ms(10));
+    // The first split is at `batch.size`.
+    for _ in 0..2 {
+        let sent = bench.request();
+        assert_eq!(sent.values().len(), 3);
+        bench.answer(&sent, ErrorCode::MessageTooLarge, None);
+    }
+    assert_eq!(bench.requests()[0].values().len(), 1);
 }

@@ -6,6 +6,7 @@ use broker_core::types::{GroupEpoch, MemberId, NodeId};
 use super::{Kind, Stall, Stalled, survey};
 use crate::deadline::{Obligations, Who};
 use crate::history::SimTime;
+use crate::kafka::Change;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
@@ -78,7 +79,11 @@ impl Rule for GroupStalls {
                     // The initial delay starts again for each member that joins.
                     let delay =
                         millis(model.config.group_initial_rebalance_delay_ms).saturating_mul(members.len() as u32 + 1);
-                    let budget = group.longest_session() + delay + backoffs;
+                    let mut budget = group.longest_session() + delay + backoffs;
+                    if Change::AssignmentsSpaced.applies(&model.config) && !group.members.is_classic {
+                        // The group may have an interval of its own, up to the maximum.
+                        budget += millis(model.config.group_consumer_max_assignment_interval_ms);
+                    }
                     survey.owe(
                         Owed::Rebalance(index, epoch, group.member_count()),
                         Who::Everyone,

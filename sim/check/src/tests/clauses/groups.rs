@@ -5,6 +5,7 @@ use super::{History, Kind, Pair};
 use crate::scenario::CommitMode;
 use crate::tests::groups::{AFTER, BEFORE, BLOCKING, COPY_LOST, FORGOTTEN, LATE, ONE, OVERLOAD, POOL, RETRY};
 use crate::tests::script::{Contract, Program, WORK, Work};
+use crate::tests::versions::newer;
 use crate::verdict::{Check, Clause};
 
 const AUTO: Contract = committing(CommitMode::Auto);
@@ -314,6 +315,9 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, &format!("{joins}; tick; open 301; {refusals}; tick"))
             .allows(Clause::FencedJoin, Check::L11)
             .unless("heartbeat 0", "heartbeat 1"),
+        group(AFTER, &format!("{joins}; tick; open 301; {refusals}; tick"))
+            .allows(Clause::FencedJoin, Check::L11)
+            .unless_under(Kind::Script(newer(AFTER))),
         group(
             AFTER,
             "meta 1 leader 1; 2 coordinates; request 301 join as w1; read 0; request 301 join as w1 again; read 1

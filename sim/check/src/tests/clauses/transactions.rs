@@ -2,7 +2,7 @@
 
 use super::{History, Kind, Pair};
 use crate::tests::transactions::script::Cluster;
-use crate::tests::transactions::{ABSORBED, DELAYED_ABORT, LATE_PRODUCE, UNVERIFIED, V1, V2};
+use crate::tests::transactions::{ABSORBED, DELAYED_ABORT, LATE_PRODUCE, NEWER, UNVERIFIED, V1, V2};
 use crate::verdict::{Check, Clause};
 
 /// A transaction of version 1 that is committed in one of its two partitions.
@@ -66,6 +66,17 @@ pub(super) fn protocol() -> Vec<Pair> {
         .allows(Clause::LateMarker, Check::X4)
         .unless("from 2", "from 0")
         .violating(Check::X7),
+        // Kafka 4.4 has fixed these two.
+        history(
+            V2,
+            "state Ongoing 0 0; state PrepareAbort 1 0; marker 0 abort 1 first; begin 1
+            state Ongoing 1 0; send b; write b 0 1; marker 0 abort 1",
+        )
+        .allows(Clause::LateMarker, Check::X4)
+        .unless_under(Kind::Transactions(NEWER)),
+        history(V2, "other; state Empty 32767; state Ongoing 32767 0; wait 1; wait 60")
+            .allows(Clause::LastEpoch, Check::L6)
+            .unless_under(Kind::Transactions(NEWER)),
         history(V2, "other; state Empty 32767; state Ongoing 32767 0; wait 1; wait 60")
             .allows(Clause::LastEpoch, Check::L6)
             .unless("32767", "32766"),

@@ -3,6 +3,8 @@
 mod protocols;
 pub(super) mod script;
 
+use broker_core::config::KafkaVersion;
+
 use super::script::found;
 use super::{unfit_witnesses, unlisted_clauses};
 use crate::verdict::Clause;
@@ -11,6 +13,11 @@ use script::{Cluster, judge, steps};
 pub(super) const V2: Cluster = Cluster {
     version: 2,
     verifies: true,
+    release: KafkaVersion::V4_1,
+};
+pub(super) const NEWER: Cluster = Cluster {
+    release: KafkaVersion::V4_4,
+    ..V2
 };
 pub(super) const V1: Cluster = Cluster { version: 1, ..V2 };
 pub(super) const UNVERIFIED: Cluster = Cluster { verifies: false, ..V1 };

@@ -40,7 +40,9 @@
 use core::num::NonZeroU32;
 use std::sync::Arc;
 
-use broker_core::config::{BrokerConfig, CleanupPolicy, ConsumerConfig, IsolationLevel, ProducerConfig, TopicConfig};
+use broker_core::config::{
+    BrokerConfig, CleanupPolicy, ConsumerConfig, IsolationLevel, KafkaVersion, ProducerConfig, TopicConfig,
+};
 use broker_core::protocol::{Acks, BatchBuilder, Compacted, EndTxnMarker, ErrorCode, RecordBatch};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{
@@ -66,6 +68,7 @@ const TOPICS: [(&str, i32); 3] = [
 pub struct Cluster {
     pub version: u16,
     pub verifies: bool,
+    pub release: KafkaVersion,
 }
 
 fn log(name: &str) -> TopicPartition {
@@ -710,7 +713,7 @@ pub fn contract(cluster: Cluster) -> Contract {
             offsets_topic_num_partitions: 1,
             offsets_topic_replication_factor: 1,
             transaction_state_log_replication_factor: 1,
-            ..BrokerConfig::default()
+            ..BrokerConfig::of(cluster.release)
         },
         topics: vec![TopicContract {
             name: "orders".to_owned(),

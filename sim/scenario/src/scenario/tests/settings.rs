@@ -270,3 +270,21 @@ fn the_names_of_librdkafka_select_it() {
         assert!(refused(&with(Kind::Producer, lines)).contains(part), "{lines}");
     }
 }
+
+#[test]
+fn newer_settings_need_the_newer_version() {
+    for rest in [
+        "config = { 'group.consumer.assignment.interval.ms' = 0 }",
+        "config = { 'group.coordinator.append.linger.ms' = -1 }",
+        "[[topics]]\nname = 't'\nconfig = { 'errors.deadletterqueue.group.enable' = true }",
+    ] {
+        let read = |version: &str| parse("test", "test.toml", &format!("[cluster]\n{version}\n{rest}"));
+        let error = read("").map(drop).unwrap_err().render(false);
+        assert!(
+            error.contains("in Kafka 4.1") && error.contains("`version = \"4.4\"`"),
+            "{error}"
+        );
+        let config = read("version = '4.4'").unwrap().scenario.cluster.config;
+        assert_eq!(config.group_coordinator_append_linger_ms, 0);
+    }
+}

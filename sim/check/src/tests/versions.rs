@@ -1,0 +1,65 @@
+//! What the rules expect of Kafka 4.4 and not of 4.1.
+
+use broker_core::config::KafkaVersion;
+
+use super::BEGIN;
+use super::groups::{AFTER, ONE};
+use super::script::{Contract, PLAIN, judge};
+use crate::verdict::Check;
+
+pub(super) const fn newer(contract: Contract) -> Contract {
+    Contract {
+        release: KafkaVersion::V4_4,
+        ..contract
+    }
+}
+
+/// Whether the steps violate the check in Kafka 4.1, and in 4.4.
+fn violations(steps: &str, contract: Contract, check: Check) -> [bool; 2] {
+    let script = format!("{BEGIN}{steps}; unsettled; cut off").replace(';', "\n");
+    [contract, newer(contract)].map(|contract| judge(&script, contract).findings.violations(check) > 0)
+}
+
+#[test]
+fn an_older_epoch_may_commit_a_partition_that_was_held_throughout() {
+    for (meanwhile, expected) in [
+        ("member w1 2 0", [true, false]),
+        ("member w1 2 -", [true, true]),
+        ("member w1 2 -; member w1 3 0", [true, true]),
+    ] {
+        let steps = format!("{ONE}; w1 does a@0 b@1; group Reconciling 3 1; {meanwhile}; w1 commits 0 2 1");
+        assert_eq!(
+            violations(&steps, AFTER, Check::StaleOwnerCommit),
+            expected,
+            "{meanwhile}"
+        );
+    }
+}
+
+#[test]
+fn a_move_waits_for_a_lagging_replica_only_if_the_replication_factor_falls() {
+    const MOVING: &str = "isr 1,3; isr 1,3 replicas 1,2,4,3 adding 4 removing 3";
+    for (end, expected) in [
+        ("elect 1 isr 1,4 replicas 1,2,4", [true, false]),
+        ("isr 1,3,4 adding 4 removing 3", [false, true]),
+        ("elect 1 isr 1,2 replicas 1,2,4", [true, true]),
+        ("elect 4 isr 4 replicas 2,4", [true, true]),
+        // Another move replaces it, and keeps its list of added replicas.
+        ("elect 3 isr 3,4 replicas 2,3,4", [true, false]),
+    ] {
+        assert_eq!(
+            violations(&format!("{MOVING}; {end}"), PLAIN, Check::R16),
+            expected,
+            "{end}"
+        );
+    }
+}
+
+#[test]
+fn the_replica_that_completes_a_move_may_become_its_leader() {
+    const MOVING: &str = "isr 1,3; isr 1,3 replicas 4,2,3,1 adding 4 removing 1";
+    for (end, is_unclean) in [("elect 4 isr 3,4", false), ("elect 2 isr 2", true)] {
+        let steps = format!("{MOVING}; {end} replicas 4,2,3");
+        assert_eq!(violations(&steps, PLAIN, Check::R8)[1], is_unclean, "{end}");
+    }
+}
