@@ -3,6 +3,7 @@
 use core::ops::Range;
 use std::collections::BTreeSet;
 
+use broker_core::config::KafkaVersion;
 use reports::escape;
 
 use super::cluster::Cluster;
@@ -60,7 +61,8 @@ impl Text {
             ));
         }
         let (key, voters) = cluster.voters;
-        text.line(&format!("\n[cluster]\nbrokers = {}\n{key} = {voters}", cluster.brokers));
+        text.line(&format!("\n[cluster]\nversion = \"{}\"", KafkaVersion::LATEST));
+        text.line(&format!("brokers = {}\n{key} = {voters}", cluster.brokers));
         text.placement(placement);
         text.settings("cluster.config", None, &cluster.config);
         if let Some(security) = security {
