@@ -43,6 +43,8 @@ mod rule;
 mod rules;
 mod sequence;
 mod settings;
+mod share;
+mod share_route;
 #[cfg(test)]
 mod tests;
 mod throttling;
@@ -208,6 +210,8 @@ impl Checks {
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         self.model.assess_losses(u64::MAX);
+        self.rules
+            .route_share_commits(&mut scene!(self, self.now, NodeId::default()), &mut self.model);
         let mut findings = core::mem::take(&mut self.findings);
         // The cluster may have settled although real programs have not caught up.
         let has_cluster_settled = end.settled
@@ -226,10 +230,15 @@ impl Checks {
         let outputs = self.rules.outputs.take().unwrap_or_default();
         let programs = self.rules.programs.take().unwrap_or_default();
         let invariants = self.rules.invariants.take().unwrap_or_default();
+        let shares = self.rules.share_outcomes.take().unwrap_or_default();
         Judged {
             sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
-            unchecked: [outputs.unchecked, programs.unchecked].concat(),
-            undecided: programs.undecided.or(outputs.undecided).or(invariants.undecided),
+            unchecked: [outputs.unchecked, shares.unchecked, programs.unchecked].concat(),
+            undecided: shares
+                .undecided
+                .or(programs.undecided)
+                .or(outputs.undecided)
+                .or(invariants.undecided),
             groups: self.model.groups.totals(),
             findings: self.findings,
             totals,
@@ -296,6 +305,7 @@ impl Observer for Checks {
         let delivery = |sent| Deadline::new(Who::Everyone, Excuses::Impairment, sent, slack::TICK);
         self.model
             .end_recreations(scene, |sent| scene.is_overdue(delivery(sent)));
+        self.rules.route_share_commits(scene, &mut self.model);
         self.rules.tick(scene, &self.model, awaited, hindered);
     }
 

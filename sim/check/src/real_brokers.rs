@@ -27,6 +27,8 @@ pub(crate) const RULES: &[(&str, &[Check])] = &[
     ("programs", &[StalledConsumer, SlowPoll, CrashLoop, CommandFailed]),
     ("invariants", &[Own]),
     ("rebalance_storms", &[RebalanceStorm]),
+    ("share_redeliveries", &[FinishedRedelivered]),
+    ("share_outcomes", &[DeliveriesExhausted, MissingDeadLetter]),
 ];
 
 /// A cluster that does not settle is reported under these, without a rule.

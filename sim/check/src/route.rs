@@ -16,6 +16,10 @@ impl Checks {
     pub(crate) fn route_fact(&mut self, at: At, node: NodeId, event: &Event) {
         let scene = &mut scene!(self, at, node);
         match event {
+            Event::Appended(fact) if !self.model.shares.dead_letter_topics.is_empty() => {
+                self.rules.route_dead_letters(scene, &mut self.model, fact);
+                self.apply_fact(at, node, event);
+            }
             Event::Appended(_) | Event::Flushed(_) | Event::HighWatermarkChanged(_) | Event::ProduceAnswered(_) => {
                 self.apply_fact(at, node, event)
             }
@@ -36,6 +40,7 @@ impl Checks {
         self.model.note_throttling(&mut self.nodes.disturbances, at.time, event);
         let scene = &mut scene!(self, at, node);
         self.rules.before_fact(scene, &self.model, event);
+        self.rules.route_share_fact(scene, &mut self.model, event);
         self.model.wire.apply(scene, event);
         self.model.limits.apply(scene, event);
         self.model.apply_transaction_fact(scene, event);
@@ -167,6 +172,10 @@ impl Checks {
             What::Exchange(exchange) => {
                 model.external.dependencies.observe(exchange);
                 model.external.handling.calls.exchanged(at, node, exchange);
+            }
+            What::Share(event) => {
+                rules.share_step(scene, model, event);
+                model.apply_share_step(scene, event);
             }
             What::Transformed(step) => model.transactions.outputs.push((at, step.clone())),
             _ => self.route_other_entry(entry),

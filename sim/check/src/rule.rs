@@ -8,18 +8,20 @@ pub(crate) use broker_core::trace::{BatchCompleted, BatchSent, FetchServed, Posi
 pub(crate) use broker_core::trace::{
     BrokerChanged, Event, LogStartRaised, LogState, MetadataApplied, ProduceAnswered, SegmentCleaned, VoteStored,
 };
+pub(crate) use broker_core::trace::{SharePartitionChange, ShareStateWritten};
 pub(crate) use broker_core::types::GroupEpoch;
 pub(crate) use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition};
 
 pub(crate) use crate::Finish;
 pub(crate) use crate::contract::Contract;
 pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
-pub(crate) use crate::history::{Entry, Neglect};
+pub(crate) use crate::history::{Entry, Neglect, ShareEvent};
 pub(crate) use crate::model::groups::Group;
 pub(crate) use crate::model::groups::coordinators::Term;
 pub(crate) use crate::model::groups::sessions::GroupExchange;
 pub(crate) use crate::model::placement::PlacedBatch;
 pub(crate) use crate::model::reads::Poll;
+pub(crate) use crate::model::share::{DeadLetter, ShareExchange, SharePartition};
 pub(crate) use crate::model::wire::{Connection, Exchange};
 pub(crate) use crate::model::{
     Append, Batch, FollowerFetch, Log, Model, Partition, Proposal, Quorum, QuorumRoleChange, Recovered, Registration,
@@ -154,6 +156,18 @@ hooks! {
     fn process_ended(model: &Model, group: &Group, ended: &ProcessEnded);
     fn commit_ended(model: &Model, group: &Group, commit: &CommitEnded);
 
+    // Share groups, with simulated and with real clients. The model does not reflect these events yet.
+    /// The scene's node, a leader, changed a share partition.
+    fn share_changed(model: &Model, share: &SharePartition, change: &SharePartitionChange);
+    /// A record of the state topic has been committed, up to a tick ago.
+    fn share_stored(model: &Model, share: &SharePartition, write: &ShareStateWritten);
+    fn share_step(model: &Model, event: &ShareEvent);
+    fn share_request_sent(model: &Model, request: &Request);
+    fn share_response_sent(model: &Model, exchange: ShareExchange<'_>);
+    fn share_response_received(model: &Model, exchange: ShareExchange<'_>);
+
+    /// A broker's dead letter was appended to `log`.
+    fn dead_letter_appended(model: &Model, log: TopicPartition, letter: &DeadLetter);
     /// A group became stable at `at`, and all of its members and their assignments are known.
     fn group_settled(model: &Model, group: &Group, at: At, epoch: GroupEpoch);
     /// A poll returned this run of records of one partition.

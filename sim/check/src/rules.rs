@@ -2,7 +2,7 @@
 
 use crate::rule::*;
 use crate::{
-    client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, throttling,
+    client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, share, throttling,
     transactions, wire,
 };
 
@@ -226,4 +226,17 @@ rules! {
     programs: external::progress::Programs,
     invariants: external::invariants::Invariants,
     rebalance_storms: external::storms::RebalanceStorms,
+
+    share_records: share::records::RecordStates,
+    share_locks: share::locks::Locks,
+    share_start_offsets: share::start::StartOffsets,
+    share_state: share::stored::StoredState,
+    share_pruning: share::pruning::Pruning,
+    share_redeliveries: share::redelivery::Redeliveries,
+    share_responses: share::responses::ShareResponses,
+    share_sessions: share::sessions::ShareSessions,
+    share_members: share::membership::ShareMembers,
+    share_consumers: share::consumers::ShareConsumers,
+    share_processing: share::processing::ShareProcessing,
+    share_outcomes: share::outcomes::ShareOutcomes,
 }

@@ -9,6 +9,7 @@ use broker_core::protocol::{Request, Response};
 use crate::Checks;
 use crate::history::{At, Link, Traffic};
 use crate::model::groups::sessions::GroupExchange;
+use crate::model::share::{ShareExchange, is_share_request};
 use crate::model::transactions::refused_producers;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Scene};
@@ -89,6 +90,9 @@ fn control_request_sent(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Ru
     model.transactions.note_protocol(request);
     model.wire.heartbeats.asked(now, request);
     model.groups.request_sent(now, link.client, request, timeout);
+    if is_share_request(request) {
+        rules.route_share_request(scene, model, request);
+    }
     rules.group_request_sent(scene, model, request);
     rules.control_request_sent(scene, model, &model.wire.connections[link], request);
 }
@@ -123,7 +127,21 @@ fn control_response_sent(
     rules.group_response_sent(scene, model, exchange, response);
     model.groups.response_sent(exchange, response);
     model.groups.request_handled(link.client, exchange.sent, request);
+    let sent = exchange.sent;
+    let share_request = is_share_request(request).then(|| request.clone());
     model.note_refusals(scene.at.time, link.server, refused_producers(request, response));
+    if let Some(request) = &share_request {
+        rules.route_share_response(
+            scene,
+            model,
+            ShareExchange {
+                link,
+                sent,
+                request,
+                response,
+            },
+        );
+    }
 }
 
 #[inline(never)]
@@ -141,4 +159,17 @@ fn control_response_received(
     rules.control_response_received(scene, model, exchange, response);
     model.groups.response_received(client, request, response);
     rules.group_response_received(scene, model, request, response);
+    if is_share_request(request) {
+        let Exchange { link, sent, .. } = *exchange;
+        rules.route_share_receipt(
+            scene,
+            model,
+            ShareExchange {
+                link,
+                sent,
+                request,
+                response,
+            },
+        );
+    }
 }

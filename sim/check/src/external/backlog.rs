@@ -3,12 +3,15 @@
 use core::time::Duration;
 
 use broker_core::config::IsolationLevel;
-use broker_core::types::NodeId;
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupId, NodeId};
 
 use crate::deadline::slack;
 use crate::history::At;
 use crate::model::external::{Claim, Pipelined};
+use crate::model::share::ShareGroup;
 use crate::model::{Model, Nodes, Partition};
+use crate::verdict::Weakness;
 
 /// How long a service has at least to write what its source lists, even if `settle` is used up.
 const AFTER_SOURCE: Duration = Duration::from_secs(10);
@@ -62,11 +65,14 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
 /// Whether an input partition has records that no program has received. A service with a sink may keep its offsets
 /// there.
 fn is_unread(model: &Model, pipeline: &Pipelined) -> bool {
+    let mut sharing = pipeline.groups(model);
+    sharing.retain(|group| model.shares.groups.contains_key(*group));
     pipeline.input_partitions(model).any(|partition| {
         let cursors = model.external.reads.cursors(partition.id);
         let positions = cursors
             .filter(|(node, _)| model.contract.is_under_test(*node))
-            .map(|(_, cursor)| cursor.position);
+            .map(|(_, cursor)| cursor.position)
+            .chain(sharing.iter().map(|group| model.done_below(group, partition)));
         !model.is_caught_up(
             partition,
             positions.max().flatten().unwrap_or_default(),
@@ -122,6 +128,13 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
     }
     if is_any_working(model, nodes) {
         tasks.extend(
+            model
+                .shares
+                .groups
+                .iter()
+                .filter_map(|(id, group)| unfinished(model, nodes, id, group)),
+        );
+        tasks.extend(
             external
                 .pipelines
                 .iter()
@@ -130,6 +143,36 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
         );
     }
     tasks
+}
+
+/// The first record that a share group has yet to finish in the topics of its members.
+fn unfinished(model: &Model, nodes: &Nodes, id: &GroupId, group: &ShareGroup) -> Option<Task> {
+    // A service that was restarted or removed from its group is expected back.
+    let is_expected = |node| model.contract.is_service(node) && nodes.is_up(node);
+    let members = group
+        .members
+        .values()
+        .filter(|member| member.is_live(nodes) || is_expected(member.node));
+    let readers: SortedMap<_, _> = members
+        .flat_map(|member| member.topics.iter().map(|topic| (topic, member.node)))
+        .collect();
+    readers.into_iter().find_map(|(topic, node)| {
+        model
+            .partitions_of(&topic.0)
+            .filter(|log| model.exists(log))
+            .find_map(|log| {
+                let offset = model.first_unfinished(id, log)?;
+                let mut text = format!("share group {id} has not finished offset {offset} of {}", log.label);
+                if model
+                    .shares
+                    .find(id, log.id)
+                    .is_some_and(|share| share.is_stalled_by_aborts(model, nodes))
+                {
+                    text += &format!(" (`trial explain {}` says why)", Weakness::AbortedRecordsStall.name());
+                }
+                Some(Task { node: Some(node), text })
+            })
+    })
 }
 
 /// The commits that some clients owe. They may take their time: a commit interval, or the delay of a retry.
@@ -183,11 +226,9 @@ pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &Pipelined) -> Ve
 
 /// The first input that has no output, and that the service has not passed.
 fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim], now: At) -> Option<Task> {
-    let (groups, committed) = (pipeline.groups(model), &model.external.reads.committed);
+    let groups = pipeline.groups(model);
     pipeline.input_partitions(model).find_map(|partition| {
-        let offsets = groups
-            .iter()
-            .map(|group| Some(committed.get(&((*group).clone(), partition.id))?.0));
+        let offsets = groups.iter().map(|group| model.done_below(group, partition));
         let resets = model.resets_of(&groups, partition.id).map(|reset| reset.skipped.end);
         let position = resets.chain(offsets.min().flatten()).max().unwrap_or_default();
         if model.is_caught_up(partition, position, IsolationLevel::ReadCommitted)

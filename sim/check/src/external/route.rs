@@ -5,6 +5,7 @@ use broker_core::types::NodeId;
 
 use crate::history::{At, Link, Printed, Traffic};
 use crate::model::external::Ending;
+use crate::model::share::{ShareExchange, is_share_request};
 use crate::{Checks, Derived};
 
 /// In such a trial, call these in place of `Observer::traffic` for the connections of clients, and before `Observer::fact`
@@ -20,17 +21,41 @@ impl Checks {
             Traffic::Asked(id, request) => {
                 rules.client_asked(scene, model, request);
                 model.transactions.note_protocol(request);
+                if is_share_request(request) {
+                    rules.route_share_request(scene, model, request);
+                }
                 model.wire_asked(scene, link, id, request);
             }
             Traffic::Received(id) => model.wire_received(link, id),
             Traffic::Answered(id, response) => {
                 let request = model.external.request(link, id);
                 rules.client_answered(scene, model, request.map(|(sent, request)| (*sent, request)), response);
+                if let Some((sent, request)) = &request.filter(|(_, request)| is_share_request(request)).cloned() {
+                    rules.route_share_response(
+                        scene,
+                        model,
+                        ShareExchange {
+                            link,
+                            sent: sent.time,
+                            request,
+                            response,
+                        },
+                    );
+                }
                 model.wire_answered(link, id);
             }
             Traffic::Returned(id, response) => {
                 if let Some((sent, request)) = model.external.request(link, id) {
                     rules.client_received(scene, model, link.server, *sent, request, response);
+                    if is_share_request(request) {
+                        let exchange = ShareExchange {
+                            link,
+                            sent: sent.time,
+                            request: &request.clone(),
+                            response,
+                        };
+                        rules.route_share_receipt(scene, model, exchange);
+                    }
                 }
                 model.wire_returned(scene, link, id, response);
             }

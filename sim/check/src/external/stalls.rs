@@ -226,7 +226,18 @@ impl Stalls {
         }
         let calls = external.dependencies.successes(node) - self.earlier_calls.get(&node).unwrap_or(&0);
         let pace = self.paces.get(&Some(node)).copied().unwrap_or_default();
-        IDLE.max(working).max(2 * pace) + PER_CALL * calls.min(records.saturating_mul(CALLS_PER_RECORD))
+        // A share consumer may have to wait for its assignment, and then for the locks of another member to expire.
+        let sharing = model
+            .shares
+            .groups
+            .keys()
+            .filter(|id| external.claims.users(id).any(|user| user == node));
+        let waits = sharing
+            .map(|id| model.share_settings(id))
+            .map(|settings| settings.lock + 2 * settings.heartbeat_interval);
+        IDLE.max(working).max(2 * pace)
+            + waits.max().unwrap_or_default()
+            + PER_CALL * calls.min(records.saturating_mul(CALLS_PER_RECORD))
     }
 
     /// Whether some brokers refuse connections, and there is no other fault.
@@ -285,5 +296,14 @@ pub(super) fn last_progress(model: &Model) -> Option<At> {
         .iter()
         .filter(|((group, _), _)| external.claims.users(group).any(is_program));
     let outputs = external.pipelines.iter().filter_map(|pipeline| pipeline.last_output);
-    deliveries.chain(commits.map(|(_, (_, at))| *at)).chain(outputs).max()
+    let sharing = model
+        .shares
+        .groups
+        .iter()
+        .filter(|(id, _)| external.claims.users(id).any(is_program));
+    deliveries
+        .chain(sharing.filter_map(|(_, group)| group.progress))
+        .chain(commits.map(|(_, (_, at))| *at))
+        .chain(outputs)
+        .max()
 }

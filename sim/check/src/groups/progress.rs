@@ -45,7 +45,7 @@ impl Groups {
 
     /// Adds what is still waited for.
     pub fn waits(&self, nodes: &Nodes, model: &Model, waits: &mut Vec<Wait>) {
-        for workers in self.staying() {
+        for workers in self.staying().filter(|workers| !model.is_share(workers)) {
             let (id, before) = (&workers.group, waits.len());
             let wait = |check, partition, text| Wait::new(check, On::Group(id.as_str().into(), partition), text);
             let Some(group) = self.named(id) else {

@@ -4,6 +4,7 @@ pub(crate) mod flow;
 pub(crate) mod outages;
 pub(crate) mod overdue;
 pub(crate) mod settling;
+mod share;
 pub(crate) mod stalls;
 mod stranded;
 mod transactions;

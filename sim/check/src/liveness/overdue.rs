@@ -41,7 +41,13 @@ impl<'a> Settling<'a> {
         {
             self.report(wait, &Weakness::DroppedReplicaEligible.into(), findings);
         }
-        let cannot_settle = has_stuck_producer || !stranded.is_empty();
+        let is_stalled =
+            |wait: &mut Wait| timed_out && super::share::is_stalled_by_aborts(self.model, self.nodes, wait);
+        let stalled: Vec<Wait> = waits.extract_if(.., is_stalled).collect();
+        for wait in &stalled {
+            self.report(wait, &Weakness::AbortedRecordsStall.into(), findings);
+        }
+        let cannot_settle = has_stuck_producer || !stranded.is_empty() || !stalled.is_empty();
         let only_recent = timed_out && !cannot_settle && waits.iter().all(is_recent);
         waits.retain(|wait| only_recent || !timed_out || !is_recent(wait));
         // A producer that cannot reach a partition at all is not merely late.
@@ -101,6 +107,10 @@ impl<'a> Settling<'a> {
                     On::Group(id, _) if fates.contains_key(&Client::Group(id.clone())) => {
                         return Some(Client::Group(id.clone()));
                     }
+                    On::Group(id, _) if self.model.shares.groups.contains_key(id) => (
+                        Client::Group(id.clone()),
+                        super::share::fate(self.model, id, &wait.text, self.now),
+                    ),
                     On::Group(id, _) => {
                         let of_group: Vec<&Wait> = waits
                             .iter()
@@ -198,6 +208,9 @@ impl<'a> Settling<'a> {
                     model.sends.sender(send, nodes),
                     model.sends.topic(send)
                 )
+            }
+            On::Group(id, _) if model.shares.groups.contains_key(id) => {
+                format!("share group {id} to finish its records")
             }
             On::Group(id, Some(partition)) if wait.check != Check::L7 => {
                 format!(
@@ -315,6 +328,9 @@ impl<'a> Settling<'a> {
                     Some(partition.notes.line(elected, nodes))
                 });
                 shown([sent].into_iter().chain(elections).take(SHOWN - 1).collect())
+            }
+            On::Group(group, Some(partition)) if model.shares.groups.contains_key(group) => {
+                shown(super::share::steps(model, nodes, group, *partition, now).unwrap_or_default())
             }
             On::Group(group, partition) => model.groups.why(model, nodes, (wait.check, now), (group, *partition)),
         }

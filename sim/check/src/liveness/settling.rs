@@ -60,6 +60,7 @@ impl<'a> Settling<'a> {
         );
         waits.extend(partitions().filter_map(|partition| self.consumers(partition)));
         model.groups.waits(nodes, model, &mut waits);
+        super::share::waits(model, nodes, &mut waits);
         super::transactions::waits(model, nodes, &mut waits);
         waits
     }

@@ -59,7 +59,12 @@ impl Settling<'_> {
     fn blocks_group(self, id: &GroupId, partition: Option<TopicPartition>) -> bool {
         let model = self.model;
         let log = model.groups.named(&id.0).and_then(|group| group.log(model));
-        let mut needed = log.into_iter().chain(partition.and_then(|id| model.find(id)));
+        let share = partition.and_then(|partition| model.shares.find(id, partition));
+        let state_log = share.and_then(|share| model.find(share.state_log?));
+        let mut needed = log
+            .into_iter()
+            .chain(state_log)
+            .chain(partition.and_then(|id| model.find(id)));
         let mut members = model.wire.clients.members(self.nodes, id);
         let mut outputs = model.groups.workers.of_group(id).flat_map(|workers| workers.outputs());
         outputs.any(|topic| model.is_topic_stranded(topic))

@@ -41,6 +41,7 @@ mod scene;
 pub(crate) mod send_counts;
 pub(crate) mod sends;
 pub(crate) mod sent_keys;
+pub(crate) mod share;
 pub(crate) mod sizes;
 mod transaction_index;
 pub(crate) mod transactions;
@@ -76,6 +77,7 @@ pub(crate) use replica::*;
 pub(crate) use replica_set::ReplicaSet;
 pub(crate) use scene::{CLOCKS, Scene};
 use sends::Sends;
+use share::Shares;
 use transactions::Transactions;
 use wire::Wire;
 pub(crate) use witness::{Evidence, Noted, Notes};
@@ -124,6 +126,7 @@ pub(crate) struct Model {
     pub reads: Reads,
     pub clients: Clients,
     pub groups: Groups,
+    pub shares: Shares,
     pub transactions: Transactions,
     /// Takes the place of `reads`, `clients` and `groups` in a trial that is judged from the wire.
     pub external: External,
@@ -183,6 +186,7 @@ impl Model {
             reads: Reads::default(),
             clients: Clients::default(),
             groups: Groups::new(contract),
+            shares: Shares::default(),
             transactions: Transactions::default(),
             external: External::new(contract),
             configs: Configs::default(),

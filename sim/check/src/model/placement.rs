@@ -27,7 +27,7 @@ pub(crate) struct Placed {
 }
 
 impl Model {
-    /// The partition and batch index of every committed batch outside internal topics, in commit order. That is nearly
+    /// The partition and batch index of every committed batch that a producer sent, in commit order. That is nearly
     /// the order of the sends in memory.
     pub(crate) fn batches_by_commit(&self) -> Vec<(u64, usize, usize)> {
         let partitions = self
@@ -40,6 +40,15 @@ impl Model {
             commits.map(move |(batch, commit)| (commit.at.step, index, batch))
         });
         let mut batches: Vec<_> = batches.collect();
+        if !self.shares.dead_letter_batches.is_empty() {
+            batches.retain(|&(_, index, batch)| {
+                let batch = &self.partitions[index].ledger.batches[batch];
+                !self
+                    .shares
+                    .dead_letter_batches
+                    .contains(&(index, batch.epoch, batch.base))
+            });
+        }
         // A stable sort merges the runs of the partitions.
         batches.sort();
         batches

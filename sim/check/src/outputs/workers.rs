@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use broker_core::types::{Offset, TopicPartition};
+use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::{Duty, Fate, Matched, Service, judge};
 use crate::history::{At, Transformed};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::names::record_name;
+use crate::model::share::{Ending, SharePartition};
 use crate::model::transactions::calls::Transaction;
 use crate::model::witness::Line;
 use crate::model::{Evidence, Model, Nodes, Notes, Scene};
@@ -20,8 +21,15 @@ use crate::verdict::{Check, Count, Ruling};
 struct Worker<'a> {
     model: &'a Model,
     nodes: &'a Nodes,
-    group: &'a Group,
+    progress: Progress<'a>,
     is_transactional: bool,
+}
+
+/// What tells whether a group is done with an input.
+#[derive(Clone, Copy)]
+enum Progress<'a> {
+    Offsets(&'a Group),
+    Share(&'a SharePartition),
 }
 
 /// One attempt to make the output of an input.
@@ -55,17 +63,20 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
         ));
     }
     // By group, input partition and output partition: the output of the latest input so far.
-    let mut latest: BTreeMap<(usize, TopicPartition, usize), Attempt<'_>> = BTreeMap::new();
+    let mut latest: BTreeMap<(&GroupId, TopicPartition, usize), Attempt<'_>> = BTreeMap::new();
     for ((id, partition, ..), outputs) in inputs {
-        let (Some(group), Some(&(last, _))) = (model.groups.named(&id.0), outputs.last()) else {
+        let share = model.shares.find(id, partition).map(Progress::Share);
+        let progress = share.or_else(|| model.groups.named(&id.0).map(Progress::Offsets));
+        let (Some(progress), Some(&(last, _))) = (progress, outputs.last()) else {
             continue;
         };
         let worker = Worker {
             model,
             nodes: scene.nodes,
-            group,
-            // A send that its producer refuses is part of no transaction.
-            is_transactional: outputs.iter().any(|(attempt, _)| attempt.transaction.is_some())
+            progress,
+            // No transaction includes an acknowledgement, or a send that its producer refuses.
+            is_transactional: share.is_none()
+                && outputs.iter().any(|(attempt, _)| attempt.transaction.is_some())
                 && outputs
                     .iter()
                     .all(|(attempt, fate)| attempt.transaction.is_some() || *fate == Fate::Unwritten),
@@ -73,8 +84,9 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
         let is_committed =
             |(attempt, fate): &&(Attempt<'_>, Fate)| *fate == Fate::Stored && attempt.transaction.is_some();
         if let Some(&(attempt, _)) = outputs.iter().find(is_committed)
+            && share.is_none()
             && let Some((log, _)) = attempt.location
-            && let Some(before) = latest.insert((group.index, partition, log), attempt)
+            && let Some(before) = latest.insert((id, partition, log), attempt)
             && before.location > attempt.location
         {
             worker.report_order(scene, before, attempt);
@@ -93,14 +105,31 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
 
 impl<'a> Worker<'a> {
     fn duty(&self, step: &Transformed) -> Duty {
-        let (work, partition, offset) = (&self.group.work, step.partition, step.offset);
+        match self.progress {
+            Progress::Offsets(group) => self.duty_by_offsets(group, step),
+            Progress::Share(share) => self.duty_by_share_state(share, step),
+        }
+    }
+
+    /// Other rules report a record that was accepted unprocessed, or was never accepted.
+    fn duty_by_share_state(&self, share: &SharePartition, step: &Transformed) -> Duty {
+        let is_processed = share.record(step.offset).is_some_and(|record| record.successes > 0);
+        match share.ending(self.model, step.offset) {
+            Some((_, Ending::Accepted)) if is_processed && !share.is_reused(self.model, step.offset) => Duty::Owed,
+            Some(_) => Duty::Optional,
+            None => Duty::Pending,
+        }
+    }
+
+    fn duty_by_offsets(&self, group: &Group, step: &Transformed) -> Duty {
+        let (work, partition, offset) = (&group.work, step.partition, step.offset);
         let record = self.model.find(partition).and_then(|log| log.ledger.at(offset));
         let is_due = record.is_some_and(|record| record.uid == step.input && record.is_due(work.isolation))
             && work.of(partition).is_none_or(|progress| !progress.was_jumped(offset));
         // A commit past unfinished work is skipped-processing, and a program may dead-letter what it could not send.
         let mark = work.mark(partition, offset, step.input);
         let is_done = self.is_transactional || mark.is_some_and(|mark| mark.flags.has(Flags::PROCESSED));
-        match (is_due && is_done, self.group.position(partition) > Some(offset)) {
+        match (is_due && is_done, group.position(partition) > Some(offset)) {
             (true, true) => Duty::Owed,
             (true, false) => Duty::Pending,
             (false, _) => Duty::Optional,
@@ -136,20 +165,29 @@ impl<'a> Service for Worker<'a> {
     }
 
     fn ruling(&self, input: &Attempt<'a>, outputs: &[(Attempt<'a>, Fate)]) -> Ruling {
+        let Progress::Offsets(group) = self.progress else {
+            return Ruling::Violation;
+        };
         let mut transactions: Vec<_> = outputs.iter().filter_map(|(attempt, _)| attempt.transaction).collect();
         transactions.sort_by_key(|transaction| transaction.number);
         self.model
-            .ruling_of_input(self.group.index, input.step.partition, input.step.offset, &transactions)
+            .ruling_of_input(group.index, input.step.partition, input.step.offset, &transactions)
     }
 
     fn describe_input(&self, &Attempt { at, step, .. }: &Attempt<'a>) -> Evidence {
         let (name, label) = (record_name(step.input), self.model.label(step.partition));
-        let (offset, group) = (step.offset, self.group);
+        let offset = step.offset;
+        let lines = match self.progress {
+            Progress::Offsets(group) => group.offsets.lines(self.model, step.partition, at).take(2).collect(),
+            Progress::Share(share) => share
+                .record(offset)
+                .map_or(Vec::new(), |record| record.lines(self.nodes, offset, at)),
+        };
         Evidence::from(format!(
             "{name} at offset {offset} of {label}, an input of group {},",
-            group.id
+            step.group
         ))
-        .and(group.offsets.lines(self.model, step.partition, at).take(2))
+        .and(lines.into_iter().take(2))
     }
 
     fn describe_output(&self, attempt: &Attempt<'a>) -> Line {

@@ -143,7 +143,12 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
         Operation::Kafka(api) => {
             matches!(
                 api,
-                ApiKey::Produce | ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::EndTxn
+                ApiKey::Produce
+                    | ApiKey::OffsetCommit
+                    | ApiKey::TxnOffsetCommit
+                    | ApiKey::EndTxn
+                    | ApiKey::ShareFetch
+                    | ApiKey::ShareAcknowledge
             )
         }
         Operation::Exchange(_) | Operation::Connect => true,

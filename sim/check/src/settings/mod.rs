@@ -70,6 +70,15 @@ settings! {
     AUTO_COMMIT = "auto.commit.interval.ms", AtMost, "the time that a position stayed uncommitted";
     HEARTBEAT = "heartbeat.interval.ms", AtMost, "the time by which a heartbeat was overdue";
 
+    // Share groups
+    ACQUIRE_MODE = "share.acquire.mode", Exactly, "whether a ShareFetch request had a strict record limit";
+    ASKED_RECORDS = "max.poll.records", Exactly, "the maximum number of records in a ShareFetch request";
+    ACQUIRED_RECORDS = "max.poll.records", AtMost, "the number of records that a fetch with a record limit acquired";
+    LOCK_DURATION = "share.record.lock.duration.ms", Exactly, "the duration of an acquisition lock";
+    RECORD_LOCKS = "share.partition.max.record.locks", AtMost, "the number of records in flight at the start of a batch";
+    SHARE_HEARTBEAT = "share.heartbeat.interval.ms", Exactly, "the interval in a ShareGroupHeartbeat response";
+    SHARE_UPDATES = "share.coordinator.snapshot.update.records.per.snapshot", AtMost, "the number of updates since a snapshot";
+
     // Connections of clients
     REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a client waited for a response";
     REQUEST_ABORT = "request.timeout.ms", AtLeast, "the time until a client timed out a request";

@@ -10,6 +10,7 @@ use broker_core::types::{MemberId, NodeId};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
 
+use crate::model::share::SessionRequest;
 use crate::model::wire::{Asked, Exchange};
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
@@ -103,6 +104,12 @@ fn allowed_wait(
                 is_transactional: true, ..
             },
         ) => None,
+        // Acknowledgements wait for the share coordinator.
+        (A::ShareFetch | A::ShareAcknowledge, Asked::Other(request)) => match &**request {
+            _ if SessionRequest::of(request)?.has_acknowledgements() => None,
+            Request::ShareFetch(fetch) => Some(millis(fetch.max_wait_ms.into())),
+            _ => Some(Duration::ZERO),
+        },
         (A::WriteTxnMarkers, _) if leads(|_| true) => None,
         (A::InitProducerId | A::AddPartitionsToTxn | A::AddOffsetsToTxn | A::EndTxn, _)
             if leads(|of| of.is_transaction_log) =>

@@ -212,6 +212,21 @@ checks! {
     UnjustifiedThrottle = "unjustified-throttle", Times: "a broker held back a client or a replica that has no limit, or for longer \
         than its limit needs";
     WrongAggregate = "wrong-aggregate", Keys: "the final result of a key is not the count, the sum or the last value of its inputs";
+    OverlappingHolders = "overlapping-holders", Records: "a leader gave a record to a member of a share group while its \
+        acquisition lock was held";
+    FinishedRedelivered = "finished-redelivered", Records: "a share group received a record again after a leader had confirmed \
+        that it was accepted or rejected";
+    WrongStartOffset = "wrong-start-offset", Times: "a share partition's start offset passed a record that is neither finished \
+        nor deleted, decreased, or began at the wrong offset";
+    WrongRecordState = "wrong-record-state", Times: "a record of a share partition changed its state or delivery count in a way \
+        that Kafka forbids, or that its holder did not ask for";
+    WrongLock = "wrong-lock", Times: "an acquisition lock ended early, or outlasted its duration or its member's share session";
+    WrongShareState = "wrong-share-state", Times: "the stored state of a share partition differs from what its leader wrote or \
+        confirmed, or was written with a stale epoch";
+    DeliveriesExhausted = "deliveries-exhausted", Records: "a share group gave up a record at its delivery limit, and no member \
+        is known to have processed it";
+    MissingDeadLetter = "missing-dead-letter", Records: "a share group with a dead-letter topic archived a rejected or exhausted \
+        record without a dead letter";
 }
 
 impl Check {

@@ -72,7 +72,7 @@ clauses! {
         Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,
         ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, ExactlyOnceCount, UnstableOffset,
         ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6, MissingOutput,
-        DuplicateOutput, WrongAggregate
+        DuplicateOutput, WrongAggregate, FinishedRedelivered
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 
@@ -229,6 +229,17 @@ clauses! {
         Only under transaction version 1 can that one be committed";
     TransactionTimeout = "transaction-timeout", [TimedOutTransaction]:
         "transaction timeout: a transaction may time out now and then, but not two of one producer without a commit in between";
+
+    Redelivery = "redelivery", [Reprocessed]:
+        "at least once: the record's acquisition ended before its acceptance was stored";
+    SharedPartition = "shared-partition", [RetryKeyOrder]:
+        "share group: members process the records of a partition concurrently, and a redelivered record comes late";
+    DeliveryLimit = "delivery-limit", [DeliveriesExhausted]:
+        "delivery limit: every release, expired lock and closed session uses up a delivery";
+    DeadLetterUnwritable = "dead-letter-unwritable", [MissingDeadLetter]:
+        "unwritable dead-letter topic: the broker only logs the error, and archives the record";
+    DeposedShareLeader = "deposed-share-leader", [FinishedRedelivered]:
+        "deposed leader: acquisitions are not stored, so it delivers records until it learns that it was replaced";
 }
 
 impl Clause {

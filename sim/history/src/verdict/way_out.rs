@@ -42,6 +42,11 @@ impl Check {
                 "add workers (and partitions for them), do less work per record, or give the producers `backpressure`; \
                  it is allowed unless the scenario says forbid = [\"overload\"]"
             }
+            Check::DeliveriesExhausted => {
+                "acquire no more records than a member can process within the lock, or renew them, and give the group \
+                 a dead-letter topic"
+            }
+            Check::MissingDeadLetter => "create the topic beforehand, with errors.deadletterqueue.group.enable=true",
             Check::FullDisk => {
                 "raise disk_size, or lower retention.ms or retention.bytes, and segment.ms or segment.bytes (1 MiB at \
                  least) too, since only whole segments are deleted"

@@ -68,6 +68,10 @@ weaknesses! {
     StaleSegment = "stale-segment", "recovery-accepts-a-stale-segment", "stale-segment":
         "A power loss brings back a segment that a truncation deleted, and recovery accepts it after newer records",
         "that recovery of that replica, if the truncation was not synced and the segment is exactly as it was";
+    AbortedRecordsStall = "aborted-records-stall", "aborted-records-stop-a-share-partition", "aborted-records-stall":
+        "Under read_committed, a share partition stops for good once aborted records fill its limit of locks, because \
+         only an acknowledgement moves its start offset",
+        "that share group in that partition, while every record in flight is finished and the first one is aborted";
 }
 
 impl Weakness {
@@ -89,7 +93,7 @@ impl Weakness {
         let clause = match self {
             Weakness::LateIsrExpansion => Clause::LateIsrExpansion,
             Weakness::UpgradeAfterDowngrade => Clause::UpgradedWhileRevoking,
-            Weakness::SharedProducerEpoch | Weakness::DroppedReplicaEligible | Weakness::StaleSegment => return None,
+            _ => return None,
         };
         clause.excuses().contains(&check).then_some(clause)
     }

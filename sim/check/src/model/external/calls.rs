@@ -9,6 +9,7 @@ use broker_core::protocol::{Acks, ApiKey, ErrorCode, Request, Response};
 use broker_core::types::NodeId;
 
 use crate::history::{At, Exchange, ExchangeStep, Link, SimTime};
+use crate::model::share::SessionRequest;
 
 /// A client that closes its connection this soon after a request expects no response, as with PostgreSQL's Terminate.
 const GOODBYE: Duration = Duration::from_millis(10);
@@ -154,7 +155,8 @@ impl Calls {
             api,
             ApiKey::OffsetCommit | ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::LeaveGroup
         );
-        if !is_of_group && !is_producer_api(api) {
+        let acknowledges = SessionRequest::of(request).is_some_and(|request| request.has_acknowledgements());
+        if !is_of_group && !acknowledges && !is_producer_api(api) {
             return None;
         }
         if matches!(request, Request::Produce(body) if body.acks == Acks::None) {

@@ -60,6 +60,7 @@ impl Claims {
             }
             Request::JoinGroup(body) => (&body.group, &[][..]),
             Request::ConsumerGroupHeartbeat(body) => (&body.group, &[][..]),
+            Request::ShareGroupHeartbeat(body) => (&body.group, &[][..]),
             Request::OffsetCommit(body) => (&body.group, &body.partitions[..]),
             Request::TxnOffsetCommit(body) => (&body.group, &body.partitions[..]),
             _ => return,

@@ -282,7 +282,7 @@ impl Pipelined {
             .filter(|partition| partition.ledger.end() > Offset::ZERO && model.is_undiscovered(partition))
     }
 
-    /// The group that the scenario names, or else the groups of the programs that have committed in the input topic.
+    /// The group that the scenario names, or else the groups of the programs that commit in the input topic or share it.
     /// One that they only used for a while counts only if there is no other.
     pub fn groups<'a>(&self, model: &'a Model) -> BTreeSet<&'a GroupId> {
         let is_input = |id| {
@@ -296,8 +296,14 @@ impl Pipelined {
             .committed
             .keys()
             .filter(|(_, partition)| is_input(*partition));
+        let sharing = model
+            .shares
+            .groups
+            .iter()
+            .filter(|(_, group)| group.topics().contains(&*self.spec.input));
         let groups = committed
             .map(|(group, _)| group)
+            .chain(sharing.map(|(id, _)| id))
             .filter(|group| match &self.spec.group {
                 Some(name) => *group.0 == **name,
                 None => model
@@ -307,8 +313,9 @@ impl Pipelined {
                     .any(|node| model.contract.is_under_test(node)),
             });
         let (claims, _) = model.active_and_paused_claims();
-        let (active, former): (BTreeSet<_>, _) =
-            groups.partition(|group| claims.iter().any(|claim| claim.group == **group));
+        let (active, former): (BTreeSet<_>, _) = groups.partition(|group| {
+            model.shares.groups.contains_key(*group) || claims.iter().any(|claim| claim.group == **group)
+        });
         if active.is_empty() { former } else { active }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::IsolationLevel;
-use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Response};
+use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Response, ShareFetchPartitionResponse};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 use codecs::CODECS;
 
@@ -124,6 +124,10 @@ impl Model {
                 .partitions
                 .iter()
                 .for_each(|read| self.delivered(scene, link, read, asked.isolation)),
+            (_, Response::ShareFetch(body)) => body
+                .partitions
+                .iter()
+                .for_each(|result| self.acquired(scene, link, result)),
             (_, Response::ListOffsets(body)) => {
                 for (partition, offset) in body.partitions.iter().filter_map(|of| Some((of.partition, of.offset?))) {
                     let cursor = reads.cursor_mut(scene.node, partition);
@@ -143,6 +147,30 @@ impl Model {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// A share consumer has no position, so this leaves its cursor alone.
+    fn acquired(&mut self, scene: &Scene<'_>, link: Link, result: &ShareFetchPartitionResponse) {
+        let batches = result.records.iter().filter(|batch| !batch.is_control());
+        let present: Vec<Offset> = batches.flat_map(offsets).collect();
+        for range in &result.acquired {
+            let offsets = range.first_offset..range.last_offset.next();
+            let [first, end] =
+                [offsets.start, offsets.end].map(|bound| present.partition_point(|offset| *offset < bound));
+            self.reads.consumed += end.saturating_sub(first) as u64;
+            self.external
+                .handling
+                .deliveries
+                .entry(result.partition)
+                .or_default()
+                .push(Delivery {
+                    at: scene.at,
+                    node: scene.node,
+                    broker: link.server,
+                    high_watermark: offsets.end,
+                    offsets,
+                });
         }
     }
 

@@ -56,7 +56,7 @@ pub(crate) struct Groups {
     new_joins: SortedMap<NodeId, (SimTime, bool)>,
     /// The nodes that have joined under a new member id, and have not received an assignment since.
     unstored_ids: SortedSet<NodeId>,
-    totals: GroupTotals,
+    pub(super) totals: GroupTotals,
 }
 
 /// One group.

@@ -8,6 +8,7 @@ use reports::numbers::counted;
 use super::{Fate, Input, Matched, Passed, Pipeline};
 use crate::history::At;
 use crate::model::external::{Call, Delivery, Ending, Handling, Operation, Progress, Records, Traced};
+use crate::model::share::{self, SharePartition};
 use crate::model::witness::Subject;
 use crate::sequence::AFTERMATH;
 use crate::sequence::wording::Wording;
@@ -95,6 +96,7 @@ impl Pipeline<'_> {
     ) -> Option<String> {
         let offset = match passed {
             Passed::Commit(_, offset) => offset,
+            Passed::Finished(share, ending) => return Some(self.explain_finish(input, share, (at, ending))),
             Passed::SkippedToEnd(end) => {
                 return Some(format!(
                     "it arrived after the service had started, but the partition had no committed offset, so \
@@ -152,6 +154,32 @@ impl Pipeline<'_> {
         }
         sentences.extend(early_commit);
         Some(sentences.join(". "))
+    }
+
+    fn explain_finish(&self, input: Traced, share: &SharePartition, (at, ending): (At, share::Ending)) -> String {
+        let wording = Wording(self.model);
+        let mut text = format!("At {}, it {}", at.time, share.describe(input.offset, ending));
+        if matches!(ending, share::Ending::Rejected | share::Ending::Exhausted(_)) {
+            text += &match self.model.share_settings(&share.group).dead_letter_topic {
+                Some(topic) => format!(". No dead letter for it reached {topic}"),
+                None => format!(". Share group {} has no dead-letter topic", share.group),
+            };
+        }
+        let Some(delivery) = self.deliveries(input).take_while(|delivery| delivery.at <= at).last() else {
+            return text;
+        };
+        text += &format!(
+            ". {} last received it at {}",
+            wording.node(delivery.node),
+            delivery.at.time
+        );
+        let incident = self.handling().incidents_of(delivery.node, delivery.at).next();
+        if let Some((began, event)) = incident.map(|incident| &incident.began)
+            && began.time.since(at.time) < AFTERMATH
+        {
+            text += &format!(", and {} at {}", wording.event(event), began.time);
+        }
+        text
     }
 
     /// Proof that `node` commits early: an input of the same partition whose output was appended after its commit.
@@ -291,6 +319,15 @@ impl Pipeline<'_> {
         let state = if is_committed { "was past it" } else { "was not past it" };
         let state = if self.groups.is_empty() {
             String::new()
+        } else if self
+            .groups
+            .iter()
+            .any(|group| self.model.shares.groups.contains_key(*group))
+        {
+            format!(
+                ", {} its acknowledgement was stored",
+                if is_committed { "after" } else { "before" }
+            )
         } else {
             format!(", when the committed offset {state}")
         };

@@ -16,9 +16,10 @@ use crate::Finish;
 use crate::history::{At, Uid};
 use crate::model::external::ids::is_text;
 use crate::model::external::{Pipelined, Records, Traced};
+use crate::model::share::{Ending, SharePartition};
 use crate::model::transactions::Status;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Evidence, Harm, Model, Scene};
 use crate::scenario::Match;
 use crate::verdict::{Clause, Ruling};
 use crate::words;
@@ -200,6 +201,8 @@ struct Input<'a> {
 #[derive(Clone, Copy)]
 enum Passed<'a> {
     Commit(&'a GroupId, Offset),
+    /// Its share group will not receive the input again.
+    Finished(&'a SharePartition, Ending),
     /// It never commits, and a later input has its output.
     LaterOutput,
     /// It had no valid position, and started at this offset.
@@ -296,6 +299,9 @@ impl<'a> Pipeline<'a> {
                     Duty::Optional
                 }
                 Some((_, Passed::Reset(_, clause))) => Duty::Excused(clause),
+                Some((_, Passed::Finished(_, Ending::BeforeStart(_)))) => Duty::Excused(Clause::ResetToLatest),
+                Some((_, Passed::Finished(_, Ending::Deleted))) => Duty::Excused(Clause::DeletionIgnoresConsumers),
+                Some((_, Passed::Finished(share, _))) if share.has_dead_letter(model, record.offset) => Duty::Optional,
                 _ if self.pipeline.merges() && !originals.is_empty() => Duty::Optional,
                 _ => match (originals.insert(original), passed) {
                     (_, None) => Duty::Pending,
@@ -356,6 +362,10 @@ impl<'a> Pipeline<'a> {
     fn passed(&self, input: Traced) -> Option<(At, Passed<'a>)> {
         let (partition, reads) = (self.model.partitions[input.partition].id, &self.model.external.reads);
         let commits = self.groups.iter().map(|group| {
+            if let Some(share) = self.model.shares.find(group, partition) {
+                let (at, ending) = share.ending(self.model, input.offset)?;
+                return Some((at, Passed::Finished(share, ending)));
+            }
             let (offset, at) = reads.commit_past(group, partition, input.offset)?;
             Some((at, Passed::Commit(group, offset)))
         });
@@ -413,6 +423,12 @@ impl<'a> Service for Pipeline<'a> {
 
     fn ruling(&self, input: &Input<'a>, outputs: &[(Output, Fate)]) -> Ruling {
         let model = self.model;
+        if let (Some((at, Passed::Finished(share, _))), Some(record)) = (input.passed, input.record) {
+            // The group may have finished a record that was lost at this offset.
+            return share
+                .log(model)
+                .excuse(Harm::LostRecords.since(at.time).at(record.offset));
+        }
         let group = self.groups.iter().find_map(|group| model.groups.named(&group.0));
         // Where inputs share an id, it is unknown which transactions were about this one.
         let is_unique = distinct(&self.pipeline.by_id[input.id].inputs).nth(1).is_none();
@@ -441,6 +457,11 @@ impl<'a> Service for Pipeline<'a> {
         let passed = input.passed.map(|(at, passed)| {
             let text = match passed {
                 Passed::Commit(group, offset) => format!("group {group} committed offset {offset}"),
+                Passed::Finished(share, ending) => format!(
+                    "in share group {}, it {}",
+                    share.group,
+                    share.describe(record.offset, ending)
+                ),
                 Passed::LaterOutput => "a later input of the partition had its output".to_owned(),
                 Passed::Reset(offset, _) | Passed::SkippedToEnd(offset) => {
                     format!("the service had no valid offset, and started at offset {offset}")

@@ -1,0 +1,220 @@
+//! Applies the facts of leaders and coordinators, and the steps of simulated members.
+
+use core::mem::{replace, take};
+
+use broker_core::protocol::RecordState;
+use broker_core::trace::{
+    RecordCause, RecordsChanged, ShareMemberRemoved, SharePartitionChange, SharePartitionChanged, ShareRecordKind,
+    ShareStateWritten,
+};
+use broker_core::types::Offset;
+
+use super::leader::{InFlight, Leader};
+use super::messages::offsets;
+use super::record::{Action, Record};
+use super::stored::{Stored, is_committed, states};
+use crate::history::{At, ProcessOutcome, ShareEvent, ShareStep, SimTime};
+use crate::model::{Model, Scene};
+
+impl Model {
+    pub fn apply_share_change(&mut self, scene: &Scene<'_>, fact: &SharePartitionChanged) {
+        let share = self.share_partition(&fact.group, fact.partition);
+        match &fact.change {
+            SharePartitionChange::Loaded {
+                leader_epoch,
+                start_offset,
+                was_reset,
+                batches,
+                ..
+            } => {
+                let records = states(batches).map(|(offset, (count, state))| {
+                    (
+                        offset,
+                        InFlight {
+                            state,
+                            count,
+                            changed: scene.at,
+                            ..InFlight::UNDELIVERED
+                        },
+                    )
+                });
+                let leader = Leader {
+                    life: scene.nodes.life(scene.node),
+                    loaded: scene.at,
+                    epoch: *leader_epoch,
+                    start: *start_offset,
+                    pinned_until: SimTime(0),
+                    start_moved: scene.at.time,
+                    records: records.collect(),
+                };
+                share.leaders.insert(scene.node, leader);
+                share.first_fetched.get_or_insert(scene.at.time);
+                share.highest_start = share.highest_start.max(*start_offset);
+                share.resets.extend(was_reset.then_some((scene.at, *start_offset)));
+            }
+            SharePartitionChange::Unloaded => _ = share.leaders.remove(&scene.node),
+            SharePartitionChange::StartMoved { to } => {
+                share.highest_start = share.highest_start.max(*to);
+                let Some(leader) = share.leaders.get_mut(&scene.node) else {
+                    return;
+                };
+                // A record that is archived at its delivery limit stays so even if that write fails.
+                for (offset, passed) in leader.records.range(..*to) {
+                    if passed.state == RecordState::Archived
+                        && passed.cause != Some(RecordCause::LogStart)
+                        && let Some(record) = share.records.get_mut(offset.0 as usize)
+                        && record.ending.is_none()
+                    {
+                        record.settle(scene.at, passed.state, passed.count);
+                    }
+                }
+                leader.move_start(scene.at.time, *to);
+            }
+            SharePartitionChange::Records(change) => self.change_records(scene, fact, change),
+        }
+    }
+
+    fn change_records(&mut self, scene: &Scene<'_>, fact: &SharePartitionChanged, change: &RecordsChanged) {
+        let action = Action::Changed {
+            cause: change.cause,
+            state: change.state,
+            count: change.delivery_count,
+            holder: change
+                .member
+                .as_ref()
+                .and_then(|member| self.shares.node_of(&fact.group, member)),
+        };
+        let share = self.share_partition(&fact.group, fact.partition);
+        if let Some(leader) = share.leaders.get_mut(&scene.node) {
+            leader.change(scene.at, change);
+        }
+        for offset in offsets(change.first_offset, change.last_offset) {
+            share.record_mut(offset).add(scene.at, scene.node, action);
+        }
+    }
+
+    pub fn remove_share_member(&mut self, at: At, fact: &ShareMemberRemoved) {
+        let group = self.shares.groups.get_mut(&fact.group);
+        if let Some(member) = group.and_then(|group| group.members.get_mut(&fact.member)) {
+            member.is_joined = false;
+            member.changed = at.time;
+        }
+    }
+
+    /// The next record of the state topic that has been committed. Pass it to [`Model::store_share_state`].
+    pub fn next_share_state(&mut self, at: At) -> Option<ShareStateWritten> {
+        for (id, log) in self.shares.logs.iter_mut() {
+            let Some(index) = self.places.get(id) else { continue };
+            let ledger = &self.partitions[*index].ledger;
+            if replace(&mut log.losses, ledger.versions.len()) < ledger.versions.len() {
+                log.committed.retain(|write| is_committed(write, ledger));
+                let shares = self
+                    .shares
+                    .groups
+                    .values_mut()
+                    .flat_map(|group| group.partitions.values_mut());
+                for share in shares.filter(|share| share.state_log == Some(*id)) {
+                    let left = log
+                        .committed
+                        .iter()
+                        .filter(|write| write.partition == share.id && write.group == share.group);
+                    share.stored = left.fold(None, |stored, write| Stored::after(stored, at.time, write));
+                    if let Some(stored) = &mut share.stored {
+                        stored.snapshot_time = SimTime(0);
+                    }
+                }
+            }
+            if let Some(write) = log.next_committed(ledger) {
+                return Some(write);
+            }
+        }
+        None
+    }
+
+    pub fn store_share_state(&mut self, at: At, write: ShareStateWritten) {
+        let is_altered = self
+            .shares
+            .groups
+            .get(&write.group)
+            .is_some_and(|group| group.altered.is_some());
+        let share = self.share_partition(&write.group, write.partition);
+        let before = share.stored_start();
+        let start = write.state.start_offset;
+        // Only an administrator may make a group receive finished records again.
+        if write.kind == ShareRecordKind::Initialized && (is_altered || share.stored.is_none()) {
+            share.resets.clear();
+            for record in share.records.iter_mut().skip(start.unwrap_or_default().0 as usize) {
+                record.confirmed = None;
+                record.ending = None;
+            }
+        }
+        // Real leaders do not report their choice, so it is taken from their first write.
+        if share.resets.is_empty() || before.is_none() && start > Some(share.highest_start) {
+            share.resets.extend(start.map(|start| (at, start)));
+        }
+        share.state_log = Some(write.at.0);
+        share.stored = Stored::after(share.stored.take(), at.time, &write);
+        for (offset, (count, state)) in states(&write.state.batches) {
+            if share.stored.as_ref().and_then(|stored| stored.records.get(&offset)) == Some(&(count, state)) {
+                share.record_mut(offset).settle(at, state, count);
+            }
+        }
+        let passed = before.unwrap_or_default().0 as usize..start.unwrap_or_default().0 as usize;
+        share
+            .records
+            .get_mut(passed)
+            .into_iter()
+            .flatten()
+            .for_each(Record::summarize);
+        self.shares.logs.entry(write.at.0).or_default().committed.push(write);
+    }
+
+    pub fn apply_share_step(&mut self, scene: &Scene<'_>, event: &ShareEvent) {
+        let Scene { at, node, .. } = *scene;
+        let group = self.shares.groups.entry(event.group.clone()).or_default();
+        match &event.step {
+            ShareStep::Opened(_) => {
+                group.refused.remove(&node);
+                group.work.entry(node).or_default().since = None;
+            }
+            ShareStep::Failed(_) => _ = group.refused.insert(node),
+            ShareStep::Polled(records) => {
+                for polled in records
+                    .iter()
+                    .filter(|delivered| !delivered.is_renewed)
+                    .map(|delivered| delivered.record)
+                {
+                    self.reads.consumed += u64::from(!polled.is_probe);
+                    let record = self
+                        .share_partition(&event.group, polled.partition)
+                        .record_mut(polled.offset);
+                    record.polls = record.polls.saturating_add(1);
+                }
+            }
+            ShareStep::ProcessBegun(_) => group.work.entry(node).or_default().since = Some(at.time),
+            ShareStep::ProcessEnded(ended) => {
+                let work = group.work.entry(node).or_default();
+                if let (Some(since), Some(healed)) = (take(&mut work.since), self.external.healed) {
+                    work.busy += at.time.since(since.max(healed.time));
+                }
+                let is_success = ended.outcome == ProcessOutcome::Processed;
+                self.groups.totals.processed += u64::from(is_success);
+                self.groups.totals.skipped += u64::from(ended.outcome == ProcessOutcome::Skipped);
+                let share = self.share_partition(&event.group, ended.processing.partition);
+                let record = share.record_mut(ended.processing.offset.max(Offset::ZERO));
+                record.attempts = record.attempts.saturating_add(1);
+                record.successes = record.successes.saturating_add(is_success.into());
+                if is_success && !record.is_summarized {
+                    record.add(at, node, Action::Processed);
+                }
+            }
+            ShareStep::Acknowledged(acknowledgements) => {
+                let share = self.share_partition(&event.group, acknowledgements.partition);
+                for (offset, kind) in &acknowledgements.offsets {
+                    share.record_mut(*offset).add(at, node, Action::Decided(*kind));
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! What one leader has in memory for a share partition.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::protocol::RecordState;
+use broker_core::trace::{RecordCause, RecordsChanged};
+use broker_core::types::{LeaderEpoch, MemberId, Offset};
+
+use super::messages::offsets;
+use crate::history::{At, SimTime};
+
+pub(crate) struct Leader {
+    /// The run of its process.
+    pub life: usize,
+    pub loaded: At,
+    /// The epoch in which it loaded the state.
+    pub epoch: LeaderEpoch,
+    pub start: Offset,
+    pub start_moved: SimTime,
+    /// When the last lock on a deleted record ends. Until then Kafka keeps the start offset where it is.
+    pub pinned_until: SimTime,
+    /// The records from `start` on. Those that are absent are available, and were never delivered.
+    pub records: BTreeMap<Offset, InFlight>,
+}
+
+#[derive(Clone)]
+pub(crate) struct InFlight {
+    pub state: RecordState,
+    pub count: u16,
+    /// The member that holds it, or held it last.
+    pub holder: Option<MemberId>,
+    /// When that member's lock began, and its duration.
+    pub lock: (SimTime, Duration),
+    pub changed: At,
+    /// `None` if it is as it was loaded.
+    pub cause: Option<RecordCause>,
+}
+
+impl InFlight {
+    pub const UNDELIVERED: InFlight = InFlight {
+        state: RecordState::Available,
+        count: 0,
+        holder: None,
+        lock: (SimTime(0), Duration::ZERO),
+        changed: At {
+            step: 0,
+            time: SimTime(0),
+        },
+        cause: None,
+    };
+
+    pub fn is_held_by(&self, member: &MemberId) -> bool {
+        self.state == RecordState::Acquired && self.holder.as_ref() == Some(member)
+    }
+}
+
+impl Leader {
+    pub fn record(&self, offset: Offset) -> &InFlight {
+        self.records.get(&offset).unwrap_or(&InFlight::UNDELIVERED)
+    }
+
+    /// The offset after the last record in flight.
+    pub fn end(&self) -> Offset {
+        self.records
+            .last_key_value()
+            .map_or(self.start, |(last, _)| last.next())
+    }
+
+    pub(super) fn change(&mut self, at: At, change: &RecordsChanged) {
+        for offset in offsets(change.first_offset.max(self.start), change.last_offset) {
+            let record = self.records.entry(offset).or_insert(InFlight::UNDELIVERED);
+            if change.cause == RecordCause::LogStart && record.state == RecordState::Acquired {
+                self.pinned_until = self.pinned_until.max(record.lock.0 + record.lock.1);
+            }
+            record.state = change.state;
+            record.count = change.delivery_count;
+            record.changed = at;
+            record.cause = Some(change.cause);
+            if let RecordCause::Acquired { lock } | RecordCause::Renewed { lock } = change.cause {
+                record.holder.clone_from(&change.member);
+                record.lock = (at.time, lock);
+            }
+        }
+    }
+
+    pub(super) fn move_start(&mut self, now: SimTime, to: Offset) {
+        self.start = to;
+        self.start_moved = now;
+        self.records.extract_if(..to, |_, _| true).for_each(drop);
+    }
+}

@@ -1,0 +1,245 @@
+//! One partition as one share group consumes it.
+
+use broker_core::protocol::{AcknowledgeType, AcknowledgementBatch, RecordState};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::RecordCause;
+use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+
+use super::leader::Leader;
+use super::messages::offsets;
+use super::record::{Action, Ending, Record, is_finished};
+use super::stored::Stored;
+use crate::history::{At, SimTime};
+use crate::model::{Evidence, Harm, Model, Nodes, Notes, Partition, Scene, grown};
+use crate::verdict::{Check, Count, Ruling, Unit};
+
+pub(crate) struct SharePartition {
+    pub group: GroupId,
+    pub id: TopicPartition,
+    /// The partition's index in the model.
+    pub index: usize,
+    /// Its partition of the state topic.
+    pub state_log: Option<TopicPartition>,
+    pub stored: Option<Stored>,
+    /// The start offsets that were chosen rather than reached, oldest first.
+    pub resets: Vec<(At, Offset)>,
+    /// The highest start offset that any leader has had.
+    pub highest_start: Offset,
+    /// When a leader first loaded it, which takes a fetch.
+    pub first_fetched: Option<SimTime>,
+    /// The brokers that have loaded it. A deposed leader may still be among them.
+    pub(super) leaders: SortedMap<NodeId, Leader>,
+    /// Indexed by offset.
+    pub(super) records: Vec<Record>,
+}
+
+impl SharePartition {
+    pub(super) fn new(group: GroupId, id: TopicPartition, index: usize) -> SharePartition {
+        SharePartition {
+            group,
+            id,
+            index,
+            state_log: None,
+            stored: None,
+            resets: Vec::new(),
+            highest_start: Offset::ZERO,
+            first_fetched: None,
+            leaders: SortedMap::new(),
+            records: Vec::new(),
+        }
+    }
+
+    pub fn log<'a>(&self, model: &'a Model) -> &'a Partition {
+        &model.partitions[self.index]
+    }
+
+    pub fn record(&self, offset: Offset) -> Option<&Record> {
+        self.records.get(usize::try_from(offset.0).ok()?)
+    }
+
+    pub(super) fn record_mut(&mut self, offset: Offset) -> &mut Record {
+        grown(&mut self.records, offset.0 as usize)
+    }
+
+    pub fn leader(&self, nodes: &Nodes, node: NodeId) -> Option<&Leader> {
+        self.leaders
+            .get(&node)
+            .filter(|leader| nodes.is_in_run(node, leader.life))
+    }
+
+    pub fn leaders<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (NodeId, &'a Leader)> {
+        self.leaders
+            .keys()
+            .filter_map(|node| Some((*node, self.leader(nodes, *node)?)))
+    }
+
+    /// The leader epoch that a broker acts on.
+    pub fn epoch_of(&self, model: &Model, nodes: &Nodes, broker: NodeId) -> LeaderEpoch {
+        if let Some(leader) = self.leader(nodes, broker) {
+            return leader.epoch;
+        }
+        let log = self.log(model);
+        let last = log
+            .leaders
+            .iter()
+            .rfind(|(_, slot)| log.replicas[**slot].node == broker);
+        last.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
+    }
+
+    pub fn stored_start(&self) -> Option<Offset> {
+        self.stored.as_ref()?.start
+    }
+
+    /// Whether a write of this delivery count and state would change the stored state, which nobody has reset since then.
+    pub fn lacks(&self, offset: Offset, state: (u16, RecordState), since: SimTime) -> bool {
+        self.stored.as_ref().is_some_and(|stored| {
+            stored.initialized < since && stored.start <= Some(offset) && stored.records.get(&offset) < Some(&state)
+        })
+    }
+
+    /// Whether the share coordinator has no reason to refuse the writes of a leader.
+    pub fn accepts_writes(&self, model: &Model, leader: &Leader) -> bool {
+        let is_current =
+            |stored: &Stored| stored.leader_epoch <= leader.epoch && stored.initialized < leader.loaded.time;
+        let state_log = self.state_log.and_then(|id| model.find(id));
+        self.log(model).deleted.is_none()
+            && self.stored.as_ref().is_some_and(is_current)
+            && state_log.is_some_and(|log| !log.had_small_isr_since(leader.loaded.time))
+    }
+
+    /// Whether aborted records have used up the limit of locks, and left nothing to acknowledge.
+    pub fn is_stalled_by_aborts(&self, model: &Model, nodes: &Nodes) -> bool {
+        self.leaders(nodes).any(|(_, leader)| {
+            leader.record(leader.start).cause == Some(RecordCause::Aborted)
+                && leader.records.len() >= model.share_settings(&self.group).max_locks as usize
+                && leader.records.values().all(|record| is_finished(record.state))
+        })
+    }
+
+    /// The stored start offset, or else the one that a leader has chosen.
+    pub fn start(&self) -> Offset {
+        let chosen = self.resets.last().map(|(_, offset)| *offset);
+        self.stored_start().max(chosen).unwrap_or_default()
+    }
+
+    /// When and how the group was done with a record.
+    pub fn ending(&self, model: &Model, offset: Offset) -> Option<(At, Ending)> {
+        if let Some(ending) = self.record(offset).and_then(|record| record.ending) {
+            return Some(ending);
+        }
+        let log = self.log(model);
+        let reset = self
+            .resets
+            .iter()
+            .position(|(_, start)| offset < *start && offset < self.start());
+        match reset {
+            Some(0) => Some((self.resets[0].0, Ending::BeforeStart(self.resets[0].1))),
+            _ if offset < log.deleted_below => Some((
+                log.ledger.commits.get(log.ledger.count_below(offset))?.at,
+                Ending::Deleted,
+            )),
+            Some(index) => Some((self.resets[index].0, Ending::ResetAgain(self.resets[index].1))),
+            None => None,
+        }
+    }
+
+    /// Continues a sentence about a record with its ending.
+    pub fn describe(&self, offset: Offset, ending: Ending) -> String {
+        match ending {
+            Ending::Accepted => "was accepted".to_owned(),
+            Ending::Rejected => "was rejected".to_owned(),
+            Ending::Exhausted(count) => {
+                let steps = self.record(offset).map_or(&[][..], |record| &record.steps);
+                let causes = [
+                    (RecordCause::Released, "a release"),
+                    (RecordCause::LockExpired, "an expired lock"),
+                    (RecordCause::SessionClosed, "a closed session"),
+                ];
+                let mut text = format!("was archived when it had used up its {count} deliveries");
+                for (wanted, words) in causes {
+                    let ended = steps
+                        .iter()
+                        .filter(|step| matches!(step.action, Action::Changed { cause, .. } if cause == wanted))
+                        .count();
+                    text.extend((ended > 0).then(|| format!("; {ended} ended with {words}")));
+                }
+                text
+            }
+            Ending::BeforeStart(start) => format!("was skipped, because the group started at offset {start}"),
+            Ending::ResetAgain(start) => format!(
+                "was skipped, because no start offset was stored yet, and a leader applied share.auto.offset.reset \
+                 again and went on at offset {start}"
+            ),
+            Ending::Deleted => "was deleted before the group had finished it".to_owned(),
+        }
+    }
+
+    /// Whether a dead letter for a record was ever committed.
+    pub fn has_dead_letter(&self, model: &Model, offset: Offset) -> bool {
+        let mut steps = self.record(offset).into_iter().flat_map(|record| &record.steps);
+        steps.any(|step| match step.action {
+            Action::DeadLettered(log, epoch, offset) => model.partitions[log]
+                .ledger
+                .ever_at(offset)
+                .any(|(record, _)| record.epoch == epoch),
+            _ => false,
+        })
+    }
+
+    /// Whether the log has lost a record at this offset, so that the group's state may be about another record.
+    pub fn is_reused(&self, model: &Model, offset: Offset) -> bool {
+        self.log(model).is_damaged(Harm::LostRecords.at(offset))
+    }
+
+    /// The ruling on a finding that a loss in the state log since then would explain.
+    pub fn after_state_loss(&self, model: &Model, since: SimTime) -> Ruling {
+        let log = self.state_log.and_then(|id| model.find(id));
+        log.map_or(Ruling::Violation, |log| log.excuse(Harm::LostRecords.since(since)))
+    }
+
+    /// Each offset of these batches with its type. A client may name any range, so it ends with the known records.
+    pub fn acknowledged<'a>(
+        &self,
+        batches: &'a [AcknowledgementBatch],
+    ) -> impl Iterator<Item = (Offset, AcknowledgeType)> + use<'a> {
+        let last = Offset(self.records.len() as i64 - 1);
+        batches.iter().flat_map(move |batch| {
+            offsets(batch.first_offset, batch.last_offset.min(last)).zip(batch.types.iter().copied().cycle())
+        })
+    }
+
+    /// Reports a violation about the record at `offset`, with that record's steps as its witness.
+    #[cold]
+    pub fn violation(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        offset: Offset,
+        (check, shape): (Check, &str),
+        text: impl FnOnce() -> String,
+    ) {
+        self.report(scene, model, offset, (check, shape), Ruling::Violation, text);
+    }
+
+    /// The same for any ruling.
+    #[cold]
+    pub fn report(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        offset: Offset,
+        (check, shape): (Check, &str),
+        ruling: Ruling,
+        text: impl FnOnce() -> String,
+    ) {
+        let log = self.log(model);
+        let uid = log.ledger.at(offset).and_then(|record| record.uid);
+        let count = Count::record(uid.filter(|_| check.unit() == Unit::Records));
+        let Scene { at, nodes, .. } = *scene;
+        scene.rule_counting(check, ruling, shape, &Notes::default(), count, || {
+            let lines = self.record(offset).map(|record| record.lines(nodes, offset, at));
+            Evidence::from(format!("{} in share group {}: {}", log.label, self.group, text()))
+                .and(lines.unwrap_or_default())
+        });
+    }
+}

@@ -1,0 +1,170 @@
+//! The life of one record in one share group.
+
+use broker_core::protocol::{AcknowledgeType, RecordState};
+use broker_core::trace::RecordCause;
+use broker_core::types::{LeaderEpoch, NodeId, Offset};
+
+use crate::history::{At, SimTime};
+use crate::model::Nodes;
+use crate::model::witness::Line;
+
+#[derive(Default)]
+pub(crate) struct Record {
+    /// Oldest first.
+    pub steps: Vec<Step>,
+    /// Its steps were dropped to save memory: its only delivery was accepted, and the stored start offset has passed it.
+    pub is_summarized: bool,
+    /// The first response that confirmed an accept or a reject.
+    pub confirmed: Option<Confirmation>,
+    /// How it was finished, unless it has become available again.
+    pub ending: Option<(At, Ending)>,
+    /// How many polls have returned it, other than for a renewal.
+    pub polls: u16,
+    /// How often a program has ended its work on it, and how often that work succeeded.
+    pub attempts: u16,
+    pub successes: u16,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Confirmation {
+    pub at: At,
+    /// When the request was sent.
+    pub sent: SimTime,
+    pub client: NodeId,
+    pub leader: NodeId,
+    pub leader_epoch: LeaderEpoch,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Step {
+    pub at: At,
+    pub node: NodeId,
+    pub action: Action,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// A leader changed its state. `holder` is the node of the member concerned.
+    Changed {
+        cause: RecordCause,
+        state: RecordState,
+        count: u16,
+        holder: Option<NodeId>,
+    },
+    /// A response reached a member, with this delivery count.
+    Received(u16),
+    Processed,
+    /// A simulated program acknowledged it to its consumer.
+    Decided(AcknowledgeType),
+    /// A member sent an acknowledgement.
+    Requested(AcknowledgeType),
+    /// A dead letter for it was appended: the partition's index, the leader epoch and the offset.
+    DeadLettered(usize, LeaderEpoch, Offset),
+}
+
+/// Why a share group will not receive a record again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Accepted,
+    Rejected,
+    /// It was archived after this many deliveries.
+    Exhausted(u16),
+    /// The group began at this later offset, or an administrator moved it there.
+    BeforeStart(Offset),
+    /// A leader found no stored start offset, and applied `share.auto.offset.reset` once more.
+    ResetAgain(Offset),
+    Deleted,
+}
+
+pub(crate) fn is_finished(state: RecordState) -> bool {
+    matches!(state, RecordState::Acknowledged | RecordState::Archived)
+}
+
+impl Record {
+    pub(super) fn add(&mut self, at: At, node: NodeId, action: Action) {
+        self.steps.push(Step { at, node, action });
+    }
+
+    /// When `node` last did this.
+    pub fn last(&self, node: NodeId, action: Action) -> Option<At> {
+        Some(
+            self.steps
+                .iter()
+                .rfind(|step| step.node == node && step.action == action)?
+                .at,
+        )
+    }
+
+    /// A member that has accepted it.
+    pub fn accepted_by(&self) -> Option<NodeId> {
+        let request = self
+            .steps
+            .iter()
+            .rfind(|step| step.action == Action::Requested(AcknowledgeType::Accept));
+        self.confirmed
+            .map(|confirmed| confirmed.client)
+            .or(request.map(|step| step.node))
+    }
+
+    pub(super) fn summarize(&mut self) {
+        let changes = self
+            .steps
+            .iter()
+            .filter(|step| matches!(step.action, Action::Changed { .. }));
+        if changes.count() == 2 && self.confirmed.is_some() && matches!(self.ending, Some((_, Ending::Accepted))) {
+            self.steps = Vec::new();
+            self.is_summarized = true;
+        }
+    }
+
+    /// Takes a state that is stored, or that a leader will not undo.
+    pub(super) fn settle(&mut self, at: At, state: RecordState, count: u16) {
+        let is_rejected = || {
+            self.steps
+                .iter()
+                .any(|step| step.action == Action::Requested(AcknowledgeType::Reject))
+        };
+        let ending = match state {
+            RecordState::Acknowledged => Some(Ending::Accepted),
+            RecordState::Archived if is_rejected() => Some(Ending::Rejected),
+            RecordState::Archived => Some(Ending::Exhausted(count)),
+            RecordState::Available | RecordState::Acquired | RecordState::Archiving => None,
+        };
+        if ending != self.ending.map(|(_, ending)| ending) {
+            self.ending = ending.map(|ending| (at, ending));
+        }
+    }
+
+    /// Its last steps, for a witness.
+    pub fn lines(&self, nodes: &Nodes, offset: Offset, until: At) -> Vec<Line> {
+        let steps = self.steps.iter().rev().filter(|step| step.at <= until);
+        let lines = steps.filter_map(|step| {
+            let did = match step.action {
+                Action::Changed {
+                    cause,
+                    state,
+                    count,
+                    holder,
+                } => {
+                    let holder = holder.map_or("a member".to_owned(), |node| nodes.named(node).to_string());
+                    let why = match cause {
+                        RecordCause::LockExpired => format!(": the lock of {holder} expired"),
+                        RecordCause::SessionClosed => format!(": the share session of {holder} ended"),
+                        RecordCause::RolledBack => ": a write failed".to_owned(),
+                        RecordCause::Acquired { .. } | RecordCause::Renewed { .. } => format!(" for {holder}"),
+                        _ => String::new(),
+                    };
+                    format!("marked offset {offset} as {state:?} with delivery count {count}{why}")
+                }
+                Action::Received(count) => format!("received offset {offset} (delivery {count})"),
+                Action::Processed => format!("processed offset {offset}"),
+                Action::Decided(_) => return None,
+                Action::Requested(kind) => format!("acknowledged offset {offset} with {kind:?}"),
+                Action::DeadLettered(..) => format!("appended a dead letter for offset {offset}"),
+            };
+            let text = format!("{} {did}", nodes.named(step.node));
+            Some(Line { at: step.at, text })
+        });
+        lines.take(7).collect()
+    }
+}

@@ -1,0 +1,136 @@
+//! Applies the requests of members and their responses. The scene's node is the client.
+
+use broker_core::config::AutoOffsetReset;
+use broker_core::protocol::{AcknowledgeType, ErrorCode, Request, Response, ShareFetchPartitionResponse};
+use broker_core::types::{GroupId, MemberId};
+
+use super::Member;
+use super::messages::{SessionRequest, ShareExchange, acknowledge_result, offsets};
+use super::record::{Action, Confirmation, Ending};
+use crate::model::{Model, Scene};
+
+impl Model {
+    pub fn share_request_sent(&mut self, scene: &Scene<'_>, request: &Request) {
+        match request {
+            Request::ShareGroupHeartbeat(body) => {
+                let member = self.share_member(scene, &body.group, &body.member);
+                member.is_joined = body.member_epoch.0 >= 0;
+                if body.member_epoch.0 <= 0 || body.subscribed_topics.is_some() {
+                    member.changed = scene.at.time;
+                }
+                if let Some(topics) = body.subscribed_topics.as_ref().filter(|_| member.is_joined) {
+                    member.topics.clone_from(topics);
+                }
+            }
+            Request::AlterShareGroupOffsets(body) => {
+                self.shares.groups.entry(body.group.clone()).or_default().altered = Some(scene.at);
+            }
+            _ => {}
+        }
+        let Some(request) = SessionRequest::of(request) else {
+            return;
+        };
+        self.share_member(scene, request.group, request.member);
+        let group = self.shares.groups.entry(request.group.clone()).or_default();
+        for (partition, batches) in request.partitions {
+            let Some(share) = group.partitions.get_mut(partition) else {
+                continue;
+            };
+            for (offset, kind) in share.acknowledged(batches) {
+                share
+                    .record_mut(offset)
+                    .add(scene.at, scene.node, Action::Requested(kind));
+                group.progress = Some(scene.at);
+            }
+        }
+    }
+
+    pub fn share_response_sent(&mut self, scene: &Scene<'_>, exchange: ShareExchange<'_>) {
+        let Some(request) = SessionRequest::of(exchange.request) else {
+            return;
+        };
+        for (partition, batches) in request.partitions {
+            let is_confirmed = acknowledge_result(exchange.response, *partition) == Some(ErrorCode::None);
+            let Some(share) = self.shares.find(request.group, *partition).filter(|_| is_confirmed) else {
+                continue;
+            };
+            let confirmation = Confirmation {
+                at: scene.at,
+                sent: exchange.sent,
+                client: scene.node,
+                leader: exchange.link.server,
+                leader_epoch: share.epoch_of(self, scene.nodes, exchange.link.server),
+            };
+            let share = self.share_partition(request.group, *partition);
+            for (offset, kind) in share.acknowledged(batches) {
+                let record = share.record_mut(offset);
+                if matches!(kind, AcknowledgeType::Accept | AcknowledgeType::Reject) {
+                    record.confirmed.get_or_insert(confirmation);
+                }
+                // A rejected record may still wait for its dead letter.
+                if kind == AcknowledgeType::Accept {
+                    record.ending.get_or_insert((scene.at, Ending::Accepted));
+                }
+            }
+        }
+    }
+
+    pub fn share_response_received(&mut self, scene: &Scene<'_>, exchange: ShareExchange<'_>) {
+        match (exchange.request, exchange.response) {
+            (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) => {
+                let member = self.share_member(scene, &request.group, &request.member);
+                if let Some(assignment) = &response.assignment {
+                    member.assigned.clone_from(assignment);
+                }
+                if response.error == ErrorCode::GroupMaxSizeReached {
+                    member.is_joined = false;
+                }
+            }
+            (Request::ShareFetch(request), Response::ShareFetch(response)) => {
+                for result in response.partitions.iter().filter(|result| result.error.is_ok()) {
+                    self.share_records_received(scene, &request.group, result);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn share_records_received(&mut self, scene: &Scene<'_>, group: &GroupId, result: &ShareFetchPartitionResponse) {
+        let Some(end) = self.find(result.partition).map(|log| log.ledger.end()) else {
+            return;
+        };
+        let is_start_unknown =
+            self.contract.has_real_brokers && self.share_settings(group).reset != AutoOffsetReset::Earliest;
+        let share = self.share_partition(group, result.partition);
+        // Until a real leader delivers something, all that is known is that it has started at the end or before it.
+        if is_start_unknown && share.stored_start().is_none() && share.records.is_empty() {
+            match result.acquired.first() {
+                Some(first) => share.resets = vec![(scene.at, first.first_offset)],
+                None if share.resets.is_empty() => share.resets.push((scene.at, end)),
+                None => {}
+            }
+        }
+        for acquired in &result.acquired {
+            for offset in offsets(acquired.first_offset, acquired.last_offset) {
+                share
+                    .record_mut(offset)
+                    .add(scene.at, scene.node, Action::Received(acquired.delivery_count));
+            }
+        }
+        if !result.acquired.is_empty() {
+            self.shares.groups.entry(group.clone()).or_default().progress = Some(scene.at);
+        }
+    }
+
+    fn share_member(&mut self, scene: &Scene<'_>, group: &GroupId, id: &MemberId) -> &mut Member {
+        let members = &mut self.shares.groups.entry(group.clone()).or_default().members;
+        members.entry(id.clone()).or_insert_with(|| Member {
+            node: scene.node,
+            life: scene.nodes.life(scene.node),
+            topics: Vec::new(),
+            assigned: Vec::new(),
+            changed: scene.at.time,
+            is_joined: false,
+        })
+    }
+}

@@ -1,0 +1,132 @@
+//! wrong-lock: a lock lasts as long as the group's config says, unless its member's share session ends.
+
+use core::mem::take;
+
+use broker_core::protocol::RecordState;
+use broker_core::trace::{Event, RecordCause, SharePartitionChange, ShareSessionClosed};
+use broker_core::types::{NodeId, Offset};
+
+use crate::deadline::Deadline;
+use crate::history::At;
+use crate::model::share::{InFlight, SharePartition, offsets};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::settings;
+use crate::units::show_seconds;
+use crate::verdict::Check;
+
+#[derive(Default)]
+pub(crate) struct Locks {
+    /// The sessions that have ended since the last tick, each with its broker.
+    closed: Vec<(At, NodeId, ShareSessionClosed)>,
+}
+
+impl Rule for Locks {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        if let Event::ShareSessionClosed(session) = event {
+            self.closed.push((scene.at, scene.node, session.clone()));
+        }
+    }
+
+    fn share_changed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        share: &SharePartition,
+        change: &SharePartitionChange,
+    ) {
+        let node = scene.node;
+        let (SharePartitionChange::Records(change), Some(leader)) = (change, share.leader(scene.nodes, node)) else {
+            return;
+        };
+        if let RecordCause::Acquired { lock } | RecordCause::Renewed { lock } = change.cause
+            && let Some(settings) = model.share_settings_since(&share.group, node, leader.loaded.time)
+        {
+            scene.observe(
+                settings::LOCK_DURATION,
+                lock.as_millis(),
+                settings.lock.as_millis(),
+                node,
+            );
+        }
+        for offset in offsets(change.first_offset, change.last_offset) {
+            let record = leader.record(offset);
+            let (since, duration) = record.lock;
+            let is_early = match change.cause {
+                RecordCause::LockExpired | RecordCause::RolledBack => {
+                    change.state != RecordState::Acquired && scene.is_early(node, since, duration)
+                }
+                RecordCause::SessionClosed => self
+                    .closed
+                    .last()
+                    .is_none_or(|(_, _, session)| !record.is_held_by(&session.member)),
+                _ => false,
+            };
+            if is_early {
+                report(scene, model, (share, node), (offset, record), "a lock ended early");
+            }
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let nodes = scene.nodes;
+        for (at, node, session) in take(&mut self.closed) {
+            for share in session
+                .partitions
+                .iter()
+                .filter_map(|id| model.shares.find(&session.group, *id))
+            {
+                let mut records = share.leader(nodes, node).into_iter().flat_map(|leader| &leader.records);
+                let kept = records.find(|(_, record)| record.is_held_by(&session.member) && record.changed < at);
+                if let Some((offset, record)) = kept {
+                    report(
+                        scene,
+                        model,
+                        (share, node),
+                        (*offset, record),
+                        "a lock outlasted its share session",
+                    );
+                }
+            }
+        }
+        for share in model.shares.partitions() {
+            for (node, leader) in share.leaders(nodes) {
+                let held = leader
+                    .records
+                    .iter()
+                    .filter(|(_, record)| record.state == RecordState::Acquired);
+                if let Some((offset, record)) = held.min_by_key(|(_, record)| record.lock.0 + record.lock.1)
+                    && scene.is_overdue(Deadline::timer(node, record.lock.0, record.lock.1))
+                {
+                    report(
+                        scene,
+                        model,
+                        (share, node),
+                        (*offset, record),
+                        "a lock outlasted its duration",
+                    );
+                }
+            }
+        }
+    }
+}
+
+fn report(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    (share, leader): (&SharePartition, NodeId),
+    (offset, record): (Offset, &InFlight),
+    shape: &str,
+) {
+    let (since, duration) = record.lock;
+    let age = show_seconds(scene.at.time.since(since));
+    let leader = scene.nodes.named(leader);
+    share.violation(scene, model, offset, (Check::WrongLock, shape), || {
+        format!(
+            "{leader} locked offset {offset} at {since} for {}, and has kept that lock for {age}",
+            show_seconds(duration)
+        )
+    });
+}

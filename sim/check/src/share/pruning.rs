@@ -1,0 +1,82 @@
+//! C1, L10: a share coordinator prunes its log up to the oldest snapshot that is still needed, and no further.
+
+use broker_core::config::millis;
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{Event, ShareRecordKind, ShareStateWritten};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use crate::deadline::{Deadline, slack};
+use crate::history::SimTime;
+use crate::model::share::SharePartition;
+use crate::model::{Harm, Model, NO_END, Scene};
+use crate::rule::{Rule, Tier, violation};
+use crate::verdict::Check;
+
+#[derive(Default)]
+pub(crate) struct Pruning {
+    /// For each log, the offsets below which it has become redundant and is not pruned yet, and since when.
+    redundant: SortedMap<TopicPartition, Vec<(SimTime, Offset)>>,
+}
+
+impl Rule for Pruning {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn share_stored(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        share: &SharePartition,
+        write: &ShareStateWritten,
+    ) {
+        if write.kind == ShareRecordKind::Update {
+            return;
+        }
+        let (log, offset) = write.at;
+        let others = snapshots(model, log).filter(|(other, _)| (&other.group, other.id) != (&share.group, share.id));
+        let needed = others.map(|(_, snapshot)| snapshot).fold(offset, Offset::min);
+        let redundant = self.redundant.entry(log).or_default();
+        if redundant.last().is_none_or(|(_, last)| *last < needed) {
+            redundant.push((scene.at.time, needed));
+        }
+    }
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if let Event::LogStartRaised(fact) = event
+            && let Some((share, snapshot)) = snapshots(model, fact.partition).find(|(_, snapshot)| *snapshot < fact.to)
+            && let Some(log) = model.find(fact.partition)
+            && !log.is_damaged(Harm::LostRecords.over(snapshot..NO_END))
+        {
+            let name = scene.name();
+            violation!(scene, log, Check::C1 => "the latest snapshot of a share partition was deleted",
+                "{name} deleted the records below offset {}, but offset {snapshot} has the state of {} in share group {}",
+                fact.to, model.label(share.id), share.group);
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        for (id, redundant) in self.redundant.iter_mut() {
+            let Some(log) = model.find(*id) else { continue };
+            let budget = millis(model.config.share_coordinator_state_topic_prune_interval_ms) * 2 + slack::PROGRESS;
+            redundant.retain(|(since, offset)| {
+                *offset > log.deleted_below && !log.is_damaged(Harm::LostRecords.since(*since))
+            });
+            if let Some(&(since, offset)) = redundant.first()
+                && scene.is_overdue(Deadline::of_servers(since, budget).needing(scene, log))
+            {
+                violation!(scene, log, Check::L10 => "the share state log is not pruned",
+                    "it starts at offset {}, although the records below {offset} have been redundant since {since}",
+                    log.deleted_below);
+                redundant.clear();
+            }
+        }
+    }
+}
+
+/// The share partitions that a log stores, each with the offset of its latest snapshot.
+fn snapshots(model: &Model, log: TopicPartition) -> impl Iterator<Item = (&SharePartition, Offset)> {
+    let shares = model
+        .shares
+        .partitions()
+        .filter(move |share| share.state_log == Some(log));
+    shares.filter_map(|share| Some((share, share.stored.as_ref()?.snapshot)))
+}

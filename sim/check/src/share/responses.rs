@@ -1,0 +1,207 @@
+//! A leader's responses say what it has done: which records it acquired, and which acknowledgements it stored.
+
+use broker_core::config::{AcquireMode, IsolationLevel};
+use broker_core::protocol::{
+    AcknowledgeType, AcknowledgementBatch, ErrorCode, RecordState, Request, Response, ShareFetchPartitionResponse,
+};
+use broker_core::trace::RecordCause;
+use broker_core::types::{MemberId, Offset};
+
+use super::records::acknowledgement;
+use crate::model::share::{Action, SessionRequest, ShareExchange, SharePartition, acknowledge_result, offsets};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::settings;
+use crate::verdict::{Check, Ruling};
+use crate::words::error_name;
+
+#[derive(Default)]
+pub(crate) struct ShareResponses;
+
+impl Rule for ShareResponses {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
+        let Some(request) = SessionRequest::of(exchange.request) else {
+            return;
+        };
+        let answer = |partition| {
+            Some(Answer {
+                model,
+                share: model.shares.find(request.group, partition)?,
+                exchange,
+            })
+        };
+        for (partition, batches) in request.partitions {
+            match (answer(*partition), acknowledge_result(exchange.response, *partition)) {
+                (Some(answer), Some(ErrorCode::None)) => answer.check_success(scene, batches),
+                (Some(answer), Some(error @ ErrorCode::InvalidRecordState)) => {
+                    answer.check_refusal(scene, request.member, batches, error)
+                }
+                _ => {}
+            }
+        }
+        let (Request::ShareFetch(fetch), Response::ShareFetch(response)) = (exchange.request, exchange.response) else {
+            return;
+        };
+        for result in &response.partitions {
+            if let Some(answer) = answer(result.partition) {
+                answer.check_acquired(scene, result, response.acquisition_lock_timeout_ms);
+            }
+        }
+        let ranges = response.partitions.iter().flat_map(|result| &result.acquired);
+        let count: i64 = ranges.map(|range| range.last_offset.0 - range.first_offset.0 + 1).sum();
+        if fetch.acquire_mode == AcquireMode::RecordLimit || fetch.max_records == 0 {
+            scene.observe(
+                settings::ACQUIRED_RECORDS,
+                count,
+                fetch.max_records.into(),
+                exchange.link,
+            );
+        }
+    }
+}
+
+/// The part of a response that is about one partition.
+struct Answer<'a> {
+    model: &'a Model,
+    share: &'a SharePartition,
+    exchange: ShareExchange<'a>,
+}
+
+impl Answer<'_> {
+    /// What the server has done to a record for the client since the request was sent, with the new count and state.
+    fn changes(&self, offset: Offset) -> impl Iterator<Item = (RecordCause, (u16, RecordState))> {
+        let link = self.exchange.link;
+        let steps = self
+            .share
+            .record(offset)
+            .into_iter()
+            .flat_map(|record| record.steps.iter().rev());
+        steps
+            .take_while(|step| step.at.time >= self.exchange.sent)
+            .filter_map(move |step| match step.action {
+                Action::Changed {
+                    cause,
+                    state,
+                    count,
+                    holder,
+                } if step.node == link.server && holder == Some(link.client) => Some((cause, (count, state))),
+                _ => None,
+            })
+    }
+
+    fn check_success(&self, scene: &mut Scene<'_>, batches: &[AcknowledgementBatch]) {
+        let Answer { model, share, exchange } = *self;
+        let flaw = share.acknowledged(batches).find_map(|(offset, kind)| {
+            let flaw = match self
+                .changes(offset)
+                .find(|(cause, _)| acknowledgement(*cause) == Some(kind))
+            {
+                // Kafka ignores an acknowledgement below the start offset.
+                None if offset < share.highest_start => return None,
+                None => (Check::WrongAnswer, "an acknowledgement succeeded, but had no effect"),
+                Some((_, state))
+                    if kind != AcknowledgeType::Renew
+                        && share.lacks(offset, state, exchange.sent)
+                        && share.after_state_loss(model, exchange.sent) == Ruling::Violation =>
+                {
+                    (
+                        Check::WrongShareState,
+                        "an acknowledgement succeeded before it was stored",
+                    )
+                }
+                Some(_) => return None,
+            };
+            Some((offset, kind, flaw))
+        });
+        if let Some((offset, kind, flaw)) = flaw {
+            self.report(scene, offset, flaw, &format!("confirmed {kind:?}"));
+        }
+    }
+
+    fn check_refusal(
+        &self,
+        scene: &mut Scene<'_>,
+        member: &MemberId,
+        batches: &[AcknowledgementBatch],
+        error: ErrorCode,
+    ) {
+        let Some(leader) = self.share.leader(scene.nodes, self.exchange.link.server) else {
+            return;
+        };
+        let may_renew = self.model.share_settings(&self.share.group).may_renew;
+        let is_valid = |(offset, kind)| {
+            let record = leader.record(offset);
+            record.is_held_by(member)
+                && record.changed.time < self.exchange.sent
+                && (may_renew || kind != AcknowledgeType::Renew)
+        };
+        if let Some(last) = batches.last()
+            && (leader.start..leader.end()).contains(&last.last_offset)
+            && batches.is_sorted_by(|one, next| one.last_offset < next.first_offset)
+            && self.share.acknowledged(batches).all(is_valid)
+        {
+            let flaw = (
+                Check::WrongAnswer,
+                "a leader refused the acknowledgements of a record's holder",
+            );
+            self.report(
+                scene,
+                last.last_offset,
+                flaw,
+                &format!("returned {}", error_name(error)),
+            );
+        }
+    }
+
+    fn check_acquired(&self, scene: &mut Scene<'_>, result: &ShareFetchPartitionResponse, lock_ms: u32) {
+        let Answer { model, share, exchange } = *self;
+        let ledger = &share.log(model).ledger;
+        let mut next = Offset::ZERO;
+        for range in &result.acquired {
+            let flaw = offsets(range.first_offset, range.last_offset).find_map(|offset| {
+                let is_acquired = self.changes(offset).any(|(cause, (count, _))| {
+                    matches!(cause, RecordCause::Acquired { .. }) && count == range.delivery_count
+                });
+                let batch = result
+                    .records
+                    .get(result.records.partition_point(|batch| batch.next_offset() <= offset));
+                let is_missing = batch.is_none_or(|batch| batch.base_offset() > offset)
+                    && ledger
+                        .at(offset)
+                        .is_some_and(|record| record.is_due(IsolationLevel::ReadUncommitted));
+                if offset < next {
+                    Some((offset, "the acquired ranges of a response overlap"))
+                } else if !is_acquired {
+                    Some((offset, "a response has a record that was not acquired for it"))
+                } else {
+                    is_missing.then_some((offset, "a response lacks a record that it acquired"))
+                }
+            });
+            if let Some((offset, shape)) = flaw {
+                let did = format!("returned delivery count {}", range.delivery_count);
+                self.report(scene, offset, (Check::WrongAnswer, shape), &did);
+            }
+            next = range.last_offset.next();
+        }
+        if let Some(leader) = share.leader(scene.nodes, exchange.link.server)
+            && let Some(settings) = model.share_settings_since(&share.group, exchange.link.server, leader.loaded.time)
+        {
+            scene.observe(
+                settings::LOCK_DURATION,
+                lock_ms.into(),
+                settings.lock.as_millis(),
+                exchange.link,
+            );
+        }
+    }
+
+    fn report(&self, scene: &mut Scene<'_>, offset: Offset, flaw: (Check, &str), did: &str) {
+        let ShareExchange { link, sent, .. } = self.exchange;
+        let [client, server] = [link.client, link.server].map(|node| scene.nodes.named(node));
+        self.share.violation(scene, self.model, offset, flaw, || {
+            format!("{server} {did} for offset {offset}, to a request that {client} sent at {sent}")
+        });
+    }
+}

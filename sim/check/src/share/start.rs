@@ -1,0 +1,179 @@
+//! wrong-start-offset: where a share partition begins, and what its start offset may pass.
+
+use broker_core::config::AutoOffsetReset;
+use broker_core::trace::{RecordCause, SharePartitionChange, ShareRecordKind, ShareStateWritten};
+use broker_core::types::{NodeId, Offset};
+
+use super::records::is_awaited;
+use super::{RETRIES, was_calm};
+use crate::deadline::{Deadline, Who, slack};
+use crate::history::SimTime;
+use crate::model::share::{Leader, SharePartition, is_finished, offsets};
+use crate::model::{Harm, Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Ruling};
+
+#[derive(Default)]
+pub(crate) struct StartOffsets;
+
+impl Rule for StartOffsets {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn share_changed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        share: &SharePartition,
+        change: &SharePartitionChange,
+    ) {
+        match (change, share.leader(scene.nodes, scene.node)) {
+            (
+                SharePartitionChange::Loaded {
+                    start_offset,
+                    was_reset: true,
+                    ..
+                },
+                _,
+            ) => {
+                check_reset(scene, model, share, *start_offset);
+            }
+            (SharePartitionChange::StartMoved { to }, Some(leader)) => check_move(scene, model, share, leader, *to),
+            _ => {}
+        }
+    }
+
+    fn share_stored(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        share: &SharePartition,
+        write: &ShareStateWritten,
+    ) {
+        let start = write.state.start_offset;
+        let before = share.stored_start();
+        let shape = match write.kind {
+            ShareRecordKind::Deleted => return,
+            ShareRecordKind::Initialized if model.shares.groups[&share.group].altered.is_some() => return,
+            ShareRecordKind::Initialized if start > Some(Offset::ZERO) => {
+                "a share partition was initialized past its first record"
+            }
+            ShareRecordKind::Initialized if start.is_none() && is_added(model, share) => {
+                "a partition that was added to a subscribed topic does not start at offset 0"
+            }
+            ShareRecordKind::Initialized => return,
+            _ if start < before => "the stored start offset decreased",
+            _ if start > before.max(Some(share.highest_start)) => "the stored start offset is ahead of every leader's",
+            _ => return,
+        };
+        let [before, after] =
+            [before, start].map(|offset| offset.map_or("none".to_owned(), |offset| offset.to_string()));
+        share.violation(
+            scene,
+            model,
+            start.unwrap_or_default(),
+            (Check::WrongStartOffset, shape),
+            || {
+                let (log, offset) = write.at;
+                format!(
+                    "the record at offset {offset} of {} stores start offset {after}, after {before}",
+                    model.label(log)
+                )
+            },
+        );
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let nodes = scene.nodes;
+        for share in model.shares.partitions() {
+            for (node, leader) in share.leaders(nodes) {
+                let first = leader.record(leader.start);
+                let since = first.changed.time.max(leader.pinned_until);
+                // Aborted records are archived without a write, and only a write moves the start offset.
+                if is_finished(first.state)
+                    && first.cause != Some(RecordCause::Aborted)
+                    && scene.is_overdue(Deadline::of_servers(since, slack::PROGRESS + model.round_trips))
+                    && was_calm(scene, Who::Servers, since, RETRIES)
+                    && share.accepts_writes(model, leader)
+                {
+                    let flaw = (Check::WrongStartOffset, "the start offset stays at a finished record");
+                    share.violation(scene, model, leader.start, flaw, || {
+                        format!(
+                            "{} finished offset {} at {since}, and still starts there",
+                            nodes.named(node),
+                            leader.start
+                        )
+                    });
+                }
+            }
+        }
+    }
+}
+
+fn check_move(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, leader: &Leader, to: Offset) {
+    let name = scene.name();
+    let from = leader.start;
+    let mut passed = offsets(from.max(share.log(model).deleted_below), to.plus(-1));
+    let is_unwritten = |offset: &Offset| {
+        let record = leader.record(*offset);
+        record.cause.is_some_and(is_awaited)
+            && share.lacks(*offset, (record.count, record.state), leader.loaded.time)
+            && share.after_state_loss(model, leader.loaded.time) == Ruling::Violation
+    };
+    let (offset, shape) = if to <= from {
+        (to, "a leader's start offset did not move forward")
+    } else if let Some(offset) = passed.clone().find(|offset| !is_finished(leader.record(*offset).state)) {
+        (offset, "the start offset passed a record that is not finished")
+    } else if let Some(offset) = passed.find(is_unwritten) {
+        (
+            offset,
+            "the start offset passed a record before its acknowledgement was stored",
+        )
+    } else {
+        return;
+    };
+    share.violation(scene, model, offset, (Check::WrongStartOffset, shape), || {
+        let state = leader.record(offset).state;
+        format!("{name} moved the start offset from {from} to {to}, and offset {offset} is {state:?}")
+    });
+}
+
+fn check_reset(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, start: Offset) {
+    let log = share.log(model);
+    let settings = model.share_settings_since(&share.group, scene.node, scene.at.time);
+    let (Some(settings), Some(slot)) = (settings, log.slot_of(scene.node)) else {
+        return;
+    };
+    let replica = &log.replicas[slot];
+    let expected = match settings.reset {
+        AutoOffsetReset::Earliest => replica.mirror.start..=replica.mirror.start,
+        AutoOffsetReset::Latest => replica.high_watermark..=replica.high_watermark,
+        AutoOffsetReset::ByDuration(_) | AutoOffsetReset::None => Offset::ZERO..=replica.high_watermark,
+    };
+    if !expected.contains(&start) {
+        let name = scene.name();
+        let flaw = (
+            Check::WrongStartOffset,
+            "a share partition does not begin where share.auto.offset.reset says",
+        );
+        share.violation(scene, model, start, flaw, || {
+            format!(
+                "{name} began at offset {start}, with log start offset {} and high watermark {}",
+                replica.mirror.start, replica.high_watermark
+            )
+        });
+    }
+}
+
+/// Whether the group was fetching from the partition's topic before the partition was created.
+fn is_added(model: &Model, share: &SharePartition) -> bool {
+    let created = share.log(model).created;
+    let mut offsets_logs = model.partitions.iter().filter(|log| log.is_offsets_log());
+    let mut siblings = model.shares.groups[&share.group].partitions.values();
+    share.state_log.is_none()
+        && !offsets_logs.any(|log| log.is_damaged(Harm::LostRecords.since(SimTime(0))))
+        && siblings.any(|sibling| {
+            sibling.id.topic == share.id.topic
+                && sibling.stored.is_some()
+                && sibling.first_fetched.is_some_and(|time| Some(time) < created)
+        })
+}
