@@ -14,6 +14,7 @@ mod random;
 mod record_deletion;
 mod roles;
 mod share_fetch;
+mod share_groups;
 mod shutdown;
 mod topics;
 mod transactions;

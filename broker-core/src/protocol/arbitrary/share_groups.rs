@@ -4,7 +4,7 @@ use super::*;
 use crate::types::StateEpoch;
 
 impl Arbitrary<'_> {
-    pub fn share_group_request(&mut self) -> Request {
+    pub(crate) fn share_group_request(&mut self) -> Request {
         let group = GroupId::from(self.one_of(&["queue", "queue", "queue", "workers", ""]));
         match self.0.below(14) {
             0 => ShareGroupDescribeRequest { group }.into(),
