@@ -410,8 +410,9 @@ config! {
         /// How many updates of a share partition are written between two snapshots.
         share_coordinator_snapshot_update_records_per_snapshot: u32 =
             500, "share.coordinator.snapshot.update.records.per.snapshot";
-        /// How long a share coordinator collects records before it appends them as one batch.
-        share_coordinator_append_linger_ms: u64 = 0, "share.coordinator.append.linger.ms";
+        /// How long a share coordinator collects records before it appends them as one batch. In Kafka 4.4 the default
+        /// is -1, which Trial takes as 0.
+        share_coordinator_append_linger_ms: u64 = 5, "share.coordinator.append.linger.ms";
         /// How long a share coordinator waits for replicas to get what it wrote.
         share_coordinator_write_timeout_ms: u64 = 5_000, "share.coordinator.write.timeout.ms";
     }
@@ -511,6 +512,7 @@ impl BrokerConfig {
         };
         if version.has(Difference::AdaptiveLinger) {
             config.group_coordinator_append_linger_ms = 0;
+            config.share_coordinator_append_linger_ms = 0;
         }
         config
     }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::KafkaVersion;
+use broker_core::config::{Difference, KafkaVersion};
 use broker_core::types::TopicName;
 
 use super::Target;
@@ -50,6 +50,8 @@ pub struct Surroundings {
     pub services: Vec<String>,
     /// How many partitions `__transaction_state` has.
     pub transaction_partitions: u32,
+    /// How many partitions `__share_group_state` has.
+    pub share_state_partitions: u32,
     /// The producers and workers that are transactional.
     pub transactional: Vec<Programs>,
     /// Their transactional ids, except the random ones.
@@ -161,6 +163,7 @@ impl Surroundings {
         if [
             TopicName::CONSUMER_OFFSETS,
             TopicName::TRANSACTION_STATE,
+            TopicName::SHARE_GROUP_STATE,
             "__cluster_metadata",
         ]
         .contains(&name)
@@ -369,6 +372,9 @@ impl Surroundings {
         let partitions = match self.topic(name) {
             _ if name == TopicName::CONSUMER_OFFSETS => self.offsets_partitions,
             _ if name == TopicName::TRANSACTION_STATE => self.transaction_partitions,
+            _ if name == TopicName::SHARE_GROUP_STATE && self.version.has(Difference::ShareGroups) => {
+                self.share_state_partitions
+            }
             Some(topic) => topic.partitions,
             None => return self.topic_exists(name),
         };

@@ -10,7 +10,7 @@ mod unmodelled;
 use core::fmt;
 use std::collections::BTreeSet;
 
-use broker_core::config::AutoOffsetReset;
+use broker_core::config::{AutoOffsetReset, ShareGroupConfig};
 
 use super::Scenario;
 use super::groups::OFFSET_RESET;
@@ -77,6 +77,7 @@ pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     );
     add(Level::Important, sample.problems_of_any_seed(offsets_topic));
     add(Level::Important, sample.problems_of_any_seed(transaction_topic));
+    add(Level::Important, sample.problems_of_any_seed(share_state_topic));
     add(Level::Important, sample.problems_of_any_seed(inferred_broker_ids));
     add(Level::Important, sample.problems_of_any_seed(safer::claims));
     add(Level::Important, unmodelled::librdkafka(marks));
@@ -184,6 +185,26 @@ fn transaction_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let message = format!(
         "no transaction can begin (COORDINATOR_NOT_AVAILABLE): `__transaction_state` cannot be created, because `{KEY}` is \
          {replicas} and `brokers` is {brokers}"
+    );
+    let hint = format!("set `\"{KEY}\" = {brokers}` in `[cluster.config]`, or use {replicas} brokers");
+    let given = marks.get(&format!("cluster.config.{KEY}")).cloned();
+    vec![Problem::new(given.unwrap_or_else(|| place(marks, "cluster.brokers")), message).hint(hint)]
+}
+
+/// `__share_group_state` likewise. Members get no error then, only no partitions.
+fn share_state_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    const KEY: &str = "share.coordinator.state.topic.replication.factor";
+    let brokers = scenario.cluster.brokers;
+    let replicas = scenario.cluster.config.share_coordinator_state_topic_replication_factor;
+    let mut group_configs = scenario.groups.iter().flat_map(|group| &group.config);
+    let has_share_groups = scenario.workers.iter().any(|workers| workers.is_share())
+        || group_configs.any(|(key, _)| ShareGroupConfig::KEYS.contains(&key.as_str()));
+    if u32::from(replicas) <= brokers || !has_share_groups {
+        return Vec::new();
+    }
+    let message = format!(
+        "no share group gets records: `__share_group_state` cannot be created, because `{KEY}` is {replicas} and \
+         `brokers` is {brokers}"
     );
     let hint = format!("set `\"{KEY}\" = {brokers}` in `[cluster.config]`, or use {replicas} brokers");
     let given = marks.get(&format!("cluster.config.{KEY}")).cloned();

@@ -59,6 +59,7 @@ impl Scenario {
             groups: groups.collect(),
             services: self.services.iter().map(|service| service.name.clone()).collect(),
             transaction_partitions: self.cluster.config.transaction_state_log_num_partitions,
+            share_state_partitions: self.cluster.config.share_coordinator_state_topic_num_partitions,
             transactional: transactional.map(|group| programs(group.name, group.count)).collect(),
             transactional_ids: ids.collect(),
             users: users.map(|user| user.name.clone()).collect(),

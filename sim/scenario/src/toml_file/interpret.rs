@@ -124,7 +124,10 @@ fn has_wrong_case(setting: &Setting, text: &str) -> bool {
     let (SettingType::Word(words) | SettingType::WordOr(words, _)) = setting.takes else {
         return false;
     };
-    let ignores_case = matches!(setting.key, "group.protocol" | "group.consumer.migration.policy");
+    let ignores_case = matches!(
+        setting.key,
+        "group.protocol" | "group.consumer.migration.policy" | "share.acquire.mode"
+    );
     !ignores_case && word(words, text).is_some_and(|word| word != text.replace(' ', ""))
 }
 

@@ -85,6 +85,9 @@ pub fn note_of(key: &str) -> Option<&'static str> {
         "transaction.state.log.replication.factor" => {
             Some("With fewer brokers than this, `__transaction_state` cannot be created and no transaction can begin.")
         }
+        "share.coordinator.state.topic.replication.factor" => Some(
+            "With fewer brokers than this, `__share_group_state` cannot be created and no share group gets records.",
+        ),
         "transactional.id" => Some(
             "Each program of a scenario has its number appended: `job-1`, `job-2`. The key `transactions` says how large \
              and how long its transactions are.",
@@ -112,7 +115,7 @@ pub fn unit_of(setting: &Setting) -> Option<&'static str> {
 }
 
 /// The ends of keys, with what their numbers count.
-const UNITS: [(&str, &str); 22] = [
+const UNITS: [(&str, &str); 26] = [
     (".version", "feature level"),
     (".ms", "ms"),
     (".seconds", "seconds"),
@@ -135,6 +138,10 @@ const UNITS: [(&str, &str); 22] = [
     (".isr", "replicas"),
     (".epoch", "epochs"),
     (".window.num", "windows"),
+    ("delivery.count.limit", "deliveries"),
+    (".record.locks", "records"),
+    (".per.snapshot", "records"),
+    (".sessions", "sessions"),
 ];
 
 /// What a setting takes, in words.
@@ -393,6 +400,21 @@ const AT_LEAST: &[(&str, i64)] = &[
     ("transaction.state.log.min.isr", 1),
     ("transaction.state.log.segment.bytes", 1_024),
     ("add.partitions.to.txn.retry.backoff.ms", 1),
+    ("group.share.session.timeout.ms", 1),
+    ("group.share.heartbeat.interval.ms", 1),
+    ("group.share.record.lock.duration.ms", 1),
+    ("group.share.initialize.retry.interval.ms", 1),
+    ("group.share.delivery.count.limit", 1),
+    ("group.share.partition.max.record.locks", 1),
+    ("group.share.max.size", 1),
+    ("group.share.max.share.sessions", 1),
+    ("share.coordinator.state.topic.num.partitions", 1),
+    ("share.coordinator.state.topic.replication.factor", 1),
+    ("share.coordinator.state.topic.min.isr", 1),
+    ("share.coordinator.state.topic.prune.interval.ms", 1),
+    ("share.coordinator.cold.partition.snapshot.interval.ms", 1),
+    ("share.coordinator.write.timeout.ms", 1),
+    ("share.coordinator.state.topic.segment.bytes", 1_024),
 ];
 
 /// Kafka's settings of type INT, whose values end at 2,147,483,647.
@@ -420,6 +442,13 @@ const INTS: &[&str] = &[
     "group.initial.rebalance.delay.ms",
     "group.max.session.timeout.ms",
     "group.min.session.timeout.ms",
+    "group.share.heartbeat.interval.ms",
+    "group.share.initialize.retry.interval.ms",
+    "group.share.max.heartbeat.interval.ms",
+    "group.share.max.record.lock.duration.ms",
+    "group.share.max.session.timeout.ms",
+    "group.share.record.lock.duration.ms",
+    "group.share.session.timeout.ms",
     "heartbeat.interval.ms",
     "index.interval.bytes",
     "log.index.interval.bytes",
@@ -445,6 +474,11 @@ const INTS: &[&str] = &[
     "segment.bytes",
     "segment.index.bytes",
     "session.timeout.ms",
+    "share.coordinator.append.linger.ms",
+    "share.coordinator.cold.partition.snapshot.interval.ms",
+    "share.coordinator.state.topic.prune.interval.ms",
+    "share.coordinator.state.topic.segment.bytes",
+    "share.coordinator.write.timeout.ms",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms",
     "transaction.max.timeout.ms",
     "transaction.remove.expired.transaction.cleanup.interval.ms",
@@ -526,7 +560,7 @@ mod tests {
                 seen += 1;
             }
         }
-        assert_eq!(seen, 14);
+        assert_eq!(seen, 16);
     }
 
     #[test]

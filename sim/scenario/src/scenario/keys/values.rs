@@ -348,6 +348,37 @@ pub const VALUES: &[NamedValue] = &[
         "records are returned up to the last stable offset, without those of aborted transactions",
     ),
     value(
+        "consumers.config.share.acknowledgement.mode",
+        "implicit",
+        "the next poll or commit accepts every record of the last poll",
+    ),
+    value(
+        "consumers.config.share.acknowledgement.mode",
+        "explicit",
+        "the program accepts, releases, rejects or renews each record before it polls again",
+    ),
+    value(
+        "consumers.config.share.acquire.mode",
+        "batch_optimized",
+        "a fetch acquires whole batches, even beyond `max.poll.records`",
+    ),
+    value(
+        "consumers.config.share.acquire.mode",
+        "record_limit",
+        "a fetch acquires at most `max.poll.records` records",
+    ),
+    value(
+        "workers.share.on_failure",
+        "release",
+        "a record that fails is delivered again, up to `share.delivery.count.limit` times in all",
+    ),
+    value(
+        "workers.share.on_failure",
+        "reject",
+        "a record that fails is archived, with a dead letter if the group has a topic for those",
+    ),
+    value("workers.share.on_failure", "accept", "a record that fails is skipped"),
+    value(
         "consumers.config.group.protocol",
         "classic",
         "members join, and one of them assigns the partitions",

@@ -44,6 +44,49 @@ const ORDERED: &[(&str, &str)] = &[
         "group.consumer.heartbeat.interval.ms",
         "group.consumer.max.heartbeat.interval.ms",
     ),
+    ("group.share.min.session.timeout.ms", "group.share.session.timeout.ms"),
+    ("group.share.session.timeout.ms", "group.share.max.session.timeout.ms"),
+    (
+        "group.share.min.heartbeat.interval.ms",
+        "group.share.heartbeat.interval.ms",
+    ),
+    (
+        "group.share.heartbeat.interval.ms",
+        "group.share.max.heartbeat.interval.ms",
+    ),
+    (
+        "group.share.min.assignment.interval.ms",
+        "group.share.assignment.interval.ms",
+    ),
+    (
+        "group.share.assignment.interval.ms",
+        "group.share.max.assignment.interval.ms",
+    ),
+    (
+        "group.share.min.record.lock.duration.ms",
+        "group.share.record.lock.duration.ms",
+    ),
+    (
+        "group.share.record.lock.duration.ms",
+        "group.share.max.record.lock.duration.ms",
+    ),
+    (
+        "group.share.min.delivery.count.limit",
+        "group.share.delivery.count.limit",
+    ),
+    (
+        "group.share.delivery.count.limit",
+        "group.share.max.delivery.count.limit",
+    ),
+    (
+        "group.share.min.partition.max.record.locks",
+        "group.share.partition.max.record.locks",
+    ),
+    (
+        "group.share.partition.max.record.locks",
+        "group.share.max.partition.max.record.locks",
+    ),
+    ("group.share.max.size", "group.share.max.share.sessions"),
 ];
 
 pub(super) fn settings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
@@ -125,6 +168,10 @@ impl Refused<'_> {
                 "transaction.state.log.segment.bytes",
                 config.transaction_state_log_segment_bytes,
             ),
+            (
+                "share.coordinator.state.topic.segment.bytes",
+                config.share_coordinator_state_topic_segment_bytes,
+            ),
         ] {
             if bytes < 1 << 20 {
                 let message = format!("Kafka cannot create its internal topic with `{key}` = {bytes}");
@@ -139,6 +186,13 @@ impl Refused<'_> {
             self.add(
                 "cluster.config.group.consumer.heartbeat.interval.ms",
                 "Kafka refuses a `group.consumer.heartbeat.interval.ms` that is not below `group.consumer.session.timeout.ms`",
+                "the defaults are 5,000 and 45,000",
+            );
+        }
+        if config.group_share_heartbeat_interval_ms >= config.group_share_session_timeout_ms {
+            self.add(
+                "cluster.config.group.share.heartbeat.interval.ms",
+                "Kafka needs a `group.share.heartbeat.interval.ms` below `group.share.session.timeout.ms`",
                 "the defaults are 5,000 and 45,000",
             );
         }

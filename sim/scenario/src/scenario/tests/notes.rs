@@ -152,3 +152,30 @@ fn small_segments_of_internal_topics_are_not_deployable() {
         notes_contain(Level::Refused, &text(1_048_576), &[]);
     }
 }
+
+#[test]
+fn defaults_of_share_groups_must_be_within_their_own_limits() {
+    let text = |config: &str| format!("{TOPICS}cluster = {{ version = '4.4', config = {{ {config} }} }}");
+    let lock = "'group.share.record.lock.duration.ms' = 2000";
+    notes_contain(
+        Level::Refused,
+        &text(lock),
+        &["`group.share.min.record.lock.duration.ms` (15,000) above"],
+    );
+    let allowed = format!("{lock}, 'group.share.min.record.lock.duration.ms' = 2000");
+    notes_contain(Level::Refused, &text(&allowed), &[]);
+    assert!(refused(&text("'share.coordinator.state.topic.prune.interval.ms' = 0")).contains("at least 1"));
+}
+
+#[test]
+fn share_groups_need_as_many_brokers_as_their_state_has_replicas() {
+    const GROUPS: &str = "groups = [{ name = 'g', config = { 'share.delivery.count.limit' = 3 } }]";
+    for (brokers, groups, expected) in [
+        (2, GROUPS, &["no share group gets records"][..]),
+        (3, GROUPS, &[]),
+        (2, "", &[]),
+    ] {
+        let cluster = format!("version = '4.4'\nbrokers = {brokers}\nconfig.'offsets.topic.replication.factor' = 2");
+        notes_contain(Level::Important, &format!("{groups}\n[cluster]\n{cluster}"), expected);
+    }
+}

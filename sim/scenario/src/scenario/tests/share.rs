@@ -74,7 +74,8 @@ fn lost_dead_letters_and_short_locks_get_warnings() {
             Some("takes no dead letters"),
         ),
     ] {
-        let parsed = parse("test", "test.toml", &file("4.4", config, worker)).unwrap();
+        let text = format!("teaches = 'locks'\n{}", file("4.4", config, worker));
+        let parsed = parse("test", "test.toml", &text).unwrap();
         let warnings = crate::scenario::lint::warnings(&parsed.scenario, &parsed.marks);
         let warnings: String = warnings.into_iter().map(|warning| warning.message).collect();
         match warning {

@@ -102,8 +102,13 @@ const GROUPS: &[Group] = &[
     ),
     group(
         Effect::None,
-        "only share groups and streams groups use it, and a scenario has none",
-        "share.* group.share.* group.streams.*",
+        "only streams groups use it, and a scenario has none",
+        "group.streams.*",
+    ),
+    group(
+        Effect::None,
+        "a trial's share groups depend on `cluster.version` alone, and use Kafka's own classes",
+        "group.share.enable group.share.assignors group.share.persister.class.name group.share.dlq.manager.class.name",
     ),
     group(
         Effect::None,
@@ -129,7 +134,8 @@ const GROUPS: &[Group] = &[
         "background.threads num.recovery.threads.per.data.dir num.replica.alter.log.dirs.threads \
          group.coordinator.threads *.purge.interval.requests *preallocate *.buffer.size *.buffer.load.factor \
          socket.listen.backlog.size socket.keepalive.enable socket.nagle.disable message.copy.max.bytes \
-         group.coordinator.background.threads *.cached.buffer.max.bytes",
+         group.coordinator.background.threads *.cached.buffer.max.bytes share.coordinator.threads \
+         share.coordinator.state.topic.compression.codec group.share.assignor.offload.enable",
     ),
     group(
         Effect::None,
