@@ -14,6 +14,12 @@ pub(super) struct Window {
     offsets: Range<Offset>,
     /// By first offset. Invariant: the runs cover `offsets` without gaps or overlaps.
     runs: BTreeMap<Offset, Run>,
+    index: Index,
+}
+
+/// What derives from the runs. A run leaves it before it changes, and enters it again afterwards.
+#[derive(Default)]
+struct Index {
     /// The first offsets of the runs that can be acquired.
     available: BTreeSet<Offset>,
     /// When the lock of each acquired run expires, with its first offset.
@@ -83,9 +89,7 @@ impl Window {
         Window {
             offsets: start..start,
             runs: BTreeMap::new(),
-            available: BTreeSet::new(),
-            expiries: BTreeSet::new(),
-            finished: 0,
+            index: Index::default(),
         }
     }
 
@@ -103,7 +107,7 @@ impl Window {
     }
 
     pub fn finished(&self) -> i64 {
-        self.finished
+        self.index.finished
     }
 
     pub fn run_at(&self, offset: Offset) -> Option<&Run> {
@@ -123,12 +127,12 @@ impl Window {
     /// The available runs that end after `from`.
     pub fn available(&self, from: Offset) -> impl Iterator<Item = &Run> {
         let from = self.run_at(from).map_or(from, |run| run.offsets.start);
-        self.available.range(from..).map(|first| &self.runs[first])
+        self.index.available.range(from..).map(|first| &self.runs[first])
     }
 
     /// The acquired run whose lock expires first, and when.
     pub fn next_expiry(&self) -> Option<(Instant, &Run)> {
-        self.expiries.first().map(|(at, first)| (*at, &self.runs[first]))
+        self.index.expiries.first().map(|(at, first)| (*at, &self.runs[first]))
     }
 
     /// Adds undelivered offsets until the window reaches `end`.
@@ -141,18 +145,15 @@ impl Window {
 
     /// Changes the runs in `offsets`, after splitting those that reach beyond it. `change` must keep a run's offsets.
     pub fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Run)) {
-        let mut next = offsets.start.max(self.start());
-        let end = offsets.end.min(self.end());
-        if next >= end {
+        if offsets.is_empty() {
             return;
         }
-        self.split_at(next);
-        self.split_at(end);
-        while next < end {
-            let mut run = self.remove(next);
-            change(&mut run);
-            next = run.offsets.end;
-            self.insert(run);
+        self.split_at(offsets.start);
+        self.split_at(offsets.end);
+        for (_, run) in self.runs.range_mut(offsets) {
+            self.index.remove(run);
+            change(run);
+            self.index.insert(run);
         }
     }
 
@@ -160,45 +161,50 @@ impl Window {
     pub fn advance(&mut self) -> bool {
         let before = self.start();
         let is_final = |run: &Run| run.is_finished() && !run.awaits_write();
-        while self.run_at(self.start()).is_some_and(is_final) {
-            self.offsets.start = self.remove(self.start()).offsets.end;
+        while let Some(first) = self.runs.first_entry().filter(|first| is_final(first.get())) {
+            let run = first.remove();
+            self.index.remove(&run);
+            self.offsets.start = run.offsets.end;
         }
         self.start() > before
     }
 
     fn split_at(&mut self, offset: Offset) {
-        let first = self.run_at(offset).map(|run| run.offsets.start);
-        if let Some(first) = first.filter(|first| *first < offset) {
-            let mut head = self.remove(first);
+        let previous = self.runs.range_mut(..offset).next_back();
+        if let Some((_, head)) = previous.filter(|(_, run)| run.offsets.end > offset) {
             let mut tail = head.clone();
-            head.offsets.end = offset;
             tail.offsets.start = offset;
-            self.insert(head);
+            self.index.remove(head);
+            head.offsets.end = offset;
+            self.index.insert(head);
             self.insert(tail);
         }
     }
 
     fn insert(&mut self, run: Run) {
-        let first = run.offsets.start;
+        self.index.insert(&run);
+        self.runs.insert(run.offsets.start, run);
+    }
+}
+
+impl Index {
+    fn insert(&mut self, run: &Run) {
         if run.is_available() {
-            self.available.insert(first);
+            self.available.insert(run.offsets.start);
         } else if let Some(lock) = run.active_lock() {
-            self.expiries.insert((lock.expires_at, first));
+            self.expiries.insert((lock.expires_at, run.offsets.start));
         } else if run.is_finished() {
             self.finished += count(&run.offsets);
         }
-        self.runs.insert(first, run);
     }
 
-    fn remove(&mut self, first: Offset) -> Run {
-        let run = self.runs.remove(&first).expect("the runs cover the window");
+    fn remove(&mut self, run: &Run) {
         if run.is_available() {
-            self.available.remove(&first);
+            self.available.remove(&run.offsets.start);
         } else if let Some(lock) = run.active_lock() {
-            self.expiries.remove(&(lock.expires_at, first));
+            self.expiries.remove(&(lock.expires_at, run.offsets.start));
         } else if run.is_finished() {
             self.finished -= count(&run.offsets);
         }
-        run
     }
 }
