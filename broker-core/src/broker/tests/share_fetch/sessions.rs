@@ -1,6 +1,7 @@
 //! The beginning, the epochs and the end of share sessions.
 
 use super::*;
+use crate::config::{EntityName, QuotaEntity, QuotaKind};
 
 #[test]
 fn requests_outside_their_session_are_refused() {
@@ -77,4 +78,61 @@ fn locks_outlast_a_replaced_session_and_a_forgotten_partition() {
     assert_eq!(response.error, ErrorCode::None);
     queue.cluster.close(queue.leader, 3);
     assert_eq!(queue.fetch(2), []);
+}
+
+#[test]
+fn the_record_limit_spans_the_partitions_of_a_session() {
+    let mut queue = Queue::new(config(), &[EARLIEST]);
+    let first = queue.jobs;
+    let second = TopicPartition::new(first.topic, 1);
+    let grow = CreatePartitionsRequest {
+        topic: "jobs".into(),
+        count: 2,
+        assignments: [[0, 1, 2].map(|step| NodeId((queue.leader - 1 + step) % 3 + 1)).into()].into(),
+        validate_only: false,
+    };
+    assert_eq!(queue.cluster.ask(1, grow).errors(), []);
+    queue.cluster.pass(SECOND);
+    for partition in [first, second] {
+        queue.jobs = partition;
+        queue.initialize(StateEpoch(1), None);
+        assert_eq!(queue.fetch(1), []);
+    }
+    assert!(
+        queue.fetch_with(1, |_| {}).partitions.is_empty(),
+        "there is nothing new to report"
+    );
+    for partition in [first, second] {
+        queue.jobs = partition;
+        queue.produce(&["a", "b"]);
+    }
+    let response = queue.fetch_with(1, |request| {
+        request.max_records = 3;
+        request.acquire_mode = AcquireMode::RecordLimit;
+    });
+    assert_eq!(
+        response.partitions[0].partition, second,
+        "an odd epoch rotates two partitions"
+    );
+    assert_eq!(acquired(response.into()), [(0, 1, 1), (0, 0, 1)]);
+}
+
+#[test]
+fn a_throttled_fetch_locks_records_that_it_does_not_deliver() {
+    let mut queue = Queue::new(config(), &[EARLIEST]);
+    let quota = AlterClientQuotasRequest {
+        entity: Box::new(QuotaEntity {
+            user: None,
+            client_id: Some(EntityName::Default),
+        }),
+        changes: [(QuotaKind::Fetch, Some(100))].into(),
+        validate_only: false,
+    };
+    assert_eq!(queue.cluster.ask(1, quota).errors(), []);
+    queue.cluster.pass(SECOND);
+    queue.produce(&[&"a".repeat(2_000)]);
+    let response = queue.fetch_with(1, |_| {});
+    assert!(response.throttle_time_ms > 0);
+    assert!(response.partitions.is_empty());
+    assert_eq!(queue.acknowledge(1, 0, &[Accept]), []);
 }
