@@ -222,6 +222,8 @@ impl Item {
             Body::Fact(Event::PartitionsLost(fact)) => among(&fact.partitions),
             Body::Fact(Event::MemberChanged(fact)) => among(&fact.assigned),
             Body::Fact(Event::OffsetsFetched(fact)) => among!(fact.partitions, 0),
+            Body::Fact(Event::SharePartitionChanged(fact)) => among(&[fact.partition]),
+            Body::Fact(Event::ShareSessionClosed(fact)) => among(&fact.partitions),
             Body::Fact(event) => partition_of_fact(event).filter(wanted),
             Body::Entry(What::Polled(records)) => among!(records, partition),
             Body::Entry(What::CommitInvoked(commit)) => among!(commit.offsets, 0),
@@ -234,6 +236,10 @@ impl Item {
                 Content::Request(Request::OffsetForLeaderEpoch(body)) => among!(body.partitions, 0),
                 Content::Request(Request::AlterPartition(body)) => among!(body.partitions, partition),
                 Content::Request(Request::OffsetCommit(body)) => among!(body.partitions, 0),
+                Content::Request(Request::ShareFetch(body)) => among!(body.partitions, 0),
+                Content::Request(Request::ShareAcknowledge(body)) => among!(body.partitions, 0),
+                Content::Response(Response::ShareFetch(body)) => among!(body.partitions, partition),
+                Content::Response(Response::ShareAcknowledge(body)) => among!(body.partitions, partition),
                 Content::Response(Response::Produce(body)) => among!(body.partitions, partition),
                 Content::Response(Response::Fetch(body)) => among!(body.partitions, partition),
                 Content::Response(Response::ListOffsets(body)) => among!(body.partitions, partition),
@@ -276,13 +282,17 @@ impl Item {
         (processing.uid == Some(uid)).then_some((processing.partition, processing.offset))
     }
 
-    /// Whether it appends, commits or carries the record at this offset.
+    /// Whether it appends, commits or carries the record at this offset, or changes its state in a share group.
     pub fn covers(&self, (partition, offset): (TopicPartition, Offset)) -> bool {
         let holds = |batch: &RecordBatch| (batch.base_offset()..batch.next_offset()).contains(&offset);
         match &self.body {
             Body::Fact(Event::Appended(fact)) => fact.partition == partition && holds(&fact.batch),
             Body::Fact(Event::HighWatermarkChanged(fact)) => {
                 fact.partition == partition && (fact.from..fact.to).contains(&offset)
+            }
+            Body::Fact(Event::SharePartitionChanged(fact)) if fact.partition == partition => {
+                matches!(&fact.change, SharePartitionChange::Records(records)
+                    if (records.first_offset..=records.last_offset).contains(&offset))
             }
             Body::Message(message) => matches!(&message.content, Content::Response(Response::Fetch(body))
                 if body.partitions.iter().any(|one| one.partition == partition && one.records.iter().any(holds))),
