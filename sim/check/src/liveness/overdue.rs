@@ -41,11 +41,10 @@ impl<'a> Settling<'a> {
         {
             self.report(wait, &Weakness::DroppedReplicaEligible.into(), findings);
         }
-        let is_stalled =
-            |wait: &mut Wait| timed_out && super::share::is_stalled_by_aborts(self.model, self.nodes, wait);
-        let stalled: Vec<Wait> = waits.extract_if(.., is_stalled).collect();
+        let standstill = |wait: &Wait| super::share::standstill(self.model, self.nodes, wait).filter(|_| timed_out);
+        let stalled: Vec<Wait> = waits.extract_if(.., |wait| standstill(wait).is_some()).collect();
         for wait in &stalled {
-            self.report(wait, &Weakness::AbortedRecordsStall.into(), findings);
+            self.report(wait, &Ruling::any(standstill(wait)), findings);
         }
         let cannot_settle = has_stuck_producer || !stranded.is_empty() || !stalled.is_empty();
         let only_recent = timed_out && !cannot_settle && waits.iter().all(is_recent);

@@ -11,7 +11,7 @@ use crate::model::clients::BUSY;
 use crate::model::share::offsets;
 use crate::model::witness::Line;
 use crate::model::{Model, Nodes};
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling};
 
 pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
     let all = &model.groups.workers;
@@ -44,14 +44,13 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
     }
 }
 
-pub(super) fn is_stalled_by_aborts(model: &Model, nodes: &Nodes, wait: &Wait) -> bool {
+/// The ruling on a wait for a share partition that can never go on, for a known cause.
+pub(super) fn standstill(model: &Model, nodes: &Nodes, wait: &Wait) -> Option<Ruling> {
     let On::Group(id, Some(partition)) = &wait.on else {
-        return false;
+        return None;
     };
-    model
-        .shares
-        .find(id, *partition)
-        .is_some_and(|share| share.is_stalled_by_aborts(model, nodes))
+    let ruling = model.shares.find(id, *partition)?.standstill(model, nodes);
+    (ruling != Ruling::Violation).then_some(ruling)
 }
 
 /// What has happened to the first record that a group has not finished.

@@ -9,12 +9,12 @@ use broker_core::protocol::{AcknowledgeType, ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 
-use crate::history::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep};
+use crate::history::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep, SimTime};
 use crate::model::share::{Action, SessionRequest, ShareExchange, SharePartition, offsets};
-use crate::model::{Model, Scene};
+use crate::model::{Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings;
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling};
 use crate::words::error_name;
 
 #[derive(Default)]
@@ -25,6 +25,7 @@ pub(crate) struct ShareConsumers {
 #[derive(Default)]
 struct Consumer {
     config: Arc<ConsumerConfig>,
+    opened: SimTime,
     /// The offsets that it has received and not returned yet, each with its delivery count.
     buffered: SortedMap<TopicPartition, VecDeque<(Offset, u16)>>,
 }
@@ -37,6 +38,7 @@ impl Rule for ShareConsumers {
         match &event.step {
             ShareStep::Opened(config) => {
                 consumer.config = Arc::clone(config);
+                consumer.opened = scene.at.time;
                 consumer.buffered.clear();
             }
             ShareStep::Polled(records) => {
@@ -48,12 +50,15 @@ impl Rule for ShareConsumers {
                 check_success(scene, model, &event.group, acknowledgements);
             }
             ShareStep::Failed(error) => {
-                scene.name().violation(
-                    scene,
-                    Check::DeadWorker,
-                    "a share group refused a member for good",
-                    || format!("cannot join share group {}: {}", event.group, error_name(*error)),
-                );
+                let ruling = match error {
+                    ErrorCode::GroupIdNotFound => model.after_share_group_loss(&event.group, consumer.opened),
+                    _ => Ruling::Violation,
+                };
+                let name = scene.name();
+                let shape = "a share group refused a member for good";
+                scene.rule(Check::DeadWorker, ruling, shape, &Notes::default(), || {
+                    format!("{name} cannot join share group {}: {}", event.group, error_name(*error))
+                });
             }
             _ => {}
         }

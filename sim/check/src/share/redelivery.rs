@@ -72,7 +72,9 @@ fn check(
     let ruling = if share.epoch_of(model, nodes, leader) < confirmed.leader_epoch {
         Clause::DeposedShareLeader.into()
     } else {
-        share.after_state_loss(model, confirmed.sent)
+        share
+            .after_state_loss(model, confirmed.sent)
+            .or_else(|| share.after_erasure(confirmed.sent))
     };
     let flaw = (Check::FinishedRedelivered, "a finished record was delivered again");
     share.report(scene, model, offset, flaw, ruling, || {

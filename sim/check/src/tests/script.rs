@@ -383,6 +383,7 @@ pub fn scenario(contract: Contract) -> Scenario {
     let topics = ["orders"].iter().chain(more);
     Scenario {
         security: None,
+        groups: Vec::new(),
         time: None,
         origin: None,
         directory: None,

@@ -2,7 +2,7 @@
 
 use broker_core::protocol::Request;
 use broker_core::trace::Event;
-use broker_core::types::{NodeId, TransactionResult};
+use broker_core::types::{GroupEpoch, NodeId, TransactionResult};
 
 use super::altered::{Altered, findings, findings_of_seed};
 use super::groups::{AFTER, ONE};
@@ -56,6 +56,25 @@ fn a_late_expansion_is_named_and_needs_no_allow() {
     assert!(late.is_clean());
     assert_eq!(late.weaknesses(), [Weakness::LateIsrExpansion].into());
     assert!(found(late_expansion::NEAR_MISSES[0].script).weaknesses().is_empty());
+}
+
+#[test]
+fn only_a_request_from_before_the_first_fetch_is_a_late_initialization() {
+    let scenario = include_str!("../../../../scenarios/regressions/late-share-initialization.toml");
+    let scenario = scenario
+        .replace("allow =", "# allow =")
+        .replace("at_least =", "# at_least =");
+    let assigned_earlier = Altered::Facts(|event| {
+        if let Event::ShareMemberChanged(fact) = event {
+            fact.epoch = GroupEpoch(1);
+        }
+    });
+    assert_explains(
+        Weakness::LateShareInitialization,
+        Check::FinishedRedelivered,
+        &scenario,
+        assigned_earlier,
+    );
 }
 
 #[test]

@@ -7,6 +7,7 @@ use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition}
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::kafka::codec_id;
+use crate::model::share::SessionRequest;
 use crate::model::transactions::ids::Id;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Harm, Leading, Model, Partition, Replica, Scene};
@@ -36,6 +37,8 @@ impl Rule for UnexpectedErrors {
             ErrorCode::UnknownServerError if model.transactions.ids.values().any(is_exhausted) => false,
             // Kafka refuses an administrator's invalid broker config with this code.
             ErrorCode::InvalidRequest if changes_broker_configs => false,
+            ErrorCode::InvalidRequest if may_lack_share_state(model, exchange, response) => false,
+            ErrorCode::UnknownServerError if may_fail_to_persist(scene, model, exchange) => false,
             // A voter with a new disk is no voter any more, and the others do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
                 let is_for_voter = matches!(
@@ -61,6 +64,44 @@ impl Rule for UnexpectedErrors {
                 format!("it was rejected with {}", error_name(error))
             });
         }
+    }
+}
+
+/// Whether a leader may have found no state for a member's partition, or lost its connection in the last attempt to
+/// reach the share coordinator. Kafka reports both as UNKNOWN_SERVER_ERROR.
+fn may_fail_to_persist(scene: &Scene<'_>, model: &Model, exchange: &Exchange) -> bool {
+    /// How long an attempt waits for its response.
+    const ATTEMPT: Duration = Duration::from_secs(30);
+    let Some(request) = exchange.request().and_then(SessionRequest::of) else {
+        return false;
+    };
+    let mut shares = model.shares.partitions().filter(|share| share.group == *request.group);
+    shares.any(|share| !share.is_stored_since(model, exchange.sent))
+        || scene.is_excused(
+            Who::Servers,
+            Excuses::AnyFault,
+            scene.ago(ATTEMPT + slack::RECOVERY),
+            scene.at.time,
+        )
+}
+
+/// Whether a share coordinator may have no state for each partition that it refused with INVALID_REQUEST.
+fn may_lack_share_state(model: &Model, exchange: &Exchange, response: &Response) -> bool {
+    let is_justified = |group, partition, error| {
+        let share = model.shares.find(group, partition);
+        error != Some(&ErrorCode::InvalidRequest)
+            || share.is_none_or(|share| !share.is_stored_at(model, exchange.link.server, exchange.sent))
+    };
+    match (exchange.request(), response) {
+        (Some(Request::ReadShareGroupState(request)), Response::ReadShareGroupState(response)) => {
+            let mut results = response.partitions.iter();
+            results.all(|(partition, result)| is_justified(&request.group, *partition, result.as_ref().err()))
+        }
+        (Some(Request::WriteShareGroupState(request)), Response::WriteShareGroupState(response)) => {
+            let mut results = response.partitions.iter();
+            results.all(|(partition, error)| is_justified(&request.group, *partition, Some(error)))
+        }
+        _ => false,
     }
 }
 

@@ -1,7 +1,7 @@
 //! L11: a node backs off after a request or a connection that got it nowhere, and sleeps when it has nothing to do.
 
 use broker_core::config::millis;
-use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
+use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, NodeId};
 
@@ -112,6 +112,10 @@ impl Rule for Backoffs {
     }
 }
 
+fn looks_for_share_coordinator(exchange: &Exchange) -> bool {
+    matches!(exchange.request(), Some(Request::FindCoordinator(lookup)) if lookup.key_type == CoordinatorType::Share)
+}
+
 /// Whether nothing but a timer is a reason to ask the same again.
 fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool {
     match (&exchange.asked, response) {
@@ -135,6 +139,14 @@ fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool 
         // Programs decide how often these come, or a broker passes them on for others.
         (_, Response::Produce(_) | Response::OffsetCommit(_) | Response::CreateTopics(_)) => false,
         (_, Response::AddPartitionsToTxn(_) | Response::WriteTxnMarkers(_)) => false,
+        // A broker has one call for each share partition or acknowledgement, and all of them may fail together.
+        (
+            _,
+            Response::InitializeShareGroupState(_)
+            | Response::ReadShareGroupState(_)
+            | Response::WriteShareGroupState(_),
+        ) => false,
+        (_, Response::FindCoordinator(_)) if looks_for_share_coordinator(exchange) => false,
         (
             _,
             Response::Metadata(_)

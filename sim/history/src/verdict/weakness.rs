@@ -72,6 +72,12 @@ weaknesses! {
         "Under read_committed, a share partition stops for good once aborted records fill its limit of locks, because \
          only an acknowledgement moves its start offset",
         "that share group in that partition, while every record in flight is finished and the first one is aborted";
+    LateShareInitialization = "late-share-initialization", "a-late-initialization-erases-a-share-partition",
+        "late-share-initialization":
+        "A repeated request to initialize a share partition can arrive after the group has begun to consume it, and \
+         erases its state",
+        "the records of that share partition that were finished before, if the request is from a group epoch up to \
+         that of the first fetch";
 }
 
 impl Weakness {

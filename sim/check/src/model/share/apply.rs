@@ -4,17 +4,18 @@ use core::mem::{replace, take};
 
 use broker_core::protocol::RecordState;
 use broker_core::trace::{
-    RecordCause, RecordsChanged, ShareMemberRemoved, SharePartitionChange, SharePartitionChanged, ShareRecordKind,
-    ShareStateWritten,
+    RecordCause, RecordsChanged, ShareMemberChanged, ShareMemberRemoved, SharePartitionChange, SharePartitionChanged,
+    ShareRecordKind, ShareStateWritten,
 };
-use broker_core::types::Offset;
+use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::leader::{InFlight, Leader};
 use super::messages::offsets;
 use super::record::{Action, Record};
 use super::stored::{Stored, is_committed, states};
 use crate::history::{At, ProcessOutcome, ShareEvent, ShareStep, SimTime};
-use crate::model::{Model, Scene};
+use crate::model::{Harm, Model, Scene};
+use crate::verdict::{Ruling, Weakness};
 
 impl Model {
     pub fn apply_share_change(&mut self, scene: &Scene<'_>, fact: &SharePartitionChanged) {
@@ -93,6 +94,17 @@ impl Model {
         }
     }
 
+    pub fn assign_share_member(&mut self, fact: &ShareMemberChanged) {
+        let group = self.shares.groups.get_mut(&fact.group);
+        let shares = group.into_iter().flat_map(|group| group.partitions.values_mut());
+        for share in shares {
+            share.last_assignment = fact.epoch;
+            if share.first_fetched.is_none() {
+                share.first_assignment = share.first_assignment.max(fact.epoch);
+            }
+        }
+    }
+
     pub fn remove_share_member(&mut self, at: At, fact: &ShareMemberRemoved) {
         let group = self.shares.groups.get_mut(&fact.group);
         if let Some(member) = group.and_then(|group| group.members.get_mut(&fact.member)) {
@@ -131,12 +143,40 @@ impl Model {
         None
     }
 
+    /// The ruling on a finding that a loss in the group's partition of the offsets topic would explain.
+    pub fn after_share_group_loss(&self, group: &GroupId, since: SimTime) -> Ruling {
+        let partition = self.groups.coordinators.partition_of(group);
+        let log = self
+            .offsets_topic
+            .and_then(|topic| self.find(TopicPartition { topic, partition }));
+        log.map_or(Ruling::Violation, |log| log.excuse(Harm::LostRecords.since(since)))
+    }
+
+    /// Notes an initialization that replaces stored state: the coordinator has forgotten the first, or repeated it.
+    fn note_erasure(&mut self, at: At, write: &ShareStateWritten) {
+        let share = self.share_partition(&write.group, write.partition);
+        let Some(initialized) = share.stored.as_ref().map(|stored| stored.initialized) else {
+            return;
+        };
+        let is_late = write.state.state_epoch.0 <= share.first_assignment.0;
+        let ruling = match self.after_share_group_loss(&write.group, initialized) {
+            Ruling::Violation if is_late => Weakness::LateShareInitialization.into(),
+            ruling => ruling,
+        };
+        self.share_partition(&write.group, write.partition)
+            .erasures
+            .push((at.time, ruling));
+    }
+
     pub fn store_share_state(&mut self, at: At, write: ShareStateWritten) {
         let is_altered = self
             .shares
             .groups
             .get(&write.group)
             .is_some_and(|group| group.altered.is_some());
+        if write.kind == ShareRecordKind::Initialized && !is_altered {
+            self.note_erasure(at, &write);
+        }
         let share = self.share_partition(&write.group, write.partition);
         let before = share.stored_start();
         let start = write.state.start_offset;

@@ -3,7 +3,7 @@
 use broker_core::protocol::{AcknowledgeType, AcknowledgementBatch, RecordState};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::RecordCause;
-use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use super::leader::Leader;
 use super::messages::offsets;
@@ -11,7 +11,7 @@ use super::record::{Action, Ending, Record, is_finished};
 use super::stored::Stored;
 use crate::history::{At, SimTime};
 use crate::model::{Evidence, Harm, Model, Nodes, Notes, Partition, Scene, grown};
-use crate::verdict::{Check, Count, Ruling, Unit};
+use crate::verdict::{Check, Count, Ruling, Unit, Weakness};
 
 pub(crate) struct SharePartition {
     pub group: GroupId,
@@ -27,6 +27,12 @@ pub(crate) struct SharePartition {
     pub highest_start: Offset,
     /// When a leader first loaded it, which takes a fetch.
     pub first_fetched: Option<SimTime>,
+    /// The group's latest assignment epoch before that. The coordinator asks for no initialization in a later one.
+    pub(super) first_assignment: GroupEpoch,
+    /// The epoch of the group's latest assignment.
+    pub(super) last_assignment: GroupEpoch,
+    /// When its stored state was initialized again although no administrator had asked for it, and the ruling on that.
+    pub(super) erasures: Vec<(SimTime, Ruling)>,
     /// The brokers that have loaded it. A deposed leader may still be among them.
     pub(super) leaders: SortedMap<NodeId, Leader>,
     /// Indexed by offset.
@@ -44,6 +50,9 @@ impl SharePartition {
             resets: Vec::new(),
             highest_start: Offset::ZERO,
             first_fetched: None,
+            first_assignment: GroupEpoch::ZERO,
+            last_assignment: GroupEpoch::ZERO,
+            erasures: Vec::new(),
             leaders: SortedMap::new(),
             records: Vec::new(),
         }
@@ -195,6 +204,40 @@ impl SharePartition {
     pub fn after_state_loss(&self, model: &Model, since: SimTime) -> Ruling {
         let log = self.state_log.and_then(|id| model.find(id));
         log.map_or(Ruling::Violation, |log| log.excuse(Harm::LostRecords.since(since)))
+    }
+
+    /// The ruling on a finding that a second initialization since then would explain.
+    pub fn after_erasure(&self, since: SimTime) -> Ruling {
+        let erasures = self.erasures.iter().filter(|(time, _)| *time >= since);
+        Ruling::any(erasures.map(|(_, ruling)| ruling.clone()))
+    }
+
+    /// The ruling on the group's standstill in this partition, if a known cause keeps it from ever going on.
+    pub fn standstill(&self, model: &Model, nodes: &Nodes) -> Ruling {
+        match &self.stored {
+            _ if self.is_stalled_by_aborts(model, nodes) => Weakness::AbortedRecordsStall.into(),
+            // The group coordinator does not initialize a partition twice.
+            None => self.after_state_loss(model, SimTime(0)),
+            // A group that has lost its epoch is fenced when it tries to.
+            Some(stored) if stored.state_epoch.0 > self.last_assignment.0 => {
+                model.after_share_group_loss(&self.group, stored.initialized)
+            }
+            Some(_) => Ruling::Violation,
+        }
+    }
+
+    /// Whether a broker, as the share coordinator, has had state for it ever since then.
+    pub fn is_stored_at(&self, model: &Model, broker: NodeId, since: SimTime) -> bool {
+        let log = self.state_log.and_then(|id| model.find(id));
+        let coordinator = log.and_then(|log| Some(log.replicas[log.state.as_ref()?.leader?].node));
+        coordinator == Some(broker) && self.is_stored_since(model, since)
+    }
+
+    pub fn is_stored_since(&self, model: &Model, since: SimTime) -> bool {
+        self.log(model).deleted.is_none()
+            && self.stored.as_ref().is_some_and(|stored| {
+                stored.initialized < since && self.after_state_loss(model, stored.initialized) == Ruling::Violation
+            })
     }
 
     /// Each offset of these batches with its type. A client may name any range, so it ends with the known records.

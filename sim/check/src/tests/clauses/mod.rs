@@ -3,6 +3,7 @@
 mod groups;
 mod logs;
 mod services;
+mod share_losses;
 mod transactions;
 mod trials;
 mod weaknesses;
@@ -163,6 +164,7 @@ fn pairs() -> impl Iterator<Item = Pair> {
         trials::pairs(),
         weaknesses::pairs(),
         wire::pairs(),
+        share_losses::pairs(),
     ]
     .into_iter()
     .flatten()
