@@ -46,10 +46,6 @@ pub const ABSENT: &[Absent] = &[
         consequence: "all segments stay on the brokers' disks",
     },
     Absent {
-        names: &["share groups", "share consumer", "queues", "ShareFetch", "KIP-932"],
-        consequence: "only consumer groups exist, with the classic or the consumer protocol",
-    },
-    Absent {
         names: &["streams groups", "KIP-1071"],
         consequence: "Kafka Streams applications run as real programs, but only with the classic group protocol",
     },

@@ -2,7 +2,7 @@
 
 use core::fmt::Write as _;
 
-use broker_core::config::{NEVER, Setting, SettingType};
+use broker_core::config::{NEVER, Setting, SettingType, ShareGroupConfig};
 use sim_scenario::scenario::keys::{VALUES, sections};
 use sim_scenario::toml_file::kafka_keys::librdkafka::{self, CLIENT_KEY, CLIENT_MEANS};
 use sim_scenario::toml_file::kafka_keys::{self, Accepted};
@@ -41,13 +41,28 @@ pub fn named(name: &str) -> Vec<String> {
             ));
         }
     }
+    texts.extend(share_group_configs(name));
     texts
+}
+
+/// The config of share groups with this name, or all of them for their table.
+fn share_group_configs(name: &str) -> impl Iterator<Item = String> {
+    let defaults = toml::Table::try_from(ShareGroupConfig::default()).expect("configs are plain values");
+    let meant = ShareGroupConfig::SETTINGS
+        .iter()
+        .filter(move |setting| name == setting.key || name == "groups.config");
+    meant.map(move |Setting { key, meaning, .. }| {
+        format!(
+            "\"{key}\" (key of `groups.config`)\n  {meaning}\n  Kafka's default: {}\n",
+            defaults[*key]
+        )
+    })
 }
 
 /// The names of the settings that are modelled.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let settings = settings_sections().into_iter().flat_map(|section| section.settings);
-    settings.map(|setting| setting.key)
+    settings.chain(ShareGroupConfig::SETTINGS).map(|setting| setting.key)
 }
 
 /// Where a scenario file has tables of these settings, each with the settings that it derives from other keys.

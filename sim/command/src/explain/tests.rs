@@ -590,6 +590,13 @@ fn names_that_are_nearly_right_are_found_again() {
 }
 
 #[test]
+fn share_groups_and_their_configs_are_explained() {
+    assert!(said("share-groups").contains("docs/share-groups.md"));
+    assert!(said("share.delivery.count.limit").contains("Kafka's default: 5"));
+    assert!(said("groups.config").contains("errors.deadletterqueue.topic.name"));
+}
+
+#[test]
 fn absent_features_are_said_to_be_absent() {
     for name in [
         "request quotas",
@@ -597,7 +604,7 @@ fn absent_features_are_said_to_be_absent() {
         "two_phase_commit",
         "tiered-storage",
         "kerberos",
-        "kip-932",
+        "kip-1071",
     ] {
         assert!(said(name).contains("Trial does not have this Kafka feature"), "{name}");
     }
@@ -605,7 +612,7 @@ fn absent_features_are_said_to_be_absent() {
         assert!(said(name).contains("(absent)"), "{name}");
         assert!(!APIS.iter().any(|api| format!("{api:?}") == name), "{name} exists");
     }
-    assert!(said("absent").contains("share groups"));
+    assert!(said("absent").contains("streams groups"));
     for name in ["kill", "compact", "acks", "schema"] {
         assert!(!said(name).contains("(absent)"), "{name}");
     }
