@@ -115,7 +115,7 @@ fn the_tour_is_short_and_small(place: &Place) {
     // Lines of progress depend on the machine's speed: one every ten seconds.
     let errors = said.err.lines().filter(|line| !line.contains(" trials, "));
     assert_eq!(errors.count(), 0, "{}", said.err);
-    assert!(said.out.lines().count() <= 50, "{}", said.out);
+    assert!(said.out.lines().count() <= 57, "{}", said.out);
     let size = |file: &String| fs::metadata(place.0.join(file)).expect("a file").len();
     let bytes: u64 = place.files().iter().map(size).sum();
     assert!(bytes < 30_000_000, "{bytes} bytes");
@@ -130,7 +130,7 @@ fn the_tour_is_short_and_small(place: &Place) {
         said.out
     );
     let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("its row");
-    let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the last row");
+    let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the next row");
     assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");
 }
 
