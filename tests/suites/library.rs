@@ -11,6 +11,7 @@ mod modules;
 mod own_findings;
 mod own_program;
 mod own_reports;
+mod own_share_groups;
 mod own_transactions;
 mod own_trials;
 mod past_duration;

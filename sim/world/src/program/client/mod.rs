@@ -7,8 +7,8 @@ mod moves;
 
 use broker_core::client::consumer::Consumer;
 use broker_core::client::producer::Producer;
-use broker_core::config::{ConsumerConfig, KafkaVersion, ProducerConfig, Quirks};
 use broker_core::client::share::ShareConsumer;
+use broker_core::config::{ConsumerConfig, KafkaVersion, ProducerConfig, Quirks};
 use broker_core::machine::Machine;
 use broker_core::random::Random;
 use broker_core::types::GroupId;
