@@ -211,6 +211,8 @@ fn resolve(modules: &BTreeMap<Module, Scan>, from: &Module, path: &[String]) -> 
         if !modules.contains_key(&next) {
             let import = modules.get(&module).and_then(|scan| scan.imported.get(name));
             return match import {
+                // A macro may import from the module that defines it.
+                Some(import) if module == *from && import == path => Some(module),
                 Some(import) => resolve(modules, &module, import),
                 None => Some(module),
             };
