@@ -73,8 +73,8 @@ fn with(place: &str, line: &str) -> String {
         false => "",
     };
     format!(
-        "{}\n[[topics]]\nname = \"orders\"\n{}\n[cluster]\n{}\n[[producers]]\nname = \"checkout\"\ntopic = \"orders\"\n\
-         rate = 1\n{}\n[[consumers]]\nname = \"reader\"\ntopic = \"orders\"\n{}\n[nemesis]\n{}\n",
+        "{}\n[[topics]]\nname = \"orders\"\n{}\n[cluster]\nversion = \"4.4\"\n{}\n[[producers]]\nname = \"checkout\"\n\
+         topic = \"orders\"\nrate = 1\n{}\n[[consumers]]\nname = \"reader\"\ntopic = \"orders\"\n{}\n[nemesis]\n{}\n",
         at(""),
         at("topics"),
         at("cluster"),
@@ -400,6 +400,11 @@ fn every_word_behind_a_key_is_explained() {
                 is_read(&with("", &format!("schemas = [{{ {schema} }}]")));
             }
             "producers.keys" => is_read(&with("producers", example)),
+            "cluster.version" => is_read(&format!("[cluster]\n{example}")),
+            "workers.share.on_failure" => {
+                let worker = format!("name = 'w', topics = ['orders'], share = {{ {example} }}");
+                is_read(&with("", &format!("workers = [{{ {worker} }}]")));
+            }
             "cluster.hardware" => is_read(&with("cluster", example)),
             "cluster.hardware.profile" => is_read(&with("cluster", &format!("hardware = {{ {example} }}"))),
             key if key.starts_with("producers.config") => is_read(&with("producers", example)),
