@@ -5,7 +5,7 @@ use broker_core::trace::{RecordCause, SharePartitionChange};
 use broker_core::types::{NodeId, Offset};
 
 use crate::history::SimTime;
-use crate::model::share::{ShareExchange, SharePartition, offsets};
+use crate::model::share::{Action, ShareExchange, SharePartition, offsets};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause};
@@ -32,13 +32,13 @@ impl Rule for Redeliveries {
         }
     }
 
-    /// Of a real broker it is only known that it acquired the records after the request was sent.
+    /// Without a fact, as from a real broker, it is only known that a record was acquired after the request was sent.
     fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (Request::ShareFetch(request), Response::ShareFetch(response)) = (exchange.request, exchange.response)
         else {
             return;
         };
-        for result in response.partitions.iter().filter(|_| model.contract.has_real_brokers) {
+        for result in &response.partitions {
             let Some(share) = model.shares.find(&request.group, result.partition) else {
                 continue;
             };
@@ -47,7 +47,10 @@ impl Rule for Redeliveries {
                 .iter()
                 .flat_map(|range| offsets(range.first_offset, range.last_offset))
             {
-                check(scene, model, share, offset, (exchange.link.server, exchange.sent));
+                let mut steps = share.record(offset).into_iter().flat_map(|record| &record.steps);
+                if !steps.any(|step| step.at.time >= exchange.sent && matches!(step.action, Action::Changed { .. })) {
+                    check(scene, model, share, offset, (exchange.link.server, exchange.sent));
+                }
             }
         }
     }

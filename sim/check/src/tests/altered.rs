@@ -14,7 +14,7 @@ use crate::history::{At, Entry, Link, Observer, Traffic, What};
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::verdict::{Check, Findings};
-use crate::{Checks, Finish};
+use crate::{Checks, Finish, Judged};
 use sim_scenario::nemesis;
 use sim_world::world::{self, End, Report, Setup};
 
@@ -468,12 +468,16 @@ pub(super) fn run<O: Observer>(scenario: &Scenario, seed: u64, observer: O) -> (
 }
 
 pub(super) fn finish(checks: Checks, report: &Report) -> Findings {
+    judge(checks, report).findings
+}
+
+pub(super) fn judge(checks: Checks, report: &Report) -> Judged {
     let end = Finish {
         settled: report.end == End::Settled,
         cut_off: None,
         logs: &report.logs,
     };
-    checks.finish(end).findings
+    checks.finish(end)
 }
 
 #[test]

@@ -780,6 +780,8 @@ fn every_check_has_a_story() {
     let stories = stories.chain(super::transactions::BROKEN.iter().map(|(.., finds)| *finds));
     let stories = stories.chain(super::altered::BROKEN.iter().map(|(_, check, _)| check.id()));
     let stories = stories.chain(super::throttling::BROKEN.iter().map(|check| check.id()));
+    let of_shares = super::share::BROKEN.iter().flat_map(|(_, found)| *found);
+    let stories = stories.chain(of_shares.map(|(check, _)| check.id()));
     let finds: Vec<&str> = stories.collect();
     for check in Check::ALL {
         let name = check.id();
@@ -793,7 +795,8 @@ fn every_check_has_a_story() {
             check,
             Check::UndeliveredCommit | Check::OutputOrder | Check::RebalanceStorm | Check::WrongAggregate
         );
-        if is_of_user || is_from_wire || name.ends_with("-output") {
+        // Exhausted deliveries are always allowed, so the test of their clause covers them.
+        if is_of_user || is_from_wire || *check == Check::DeliveriesExhausted || name.ends_with("-output") {
             continue;
         }
         let is_caught = match check {

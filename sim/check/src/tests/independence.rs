@@ -11,8 +11,9 @@ use crate::kafka;
 const DATA_MODULES: [&str; 7] = ["config", "digest", "machine", "protocol", "sorted", "trace", "types"];
 
 /// The parts of those modules that decide something for a broker or a client.
-const DECISIONS: [&str; 14] = [
+const DECISIONS: [&str; 15] = [
     "BrokerConfigs",
+    "ShareGroupConfig",
     "ThrottledReplicas",
     "TOPIC_SYNONYMS",
     "wire_millis",

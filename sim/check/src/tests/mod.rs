@@ -26,6 +26,7 @@ mod reassignments;
 mod retention;
 mod rules;
 mod script;
+mod share;
 mod stage;
 mod stage_disk;
 mod stage_groups;

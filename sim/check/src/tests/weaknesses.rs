@@ -180,3 +180,11 @@ fn an_upgrade_after_a_downgrade_needs_two_live_owners() {
     assert_eq!(after_rebalance.violations(Check::G4), 1);
     assert!(after_rebalance.weaknesses().is_empty());
 }
+
+#[test]
+fn only_aborted_records_explain_a_stalled_share_partition() {
+    let scenario = include_str!("../../../../scenarios/regressions/aborted-records-stall.toml");
+    let with_room = Altered::Scenario("locks\" = 100", "locks\" = 2000");
+    let scenario = scenario.replace("allow =", "# allow =");
+    assert_explains(Weakness::AbortedRecordsStall, Check::L8, &scenario, with_room);
+}

@@ -159,6 +159,18 @@ impl SharePartition {
             Ending::Rejected => "was rejected".to_owned(),
             Ending::Exhausted(count) => {
                 let steps = self.record(offset).map_or(&[][..], |record| &record.steps);
+                // After a failed write, a delivery may end twice.
+                let end_of = |delivery| {
+                    steps.iter().rev().find_map(|step| match step.action {
+                        Action::Changed {
+                            cause,
+                            count,
+                            holder: Some(_),
+                            ..
+                        } if count == delivery => Some(cause),
+                        _ => None,
+                    })
+                };
                 let causes = [
                     (RecordCause::Released, "a release"),
                     (RecordCause::LockExpired, "an expired lock"),
@@ -166,10 +178,7 @@ impl SharePartition {
                 ];
                 let mut text = format!("was archived when it had used up its {count} deliveries");
                 for (wanted, words) in causes {
-                    let ended = steps
-                        .iter()
-                        .filter(|step| matches!(step.action, Action::Changed { cause, .. } if cause == wanted))
-                        .count();
+                    let ended = (1..=count).filter(|delivery| end_of(*delivery) == Some(wanted)).count();
                     text.extend((ended > 0).then(|| format!("; {ended} ended with {words}")));
                 }
                 text

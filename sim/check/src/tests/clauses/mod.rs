@@ -3,11 +3,12 @@
 mod groups;
 mod logs;
 mod services;
+mod share;
 mod share_losses;
 mod transactions;
 mod trials;
 mod weaknesses;
-mod wire;
+pub(super) mod wire;
 
 use std::collections::BTreeSet;
 
@@ -161,6 +162,7 @@ fn pairs() -> impl Iterator<Item = Pair> {
         transactions::inputs(),
         transactions::stray_markers(),
         transactions::absent_markers(),
+        share::pairs(),
         trials::pairs(),
         weaknesses::pairs(),
         wire::pairs(),

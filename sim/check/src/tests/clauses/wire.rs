@@ -7,9 +7,9 @@ use sim_world::world;
 use super::{History, Kind, Pair};
 use crate::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
 use crate::scenario::parse::parse;
-use crate::tests::altered::{finish, run};
+use crate::tests::altered::{judge, run};
 use crate::verdict::{Check, Clause, Findings};
-use crate::{Checks, Derived};
+use crate::{Checks, Derived, Judged};
 
 /// A service starts late, and gives each poison record an output.
 const LATE: &str = r#"duration = "5s"
@@ -94,12 +94,18 @@ pub(super) fn pairs() -> Vec<Pair> {
     ]
 }
 
-pub(super) fn findings(text: &str) -> Findings {
+pub(in crate::tests) fn findings(text: &str) -> Findings {
+    judged(text).findings
+}
+
+pub(in crate::tests) fn judged(text: &str) -> Judged {
     let scenario = parse("wire", "wire.toml", text).expect("it is valid").scenario;
-    let (report, mut wire) = run(&scenario, 0, Wire(Checks::new(&scenario, &world::names(&scenario))));
+    // That rule reads the traffic between brokers.
+    let checks = Checks::new(&scenario, &world::names(&scenario)).with_rules(|rule| rule.name != "share_state");
+    let (report, mut wire) = run(&scenario, 0, Wire(checks));
     wire.0.close_wire();
     wire.pass_on_derived();
-    finish(wire.0, &report)
+    judge(wire.0, &report)
 }
 
 /// Shows the checks the facts of servers and the traffic of clients.
