@@ -15,6 +15,7 @@
 
 extern crate alloc;
 
+pub mod authorizer;
 mod backoff;
 pub mod broker;
 pub mod client;

@@ -229,6 +229,7 @@ impl fmt::Debug for Sequence {
     }
 }
 
+pub mod acl;
 mod endpoint;
 mod reassignment;
 mod topic_id;

@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::authorization::Authorization;
 use crate::config::GroupConfig;
 use crate::controller::image::ClusterImage;
 use crate::coordinator::Topics;
@@ -39,6 +40,48 @@ impl Topics for ClusterImage {
 
     fn deleted_name(&self, id: TopicId) -> Option<TopicName> {
         self.deleted_topics.get(&id).cloned()
+    }
+}
+
+/// The topics of an image, some of which an authorizer may hide from a group's patterns.
+pub(super) struct VisibleTopics<'a> {
+    pub image: &'a ClusterImage,
+    pub authorization: Option<&'a Authorization>,
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a default would hide what the image knows")]
+impl Topics for VisibleTopics<'_> {
+    fn is_visible_to(&self, group: &GroupId, topic: &TopicName) -> bool {
+        self.authorization
+            .is_none_or(|authorization| authorization.shows(self.image, group, topic))
+    }
+
+    fn topic(&self, name: &TopicName) -> Option<(TopicId, u32)> {
+        self.image.topic(name)
+    }
+
+    fn name(&self, id: TopicId) -> Option<TopicName> {
+        self.image.name(id)
+    }
+
+    fn matching(&self, pattern: &TopicPattern) -> Vec<TopicName> {
+        self.image.matching(pattern)
+    }
+
+    fn created(&self) -> u64 {
+        self.image.created()
+    }
+
+    fn deleted_name(&self, id: TopicId) -> Option<TopicName> {
+        self.image.deleted_name(id)
+    }
+
+    fn group_overrides(&self, group: &GroupId) -> &[(String, String)] {
+        self.image.group_overrides(group)
+    }
+
+    fn group_config(&self, group: &GroupId) -> GroupConfig {
+        self.image.group_config(group)
     }
 }
 

@@ -72,6 +72,10 @@ impl Inbound {
         (connection.listener, connection.client_id) = (listener, client_id);
     }
 
+    pub fn is_open(&self, connection: ConnectionId) -> bool {
+        self.open.contains_key(&connection)
+    }
+
     /// What the peer of an open connection calls itself.
     pub fn client_of(&self, connection: ConnectionId) -> Option<&ClientId> {
         self.open.get(&connection)?.client_id.as_ref()
@@ -161,7 +165,12 @@ impl Running {
         if !request.api_key().is_offered(listener, self.version) {
             return ctx.out.hang_up(connection);
         }
-        self.on_request(ctx, listener, reply_to, request);
+        if self.authorization.is_some() {
+            let user = open.user.as_deref().unwrap_or(ANONYMOUS).into();
+            self.authorize_and_serve(ctx, listener, reply_to, user, request);
+        } else {
+            self.on_request(ctx, listener, reply_to, request, &[]);
+        }
         self.inbound.notice_throttled(ctx);
         if is_answered && !ctx.out.has_answered(connection, id) {
             self.inbound.mute(connection, id);

@@ -134,6 +134,11 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
             configs: configs.clone(),
             clears_elr: *clears_elr,
         })),
+        MetadataRecord::Acl { acl, exists } => ctx.out.trace(Event::AclChanged(Box::new(trace::AclChanged {
+            offset,
+            acl: (**acl).clone(),
+            exists: *exists,
+        }))),
         MetadataRecord::ClientQuota { entity, rates } => ctx.out.trace(Event::QuotaChanged(trace::QuotaChanged {
             offset,
             entity: entity.clone(),

@@ -4,6 +4,7 @@
 //! replayed into the node's [`ClusterImage`], and from it flow the states of its partitions. The controller's logic
 //! is in every voter and acts in the one that leads.
 
+mod authorization;
 mod auto_topics;
 mod boot;
 mod configs;
@@ -26,8 +27,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::authorizer::Authorizer;
+use crate::broker::authorization::Authorization;
 use crate::broker::auto_topics::AutoTopics;
 use crate::broker::boot::{Boot, Disk};
+use crate::broker::coordinators::VisibleTopics;
 use crate::broker::forwarding::Forwarding;
 use crate::broker::inbound::Inbound;
 use crate::broker::lifecycle::Lifecycle;
@@ -54,7 +58,8 @@ use crate::share_state::{Persister, ShareCoordinator};
 use crate::trace::{self, Event};
 use crate::transaction::TransactionCoordinator;
 use crate::types::{
-    Directories, DirectoryId, Listener, Listeners, NodeId, Offset, ReplicaKey, TopicPartition, TransactionVersion,
+    Directories, DirectoryId, Listener, Listeners, NodeId, Offset, ReplicaKey, TopicId, TopicPartition,
+    TransactionVersion,
 };
 
 pub use server::{Roles, Server};
@@ -67,6 +72,7 @@ struct Identity {
     voters: Vec<NodeId>,
     listeners: Listeners,
     config: BrokerConfig,
+    authorizer: Option<Authorizer>,
     codecs: Codecs,
     quirks: Quirks,
     /// Names this run of the process.
@@ -117,6 +123,7 @@ impl Broker {
                 voters: server.voters.into_iter().map(|(voter, _)| voter).collect(),
                 listeners: server.listeners,
                 config,
+                authorizer: None,
                 codecs: server.codecs,
                 quirks,
                 incarnation,
@@ -128,6 +135,17 @@ impl Broker {
                 early: Vec::new(),
             },
         }
+    }
+
+    /// Makes the node authorize every request. Call it before the first input. The host must log the connections
+    /// between nodes in as [`INTERNAL_USER`](crate::types::acl::INTERNAL_USER), or as another super user.
+    #[must_use]
+    pub fn with_authorizer(mut self, authorizer: Option<Authorizer>) -> Broker {
+        if authorizer.is_some() && self.identity.quirks.serves_before_acls {
+            self.out.listen(true);
+        }
+        self.identity.authorizer = authorizer;
+        self
     }
 }
 
@@ -152,6 +170,11 @@ impl Machine for Broker {
                 return;
             }
         };
+        if self.identity.authorizer.is_some()
+            && let State::Running(running) = &mut self.state
+        {
+            running.amend_responses(&mut self.out);
+        }
         if let Err(reason) = result {
             self.out.halt(reason);
             self.state = State::Stopped;
@@ -179,6 +202,7 @@ struct Running {
     applied: Offset,
     broker: Option<BrokerRole>,
     inbound: Inbound,
+    authorization: Option<Box<Authorization>>,
     version: KafkaVersion,
     transaction_version: TransactionVersion,
     /// Once it is asked to end.
@@ -278,6 +302,10 @@ impl Running {
                 forgets_retention_synonyms: identity.quirks.retention_synonym_forgotten
                     && identity.config.log_retention_ms.is_none(),
             }),
+            authorization: identity
+                .authorizer
+                .clone()
+                .map(|authorizer| Authorization::new(authorizer, &identity.config)),
             inbound: Inbound::new(millis(identity.config.connections_max_idle_ms)),
             version: identity.config.version,
             transaction_version: identity.config.transaction_protocol(),
@@ -343,7 +371,15 @@ impl Running {
         }
     }
 
-    fn on_request(&mut self, ctx: &mut Context<'_>, listener: Listener, reply_to: ReplyTo, request: Request) {
+    /// Hands a request to its handler. `denied` are the topics of its session that its user may not read.
+    fn on_request(
+        &mut self,
+        ctx: &mut Context<'_>,
+        listener: Listener,
+        reply_to: ReplyTo,
+        request: Request,
+        denied: &[TopicId],
+    ) {
         match (request.route(), request) {
             (Route::Quorum, request) => self.quorum.on_request(ctx, reply_to, request),
             (_, Request::ApiVersions(body)) => {
@@ -356,6 +392,12 @@ impl Running {
                     false => Request::ApiVersions(body).error_response(ErrorCode::InvalidRequest),
                 };
                 ctx.out.respond(reply_to, response);
+            }
+            (_, request @ (Request::DescribeAcls(_) | Request::CreateAcls(_) | Request::DeleteAcls(_)))
+                if self.authorization.is_none() =>
+            {
+                ctx.out
+                    .respond(reply_to, request.error_response(ErrorCode::SecurityDisabled));
             }
             (Route::Forwarded, request) if self.should_forward(listener) => {
                 let broker = self.broker.as_mut().expect("only a broker forwards");
@@ -376,11 +418,11 @@ impl Running {
                             broker.has_transactions |= body.transaction.is_some();
                             broker.replicas.on_produce(ctx, reply_to, body);
                         }
-                        Request::Fetch(body) => broker.replicas.on_fetch(ctx, reply_to, body),
+                        Request::Fetch(body) => broker.replicas.on_fetch_except(ctx, reply_to, body, denied),
                         request => {
                             let cluster = (&self.image, self.quorum.leader());
                             let client = self.inbound.client_of(reply_to.connection);
-                            broker.on_client_request(ctx, cluster, (listener, client), reply_to, request);
+                            broker.on_client_request(ctx, cluster, (listener, client), reply_to, request, denied);
                         }
                     }
                 }
@@ -554,7 +596,11 @@ impl Running {
                 broker.notify_coordinators(ctx, &self.image)?;
             }
             if is_due(broker.groups.deadline()) {
-                broker.groups.on_wake(ctx, &mut broker.replicas, &self.image);
+                let topics = VisibleTopics {
+                    image: &self.image,
+                    authorization: self.authorization.as_deref(),
+                };
+                broker.groups.on_wake(ctx, &mut broker.replicas, &topics);
             }
             if broker.has_transactions {
                 if is_due(broker.transactions.deadline()) {

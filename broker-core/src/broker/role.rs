@@ -5,9 +5,9 @@ use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
 use crate::group::Topics as _;
 use crate::machine::{Context, HaltReason, Instant, ReplyTo, earliest};
-use crate::protocol::{CoordinatorType, DescribeClientQuotasResponse, ErrorCode, Request, Route};
+use crate::protocol::{CoordinatorType, DescribeAclsResponse, DescribeClientQuotasResponse, ErrorCode, Request, Route};
 use crate::replica::PartitionState;
-use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicPartition};
+use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicId, TopicPartition};
 
 impl BrokerRole {
     /// Handles a request other than Produce and Fetch. It is kept out of line, so that a new API does not slow those.
@@ -19,16 +19,19 @@ impl BrokerRole {
         (listener, client): (Listener, Option<&ClientId>),
         reply_to: ReplyTo,
         request: Request,
+        denied: &[TopicId],
     ) {
         let route = request.route();
         match request {
             Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),
             Request::ShareFetch(body) => {
                 let (leader, mut env) = self.share_leader(ctx, image);
+                env.denied = denied;
                 leader.on_fetch(&mut env, reply_to, &body);
             }
             Request::ShareAcknowledge(body) => {
                 let (leader, mut env) = self.share_leader(ctx, image);
+                env.denied = denied;
                 leader.on_acknowledge(&mut env, reply_to, &body);
             }
             Request::DescribeProducers(body) => {
@@ -56,6 +59,10 @@ impl BrokerRole {
                 let (error, quotas) = (ErrorCode::None, image.client_quotas.clone());
                 ctx.out
                     .respond(reply_to, DescribeClientQuotasResponse { error, quotas }.into());
+            }
+            Request::DescribeAcls(body) => {
+                let acls = Ok(image.acls.selected_by(&body.filter));
+                ctx.out.respond(reply_to, DescribeAclsResponse { acls }.into());
             }
             Request::DescribeLogDirs(_) => ctx.out.respond(reply_to, self.replicas.describe_log_dirs().into()),
             Request::ListGroups(_) => ctx.out.respond(reply_to, self.groups.list().into()),

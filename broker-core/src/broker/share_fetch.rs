@@ -20,6 +20,7 @@ impl BrokerRole {
             Box::new(ShareLeader::new(self.lifecycle.id(), self.replicas.config()))
         });
         let env = Env {
+            denied: &[],
             ctx,
             replicas: &mut self.replicas,
             persister: &mut self.persister,

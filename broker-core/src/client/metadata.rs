@@ -72,6 +72,14 @@ pub(super) struct Topic {
     pub partitions: u32,
 }
 
+/// Whether the application is told of this topic's error. The client does not ask again by itself then.
+pub(super) fn is_refused(topic: &MetadataTopic) -> bool {
+    matches!(
+        topic.error,
+        ErrorCode::InvalidTopic | ErrorCode::TopicAuthorizationFailed
+    )
+}
+
 /// Learns where brokers listen.
 fn learn(out: &mut Outbox, brokers: Vec<(NodeId, Endpoint)>) -> Vec<NodeId> {
     let learned = brokers.into_iter().map(|(node, endpoint)| {
@@ -278,7 +286,7 @@ impl Metadata {
         for name in omitted.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             changed |= self.set_topic(&name, None);
         }
-        let invalid = answer.topics.iter().filter(|of| of.error == ErrorCode::InvalidTopic);
+        let invalid = answer.topics.iter().filter(|topic| is_refused(topic));
         let invalid: SortedSet<TopicName> = invalid.map(|of| of.name.clone()).collect();
         for topic in answer.topics {
             changed |= self.update_topic(topic);
@@ -318,7 +326,7 @@ impl Metadata {
             return false;
         }
         let (Some(id), ErrorCode::None) = (answer.id, answer.error) else {
-            self.stale |= answer.error != ErrorCode::InvalidTopic;
+            self.stale |= !is_refused(&answer);
             return self.set_topic(&answer.name, None);
         };
         let partitions = answer.partitions.len() as u32;

@@ -189,4 +189,10 @@ quirks! {
         "the release for a closed share session stops at the first offset of a batch that another member holds (KAFKA-19953)";
     share_gaps_skipped = "share-gaps-skipped",
         "a share partition that was loaded never delivers the offsets between its stored ranges (KAFKA-18494)";
+    acl_prefix_hidden = "acl-prefix-hidden",
+        "the search for a resource's ACLs stops at the first name that is no prefix of it, and misses shorter prefixes (KAFKA-14265)";
+    allow_everyone_despite_acls = "allow-everyone-despite-acls",
+        "allow.everyone.if.no.acl.found also opens a resource that has ACLs, if none of them matches the request (KAFKA-14435)";
+    serves_before_acls = "serves-before-acls",
+        "a broker that starts serves requests before it has loaded the ACLs (KAFKA-13649)";
 }

@@ -69,6 +69,8 @@ differences! {
     AddedReplicasCompleteMove since V4_4;
     /// A topic can limit the size of a compressed record after decompression.
     DecompressedSizeLimit since V4_4;
+    /// The host of an ACL is validated, and can be a range of addresses in CIDR notation.
+    AclHostRanges since V4_4;
 }
 
 impl Difference {

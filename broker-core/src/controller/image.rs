@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
+use crate::authorizer::Acls;
 use crate::config::{
     BrokerConfigs, ClientQuotas, ConfiguredTopic, GroupConfig, Properties, TopicConfig, TopicSettings,
 };
@@ -36,6 +37,8 @@ pub struct ClusterImage {
     pub group_configs: SortedMap<GroupId, GroupConfig>,
     /// The other configs of groups, as text.
     pub group_overrides: SortedMap<GroupId, Properties>,
+    /// The ACLs.
+    pub acls: Acls,
 }
 
 /// Dynamic configs and quotas count only if there are any, so the digests of other trials do not depend on them.
@@ -51,10 +54,14 @@ impl Hash for ClusterImage {
             client_quotas,
             group_configs,
             group_overrides,
+            acls,
         } = self;
         (brokers, topics, topic_ids, deleted_topics, next_producer_id).hash(state);
         if *broker_configs != BrokerConfigs::default() || *client_quotas != ClientQuotas::default() {
             (broker_configs, client_quotas).hash(state);
+        }
+        if !acls.all().is_empty() {
+            acls.hash(state);
         }
         if !group_configs.is_empty() {
             group_configs.hash(state);
@@ -330,6 +337,7 @@ impl ClusterImage {
                     }
                 }
             }
+            MetadataRecord::Acl { acl, exists } => self.acls.set(acl, *exists),
             MetadataRecord::ClientQuota { entity, rates } => self.client_quotas.set((**entity).clone(), *rates),
             MetadataRecord::GroupOverrides { group, overrides } => {
                 if overrides.is_empty() {

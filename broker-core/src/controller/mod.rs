@@ -4,6 +4,7 @@
 //! one batch and replayed at once, and the reply leaves when they are committed. Whoever loses the quorum's
 //! leadership drops all of it: the next active controller has the log.
 
+mod acls;
 mod alter_partition;
 mod broker_configs;
 mod brokers;
@@ -186,6 +187,8 @@ impl Controller {
             Request::CreatePartitions(body) => topics::create_partitions(&view, ctx.rng, body),
             Request::IncrementalAlterConfigs(body) => configs::alter(&view, &self.file, body),
             Request::AlterClientQuotas(body) => quotas::alter(&view, body),
+            Request::CreateAcls(body) => acls::create(&view, body),
+            Request::DeleteAcls(body) => acls::delete(&view, body),
             Request::ElectLeaders(body) => elections::on_request(&view, body),
             Request::AlterPartitionReassignments(body) => reassignments::alter(&view, body),
             Request::ListPartitionReassignments(body) => reassignments::list(&view, body),
@@ -270,6 +273,11 @@ impl Controller {
             // Without leadership there is nothing to decide, and the fact that says so is on its way.
             let _ = active.commit(ctx, quorum, &records);
         }
+    }
+
+    /// Whether it decides now. Its node has then applied all that earlier controllers have committed.
+    pub(crate) fn is_active(&self) -> bool {
+        matches!(self.state, State::Active(_))
     }
 
     /// When something is due next.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{ByteRates, GroupConfig, OptionalConfigs, Properties, QuotaEntity, TopicConfig, TopicSettings};
+use crate::types::acl::Acl;
 use crate::types::{
     BrokerEpoch, DirectoryId, GroupId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, RackId,
     Reassignment, TopicId, TopicName, TopicPartition,
@@ -140,6 +141,13 @@ pub enum MetadataRecord {
         group: GroupId,
         /// Its configs, except those of [`GroupConfig`].
         overrides: Properties,
+    },
+    /// An administrator created or deleted an ACL.
+    Acl {
+        /// The ACL.
+        acl: Box<Acl>,
+        /// Whether it was created.
+        exists: bool,
     },
 }
 

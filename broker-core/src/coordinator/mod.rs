@@ -37,6 +37,10 @@ pub trait Topics {
 
     /// The names of the topics that match a pattern, in order.
     fn matching(&self, pattern: &TopicPattern) -> Vec<TopicName>;
+    /// Whether a group's patterns may match a topic.
+    fn is_visible_to(&self, _group: &GroupId, _topic: &TopicName) -> bool {
+        true
+    }
     /// How many topics were ever created. Patterns are resolved again when it grows.
     fn created(&self) -> u64 {
         0

@@ -292,6 +292,14 @@ impl Outbox {
         self.queue.push_back(Output::Response { to, body });
     }
 
+    /// The responses that the host has not taken yet.
+    pub(crate) fn responses_mut(&mut self) -> impl Iterator<Item = (ReplyTo, &mut Response)> {
+        self.queue.iter_mut().filter_map(|output| match output {
+            Output::Response { to, body } => Some((*to, body)),
+            _ => None,
+        })
+    }
+
     /// Whether this request has just been answered.
     #[must_use]
     pub fn has_answered(&self, connection: ConnectionId, id: RequestId) -> bool {

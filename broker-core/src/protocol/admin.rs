@@ -7,9 +7,11 @@ use core::ops::RangeInclusive;
 
 use bytes::Bytes;
 
+use super::access::{Access, Authorized, Cluster, Serve};
 use super::declaration::{Api, Route};
 use crate::config::{BrokerConfigs, ConfigChange, GroupConfig, TopicSettings};
 use crate::protocol::ErrorCode;
+use crate::types::acl::Operation;
 use crate::types::{
     AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, RackId, TopicName, TopicPartition,
 };
@@ -24,6 +26,16 @@ pub enum ConfigResource {
     Broker(Option<NodeId>),
     /// Those of the group whose id the request has in place of a topic.
     Group,
+}
+
+impl ConfigResource {
+    fn authorize<R>(self, access: &mut dyn Access, operation: Operation, name: &TopicName) -> Authorized<R> {
+        match self {
+            ConfigResource::Topic => access.serve_if(operation, name),
+            ConfigResource::Broker(_) => access.serve_if(operation, &Cluster),
+            ConfigResource::Group => access.serve_if(operation, &GroupId(name.0.clone())),
+        }
+    }
 }
 
 /// Reads the configs of a topic, or of the broker that is asked.
@@ -52,6 +64,10 @@ impl Api for DescribeConfigsRequest {
     const KEY: i16 = 32;
     const VERSIONS: RangeInclusive<i16> = 1..=4;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        self.resource.authorize(access, Operation::DescribeConfigs, &self.topic)
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeConfigsResponse {
         DescribeConfigsResponse {
@@ -96,6 +112,10 @@ impl Api for IncrementalAlterConfigsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Forwarded;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        self.resource.authorize(access, Operation::AlterConfigs, &self.topic)
+    }
+
     fn error_response(&self, error: ErrorCode) -> IncrementalAlterConfigsResponse {
         IncrementalAlterConfigsResponse { error, message: None }
     }
@@ -128,6 +148,10 @@ impl Api for ElectLeadersRequest {
     const KEY: i16 = 43;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Alter, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> ElectLeadersResponse {
         let asked = self.partitions.iter().flatten();
@@ -164,6 +188,17 @@ impl Api for ListGroupsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const ROUTE: Route = Route::Broker;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        if access.has(Operation::Describe, &Cluster) {
+            return Ok(Serve::All);
+        }
+        Serve::amended(|response: &mut ListGroupsResponse, access| {
+            response
+                .groups
+                .retain(|group| access.has(Operation::Describe, &group.id));
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> ListGroupsResponse {
         ListGroupsResponse {
             error,
@@ -195,6 +230,11 @@ impl Api for DescribeGroupsRequest {
     const KEY: i16 = 15;
     const VERSIONS: RangeInclusive<i16> = 0..=6;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Describe, &self.group)?;
+        Serve::amended(|response: &mut Self::Response, access| GroupDescription::conceal(&mut response.group, access))
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeGroupsResponse {
         DescribeGroupsResponse { group: Err(error) }
@@ -230,6 +270,19 @@ impl GroupDescription {
     #[must_use]
     pub fn is_share(&self) -> bool {
         self.epochs.is_some() && self.protocol_type == GroupDescription::SHARE
+    }
+}
+
+impl GroupDescription {
+    /// Replaces a description by an error if it shows a topic that the user may not describe.
+    pub(super) fn conceal(description: &mut Result<Box<GroupDescription>, ErrorCode>, access: &mut dyn Access) {
+        let members = description.iter().flat_map(|group| &group.members);
+        let shown = members
+            .flat_map(|member| member.state.partitions())
+            .try_for_each(|partition| access.require(Operation::Describe, &partition.topic));
+        if let Err(error) = shown {
+            *description = Err(error);
+        }
     }
 }
 
@@ -284,6 +337,17 @@ pub enum MemberDetails {
     },
 }
 
+impl MemberDetails {
+    /// The partitions that the coordinator has assigned to the member, or is about to.
+    fn partitions(&self) -> Vec<TopicPartition> {
+        match self {
+            MemberDetails::Classic { .. } => Vec::new(),
+            MemberDetails::Consumer { assigned, target, .. } => [&assigned[..], target].concat(),
+            MemberDetails::Share { assigned, .. } => assigned.clone(),
+        }
+    }
+}
+
 /// Deletes an empty group and its offsets (KIP-229).
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteGroupsRequest {
@@ -303,6 +367,10 @@ impl Api for DeleteGroupsRequest {
     const KEY: i16 = 42;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Delete, &self.group)
+    }
 
     fn error_response(&self, error: ErrorCode) -> DeleteGroupsResponse {
         DeleteGroupsResponse { error }
@@ -336,6 +404,17 @@ impl Api for OffsetDeleteRequest {
     const KEY: i16 = 47;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Delete, &self.group)?;
+        let denied = self.partitions.extract_if(.., |partition| {
+            access.require(Operation::Read, &partition.topic).is_err()
+        });
+        let refusals: Vec<_> = denied
+            .map(|partition| (partition, ErrorCode::TopicAuthorizationFailed))
+            .collect();
+        Serve::amended(|response: &mut OffsetDeleteResponse, _| response.partitions.extend(refusals))
+    }
 
     fn error_response(&self, error: ErrorCode) -> OffsetDeleteResponse {
         OffsetDeleteResponse {

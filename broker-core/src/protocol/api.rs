@@ -1,8 +1,13 @@
 //! The registry of APIs. Each declares itself beside its messages, and the tables here derive from that.
 
+mod envelope;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+pub use self::envelope::{EnvelopeRequest, EnvelopeResponse};
+use super::access::{Access, Authorized};
+use super::acls::*;
 use super::admin::*;
 use super::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use super::declaration::{Api, Route};
@@ -83,6 +88,16 @@ macro_rules! api {
                 match self {
                     $(Request::$name(body) => Response::$name(body.error_response(error)),)*
                     Request::VersionedTxnMarkers(body, _) => body.error_response(error).into(),
+                }
+            }
+
+            pub(crate) fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Response> {
+                match self {
+                    $(Request::$name(body) => Ok(body.authorize(access)?.widen(|response| match response {
+                        Response::$name(body) => Some(body),
+                        _ => None,
+                    })),)*
+                    Request::VersionedTxnMarkers(body, _) => Request::from(body.clone()).authorize(access),
                 }
             }
 
@@ -257,6 +272,14 @@ api! {
     ShareFetch(ShareFetchRequest in Box, ShareFetchResponse);
     /// A member of a share group acknowledges records.
     ShareAcknowledge(ShareAcknowledgeRequest, ShareAcknowledgeResponse);
+    /// List ACLs.
+    DescribeAcls(DescribeAclsRequest in Box, DescribeAclsResponse);
+    /// Create ACLs; a broker forwards it to the controller.
+    CreateAcls(CreateAclsRequest, CreateAclsResponse);
+    /// Delete ACLs; a broker forwards it to the controller.
+    DeleteAcls(DeleteAclsRequest, DeleteAclsResponse);
+    /// A forwarded request with its user (KIP-590).
+    Envelope(EnvelopeRequest, EnvelopeResponse);
 }
 
 impl ApiKey {

@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use super::access::{Access, Authorized, Serve};
 use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
 use crate::types::TransactionVersion;
@@ -44,6 +45,10 @@ impl Api for ApiVersionsRequest {
     const KEY: i16 = 18;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const ROUTE: Route = Route::AnyNode;
+
+    fn authorize(&mut self, _: &mut dyn Access) -> Authorized<Self::Response> {
+        Ok(Serve::All)
+    }
 
     fn error_response(&self, error: ErrorCode) -> ApiVersionsResponse {
         ApiVersionsResponse {

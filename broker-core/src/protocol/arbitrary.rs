@@ -1,5 +1,6 @@
 //! Any well-typed request and response, for tests: plausible values, wrong ones, and the ends of their ranges.
 
+mod acls;
 mod quotas;
 mod responses;
 mod share_fetch;
@@ -283,6 +284,9 @@ impl Arbitrary<'_> {
     }
 
     fn admin_request(&mut self) -> Request {
+        if self.0.chance(0.15) {
+            return self.acl_request();
+        }
         if self.0.chance(0.15) {
             return self.quota_request();
         }

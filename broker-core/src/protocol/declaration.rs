@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use super::ErrorCode;
+use super::access::{Access, Authorized};
 use crate::types::Listener;
 
 /// An API, implemented by its request.
@@ -20,6 +21,10 @@ pub(crate) trait Api {
     fn route(&self) -> Route {
         Self::ROUTE
     }
+
+    /// Asks for the permissions that the request needs, and removes the parts that its user may not make. There is no
+    /// default, so that no API is left open by mistake.
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response>;
 
     /// The response that refuses the whole request (Kafka's `AbstractRequest.getErrorResponse`).
     fn error_response(&self, error: ErrorCode) -> Self::Response;

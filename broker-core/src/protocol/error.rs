@@ -1,5 +1,7 @@
 //! Kafka's error codes, as far as the protocol here uses them (4.1.1, `Errors.java`).
 
+use crate::types::acl::ResourceType;
+
 /// The result of a request, for the peer. `None` is success.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 #[repr(i16)]
@@ -34,6 +36,8 @@ pub enum ErrorCode {
     RebalanceInProgress = 27,
     InvalidCommitOffsetSize = 28,
     TopicAuthorizationFailed = 29,
+    GroupAuthorizationFailed = 30,
+    ClusterAuthorizationFailed = 31,
     InvalidTimestamp = 32,
     UnsupportedVersion = 35,
     TopicAlreadyExists = 36,
@@ -53,6 +57,7 @@ pub enum ErrorCode {
     ConcurrentTransactions = 51,
     TransactionCoordinatorFenced = 52,
     TransactionalIdAuthorizationFailed = 53,
+    SecurityDisabled = 54,
     OperationNotAttempted = 55,
     KafkaStorageError = 56,
     UnknownProducerId = 59,
@@ -101,6 +106,28 @@ impl ErrorCode {
     #[must_use]
     pub fn is_ok(self) -> bool {
         self == ErrorCode::None
+    }
+
+    /// The error for a user who lacks a permission on a resource of this type.
+    #[must_use]
+    pub fn denial_of(resource_type: ResourceType) -> ErrorCode {
+        match resource_type {
+            ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+            ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+            ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            // Trial serves no API that asks for a permission on a token or a user.
+            ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
+                ErrorCode::ClusterAuthorizationFailed
+            }
+        }
+    }
+
+    /// Whether the user lacks a permission (Kafka's `AuthorizationException`).
+    #[must_use]
+    pub fn is_denial(self) -> bool {
+        ResourceType::ALL
+            .iter()
+            .any(|resource_type| ErrorCode::denial_of(*resource_type) == self)
     }
 
     /// Whether a client may send the same again and hope (Kafka's `RetriableException`).

@@ -9,8 +9,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::access::{Access, Authorized, Cluster, Serve, serve_each};
 use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
+use crate::types::acl::Operation;
 use crate::types::{
     AssignorName, Endpoint, GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, TopicName,
     TopicPartition, TransactionalId,
@@ -96,6 +98,16 @@ impl Api for FindCoordinatorRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=6;
     const ROUTE: Route = Route::Broker;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        match self.key_type {
+            CoordinatorType::Share => access.serve_if(Operation::ClusterAction, &Cluster),
+            CoordinatorType::Group => access.serve_if(Operation::Describe, &self.group),
+            CoordinatorType::Transaction => {
+                access.serve_if(Operation::Describe, &TransactionalId(self.group.0.clone()))
+            }
+        }
+    }
+
     fn error_response(&self, error: ErrorCode) -> FindCoordinatorResponse {
         FindCoordinatorResponse {
             error,
@@ -169,6 +181,10 @@ impl Api for JoinGroupRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=9;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Read, &self.group)
+    }
+
     fn error_response(&self, error: ErrorCode) -> JoinGroupResponse {
         JoinGroupResponse::error(error, self.member.clone())
     }
@@ -232,6 +248,10 @@ impl Api for SyncGroupRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Read, &self.group)
+    }
+
     fn error_response(&self, error: ErrorCode) -> SyncGroupResponse {
         SyncGroupResponse::error(error)
     }
@@ -267,6 +287,10 @@ impl Api for HeartbeatRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Read, &self.group)
+    }
+
     fn error_response(&self, error: ErrorCode) -> HeartbeatResponse {
         HeartbeatResponse { error }
     }
@@ -299,6 +323,10 @@ impl Api for LeaveGroupRequest {
     const KEY: i16 = 13;
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Read, &self.group)
+    }
 
     fn error_response(&self, error: ErrorCode) -> LeaveGroupResponse {
         LeaveGroupResponse { error }
@@ -351,6 +379,14 @@ impl Api for ConsumerGroupHeartbeatRequest {
     const KEY: i16 = 68;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Read, &self.group)?;
+        for topic in self.subscribed_topics.iter().flatten() {
+            access.require(Operation::Describe, topic)?;
+        }
+        Ok(Serve::All)
+    }
 
     fn error_response(&self, error: ErrorCode) -> ConsumerGroupHeartbeatResponse {
         ConsumerGroupHeartbeatResponse {
@@ -419,6 +455,13 @@ impl Api for OffsetCommitRequest {
     const VERSIONS: RangeInclusive<i16> = 2..=9;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Read, &self.group)?;
+        serve_each!(self.partitions, |(partition, _)| {
+            access.require(Operation::Read, &partition.topic)
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> OffsetCommitResponse {
         let asked = self.partitions.iter();
         let partitions = asked.map(|(partition, _)| (*partition, error)).collect();
@@ -454,6 +497,8 @@ pub struct OffsetFetchResponse {
     pub partitions: Vec<(TopicPartition, Option<OffsetAndMetadata>)>,
     /// With `require_stable`: the partitions whose error is UNSTABLE_OFFSET_COMMIT. They are not in `partitions`.
     pub unstable: Vec<TopicPartition>,
+    /// The partitions whose error is TOPIC_AUTHORIZATION_FAILED. They are not in `partitions` either.
+    pub denied: Vec<TopicPartition>,
 }
 
 impl OffsetFetchResponse {
@@ -464,6 +509,7 @@ impl OffsetFetchResponse {
             error,
             partitions,
             unstable: Vec::new(),
+            denied: Vec::new(),
         }
     }
 }
@@ -474,12 +520,36 @@ impl Api for OffsetFetchRequest {
     const VERSIONS: RangeInclusive<i16> = 1..=9;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Describe, &self.group)?;
+        let Some(partitions) = &mut self.partitions else {
+            return Serve::amended(|response: &mut OffsetFetchResponse, access| {
+                response
+                    .partitions
+                    .retain(|(partition, _)| access.has(Operation::Describe, &partition.topic));
+                response
+                    .unstable
+                    .retain(|partition| access.has(Operation::Describe, &partition.topic));
+            });
+        };
+        let denied = partitions.extract_if(.., |partition| {
+            access.require(Operation::Describe, &partition.topic).is_err()
+        });
+        let denied = denied.collect();
+        Serve::amended(|response: &mut OffsetFetchResponse, _| {
+            if response.error.is_ok() {
+                response.denied = denied;
+            }
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> OffsetFetchResponse {
         OffsetFetchResponse::of(error, Vec::new())
     }
 
     fn error_codes(response: &OffsetFetchResponse) -> Vec<ErrorCode> {
         let unstable = response.unstable.iter().map(|_| ErrorCode::UnstableOffsetCommit);
-        unstable.chain([response.error]).collect()
+        let denied = response.denied.iter().map(|_| ErrorCode::TopicAuthorizationFailed);
+        unstable.chain(denied).chain([response.error]).collect()
     }
 }

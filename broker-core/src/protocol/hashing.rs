@@ -44,7 +44,7 @@ hash! {
     BrokerRegistrationRequest { broker, incarnation, directory, listeners, previous_broker_epoch; rack }
     InitProducerIdRequest { current; transactional_id, transaction_timeout }
     FindCoordinatorRequest { group; key_type }
-    OffsetFetchResponse { error, partitions; unstable }
+    OffsetFetchResponse { error, partitions; unstable, denied }
 }
 
 /// The APIs that count in an ApiVersions response. The list is closed, so that serving another API changes no digest.

@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use super::ErrorCode;
+use super::access::{Access, Authorized, Cluster};
 use super::declaration::{Api, Route};
+use crate::types::acl::Operation;
 use crate::types::{LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
 
 /// Lists the logs in a broker's one log directory (KIP-113).
@@ -26,6 +28,10 @@ impl Api for DescribeLogDirsRequest {
     const KEY: i16 = 35;
     const VERSIONS: RangeInclusive<i16> = 1..=4;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Describe, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeLogDirsResponse {
         DescribeLogDirsResponse {
@@ -55,6 +61,10 @@ impl Api for DescribeQuorumRequest {
     const KEY: i16 = 55;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Describe, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeQuorumResponse {
         DescribeQuorumResponse { quorum: Err(error) }

@@ -3,6 +3,8 @@
 //! Messages are Rust values with Kafka's names and fields; record batches are Kafka's bytes. A message
 //! knows its [size on the wire](Request::wire_size), so that a host can charge bandwidth for it.
 
+pub(crate) mod access;
+mod acls;
 mod admin;
 mod api;
 mod api_versions;
@@ -27,8 +29,9 @@ mod transactions;
 mod varint;
 mod wire_size;
 
+pub use acls::*;
 pub use admin::*;
-pub use api::{ApiKey, Request, Response};
+pub use api::{ApiKey, EnvelopeRequest, EnvelopeResponse, Request, Response};
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 pub(crate) use declaration::Route;
 pub use error::ErrorCode;

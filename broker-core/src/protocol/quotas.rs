@@ -4,9 +4,11 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use super::access::{Access, Authorized, Cluster};
 use super::declaration::{Api, Route};
 use crate::config::{ClientQuotas, QuotaEntity, QuotaKind};
 use crate::protocol::ErrorCode;
+use crate::types::acl::Operation;
 
 /// Lists all client quotas.
 #[derive(Clone, Debug, Hash)]
@@ -26,6 +28,10 @@ impl Api for DescribeClientQuotasRequest {
     const KEY: i16 = 48;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::DescribeConfigs, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeClientQuotasResponse {
         let quotas = ClientQuotas::default();
@@ -62,6 +68,10 @@ impl Api for AlterClientQuotasRequest {
     const KEY: i16 = 49;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::AlterConfigs, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> AlterClientQuotasResponse {
         AlterClientQuotasResponse { error, message: None }

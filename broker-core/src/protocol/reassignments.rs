@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use super::ErrorCode;
+use super::access::{Access, Authorized, Cluster};
 use super::declaration::{Api, Route};
+use crate::types::acl::Operation;
 use crate::types::{NodeId, Reassignment, TopicPartition};
 
 /// Starts, changes or cancels reassignments.
@@ -30,6 +32,10 @@ impl Api for AlterPartitionReassignmentsRequest {
     const KEY: i16 = 45;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Alter, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = self.partitions.iter().map(|(id, _)| (*id, error)).collect();
@@ -75,6 +81,10 @@ impl Api for ListPartitionReassignmentsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::Forwarded;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Describe, &Cluster)
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = Vec::new();
         ListPartitionReassignmentsResponse { error, partitions }
@@ -104,6 +114,10 @@ impl Api for UnregisterBrokerRequest {
     const KEY: i16 = 64;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Alter, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         UnregisterBrokerResponse { error }

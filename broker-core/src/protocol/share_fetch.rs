@@ -3,9 +3,11 @@
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use super::access::{Access, Authorized};
 use super::declaration::{Api, Route};
 use super::{ErrorCode, RecordBatch};
 use crate::config::AcquireMode;
+use crate::types::acl::Operation;
 use crate::types::{GroupId, LeaderIdAndEpoch, MemberId, Offset, TopicPartition};
 
 /// Counts the ShareFetch and ShareAcknowledge requests of one member to one broker.
@@ -151,6 +153,11 @@ impl Api for ShareFetchRequest {
     const VERSIONS: RangeInclusive<i16> = 1..=2;
     const ROUTE: Route = Route::Broker;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Read, &self.group)?;
+        access.serve_readable(self.partitions.iter().map(|(partition, _)| partition.topic))
+    }
+
     fn error_response(&self, error: ErrorCode) -> ShareFetchResponse {
         ShareFetchResponse {
             throttle_time_ms: 0,
@@ -209,6 +216,11 @@ impl Api for ShareAcknowledgeRequest {
     const KEY: i16 = 79;
     const VERSIONS: RangeInclusive<i16> = 1..=2;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Read, &self.group)?;
+        access.serve_readable(self.partitions.iter().map(|(partition, _)| partition.topic))
+    }
 
     fn error_response(&self, error: ErrorCode) -> ShareAcknowledgeResponse {
         ShareAcknowledgeResponse {

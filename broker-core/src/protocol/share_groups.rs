@@ -5,9 +5,11 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use super::access::{Access, Authorized, Serve};
 use super::admin::GroupDescription;
 use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
+use crate::types::acl::Operation;
 use crate::types::{GroupEpoch, GroupId, LeaderEpoch, MemberId, Offset, RackId, TopicName, TopicPartition};
 
 /// A member of a share group joins, stays or leaves.
@@ -57,6 +59,14 @@ impl Api for ShareGroupHeartbeatRequest {
     const VERSIONS: RangeInclusive<i16> = 1..=1;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Read, &self.group)?;
+        for topic in self.subscribed_topics.iter().flatten() {
+            access.require(Operation::Describe, topic)?;
+        }
+        Ok(Serve::All)
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         ShareGroupHeartbeatResponse::error(error)
     }
@@ -85,6 +95,11 @@ impl Api for ShareGroupDescribeRequest {
     const KEY: i16 = 77;
     const VERSIONS: RangeInclusive<i16> = 1..=1;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Describe, &self.group)?;
+        Serve::amended(|response: &mut Self::Response, access| GroupDescription::conceal(&mut response.group, access))
+    }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         ShareGroupDescribeResponse { group: Err(error) }
@@ -134,6 +149,29 @@ impl Api for DescribeShareGroupOffsetsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Describe, &self.group)?;
+        let Some(partitions) = &mut self.partitions else {
+            return Serve::amended(|response: &mut Self::Response, access| {
+                response
+                    .partitions
+                    .retain(|result| access.has(Operation::Describe, &result.partition.topic));
+            });
+        };
+        let denied = partitions.extract_if(.., |partition| {
+            access.require(Operation::Describe, &partition.topic).is_err()
+        });
+        let refusals = denied.map(|partition| SharePartitionOffset {
+            partition,
+            error: ErrorCode::TopicAuthorizationFailed,
+            start_offset: None,
+            leader_epoch: LeaderEpoch(0),
+            lag: None,
+        });
+        let refusals: Vec<_> = refusals.collect();
+        Serve::amended(|response: &mut Self::Response, _| response.partitions.extend(refusals))
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = Vec::new();
         DescribeShareGroupOffsetsResponse { error, partitions }
@@ -169,6 +207,17 @@ impl Api for AlterShareGroupOffsetsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::GroupCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Read, &self.group)?;
+        let denied = self.partitions.extract_if(.., |(partition, _)| {
+            access.require(Operation::Read, &partition.topic).is_err()
+        });
+        let refusals: Vec<_> = denied
+            .map(|(partition, _)| (partition, ErrorCode::TopicAuthorizationFailed))
+            .collect();
+        Serve::amended(|response: &mut Self::Response, _| response.partitions.extend(refusals))
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = Vec::new();
         AlterShareGroupOffsetsResponse { error, partitions }
@@ -203,6 +252,21 @@ impl Api for DeleteShareGroupOffsetsRequest {
     const KEY: i16 = 92;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::GroupCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Delete, &self.group)?;
+        let denied = self
+            .topics
+            .extract_if(.., |topic| access.require(Operation::Read, topic).is_err());
+        let refusals: Vec<_> = denied
+            .map(|topic| (topic, ErrorCode::TopicAuthorizationFailed))
+            .collect();
+        Serve::amended(|response: &mut Self::Response, _| {
+            if response.error.is_ok() {
+                response.topics.extend(refusals);
+            }
+        })
+    }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let topics = Vec::new();

@@ -7,8 +7,10 @@ use core::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
+use super::access::{Access, Authorized, Cluster};
 use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
+use crate::types::acl::Operation;
 use crate::types::{GroupId, LeaderEpoch, Offset, StateEpoch, TopicPartition};
 
 /// The state of a record for one share group, with Kafka's numbers.
@@ -87,6 +89,10 @@ impl Api for InitializeShareGroupStateRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::ShareCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = self.partitions.iter().map(|entry| (entry.0, error)).collect();
         InitializeShareGroupStateResponse { partitions }
@@ -118,6 +124,10 @@ impl Api for ReadShareGroupStateRequest {
     const KEY: i16 = 84;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::ShareCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = self.partitions.iter().map(|entry| (entry.0, Err(error))).collect();
@@ -151,6 +161,10 @@ impl Api for WriteShareGroupStateRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::ShareCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = self.partitions.iter().map(|entry| (entry.0, error)).collect();
         WriteShareGroupStateResponse { partitions }
@@ -183,6 +197,10 @@ impl Api for DeleteShareGroupStateRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::ShareCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
+
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = self.partitions.iter().map(|partition| (*partition, error)).collect();
         DeleteShareGroupStateResponse { partitions }
@@ -214,6 +232,10 @@ impl Api for ReadShareGroupStateSummaryRequest {
     const KEY: i16 = 87;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::ShareCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
         let partitions = self

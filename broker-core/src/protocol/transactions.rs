@@ -8,8 +8,10 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use super::access::{Access, Authorized, Cluster, Serve, serve_each};
 use super::declaration::{Api, Route};
 use crate::protocol::{ErrorCode, OffsetAndMetadata};
+use crate::types::acl::Operation;
 use crate::types::{
     GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, Offset, PartitionIndex, ProducerEpoch, ProducerId,
     Sequence, Timestamp, TopicName, TopicPartition, TransactionResult, TransactionState, TransactionVersion,
@@ -71,6 +73,29 @@ impl Api for AddPartitionsToTxnRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const ROUTE: Route = Route::TransactionCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        if self.transaction_version == TransactionVersion::V2 {
+            return access.serve_if(Operation::ClusterAction, &Cluster);
+        }
+        // One denied topic fails the other partitions too.
+        let mut refusal = self.error_response(ErrorCode::OperationNotAttempted);
+        let mut is_refused = false;
+        for (id, results) in &mut refusal.transactions {
+            access.require(Operation::Write, id)?;
+            for (partition, result) in results {
+                if let Err(error) = access.require(Operation::Write, &partition.topic) {
+                    *result = error;
+                    is_refused = true;
+                }
+            }
+        }
+        Ok(if is_refused {
+            Serve::Nothing(refusal)
+        } else {
+            Serve::All
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> AddPartitionsToTxnResponse {
         let transactions = self.transactions.iter();
         let transactions = transactions
@@ -119,6 +144,11 @@ impl Api for AddOffsetsToTxnRequest {
     const KEY: i16 = 25;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Write, &self.transactional_id)?;
+        access.serve_if(Operation::Read, &self.group)
+    }
 
     fn error_response(&self, error: ErrorCode) -> AddOffsetsToTxnResponse {
         AddOffsetsToTxnResponse { error }
@@ -173,6 +203,10 @@ impl Api for EndTxnRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const ROUTE: Route = Route::TransactionCoordinator;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Write, &self.transactional_id)
+    }
+
     fn error_response(&self, error: ErrorCode) -> EndTxnResponse {
         EndTxnResponse::error(error)
     }
@@ -216,6 +250,12 @@ impl Api for WriteTxnMarkersRequest {
     const KEY: i16 = 27;
     const VERSIONS: RangeInclusive<i16> = 1..=1;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        let is_broker = access.has(Operation::ClusterAction, &Cluster);
+        access.require_unless(is_broker, Operation::Alter, &Cluster)?;
+        Ok(Serve::All)
+    }
 
     fn error_response(&self, error: ErrorCode) -> WriteTxnMarkersResponse {
         let markers = self.markers.iter();
@@ -271,6 +311,14 @@ impl Api for TxnOffsetCommitRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const ROUTE: Route = Route::Broker;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Write, &self.transactional_id)?;
+        access.require(Operation::Read, &self.group)?;
+        serve_each!(self.partitions, |(partition, _)| {
+            access.require(Operation::Read, &partition.topic)
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> TxnOffsetCommitResponse {
         let partitions = self.partitions.iter().map(|commit| (commit.0, error)).collect();
         TxnOffsetCommitResponse { partitions }
@@ -300,6 +348,17 @@ impl Api for DescribeTransactionsRequest {
     const KEY: i16 = 65;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.require(Operation::Describe, &self.transactional_id)?;
+        Serve::amended(|response: &mut DescribeTransactionsResponse, access| {
+            if let Ok(transaction) = &mut response.transaction {
+                transaction
+                    .partitions
+                    .retain(|(topic, _)| access.has(Operation::Describe, topic));
+            }
+        })
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeTransactionsResponse {
         DescribeTransactionsResponse {
@@ -353,6 +412,14 @@ impl Api for ListTransactionsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const ROUTE: Route = Route::TransactionCoordinator;
 
+    fn authorize(&mut self, _: &mut dyn Access) -> Authorized<Self::Response> {
+        Serve::amended(|response: &mut ListTransactionsResponse, access| {
+            response
+                .transactions
+                .retain(|listed| access.has(Operation::Describe, &listed.transactional_id));
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> ListTransactionsResponse {
         ListTransactionsResponse {
             error,
@@ -384,6 +451,12 @@ impl Api for DescribeProducersRequest {
     const KEY: i16 = 61;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        serve_each!(self.partitions, |partition| {
+            access.require(Operation::Read, &partition.topic)
+        })
+    }
 
     fn error_response(&self, error: ErrorCode) -> DescribeProducersResponse {
         DescribeProducersResponse {

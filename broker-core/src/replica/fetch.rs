@@ -23,8 +23,9 @@ use crate::replica::reads::{AnswerId, ReadFor};
 use crate::replica::selector::{Selector, trace_redirects};
 use crate::replica::sessions::{High, Said, Session, SessionId};
 use crate::replica::throttles::{OverRate, trace_throttled};
+use crate::sorted::SortedSet;
 use crate::trace::{self, Event};
-use crate::types::{LeaderEpoch, Offset, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
 /// A fetch that waits for records.
 pub(super) struct ParkedFetch {
@@ -127,6 +128,31 @@ enum News {
 impl Replicas {
     /// Reads (Kafka `ReplicaManager.fetchMessages`). A follower's fetch also says how far it is.
     pub fn on_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: FetchRequest) {
+        self.on_fetch_except(ctx, reply_to, request, &[]);
+    }
+
+    /// The topics that a fetch goes on reading because they are in its session.
+    pub(crate) fn session_topics(&self, request: &FetchRequest) -> Vec<TopicId> {
+        let session = self.sessions.get(SessionId(request.metadata.session_id));
+        let partitions = session
+            .filter(|_| !request.metadata.is_full())
+            .into_iter()
+            .flat_map(Session::partitions);
+        let forgotten: SortedSet<TopicPartition> = request.forgotten.iter().copied().collect();
+        partitions
+            .filter(|partition| !forgotten.contains(partition))
+            .map(|partition| partition.topic)
+            .collect()
+    }
+
+    /// Reads for a user who may not read the `denied` topics, which are sorted.
+    pub(crate) fn on_fetch_except(
+        &mut self,
+        ctx: &mut Context<'_>,
+        reply_to: ReplyTo,
+        request: FetchRequest,
+        denied: &[TopicId],
+    ) {
         let metadata = request.metadata;
         if metadata.is_full()
             && let Some(parked) = self.sessions.end(SessionId(metadata.session_id))
@@ -146,7 +172,12 @@ impl Replicas {
             self.refuse_parked(ctx, parked);
         }
         self.note_follower(ctx, session);
-        let must_answer = min_bytes == 0 || max_wait.is_zero();
+        let is_all_denied = !denied.is_empty()
+            && self
+                .sessions
+                .get_mut(session)
+                .is_some_and(|session| session.deny(denied));
+        let must_answer = min_bytes == 0 || max_wait.is_zero() || is_all_denied;
         if must_answer || self.has_enough(ctx.now, session, min_bytes) {
             self.answer_fetch(ctx, reply_to, session, max_bytes);
         } else {
@@ -447,8 +478,11 @@ fn news(
     selector: &Selector<'_>,
     enough: u64,
 ) -> News {
-    let Ok(partition) = selector.readable(partition, fetch) else {
-        return News::Urgent;
+    let partition = match selector.readable(partition, fetch) {
+        Ok(partition) => partition,
+        // Kafka reports a denial when the other partitions are answered.
+        Err(ErrorCode::TopicAuthorizationFailed) => return News::Bytes(0),
+        Err(_) => return News::Urgent,
     };
     let no_bytes = || News::NoBytes((partition.high_watermark(), partition.log().log_start_offset()));
     if selector.preferred_replica(partition, fetch).is_some() {
@@ -629,7 +663,7 @@ fn stable_read(answer: &FetchPartitionResponse) -> Box<trace::StableRead> {
 #[cold]
 fn refused(partition: Option<&Partition>, id: TopicPartition, error: ErrorCode) -> FetchPartitionResponse {
     let answer = FetchPartitionResponse::error(id, error);
-    let Some(partition) = partition else {
+    let Some(partition) = partition.filter(|_| !error.is_denial()) else {
         return answer;
     };
     FetchPartitionResponse {

@@ -4,6 +4,8 @@
 //! it which one. A follower learns the high watermark from the response to its next fetch, and the leader does not send
 //! that any sooner: without new records it takes `replica.fetch.wait.max.ms`.
 
+use alloc::sync::Arc;
+
 use crate::config::ReplicaSelector;
 use crate::machine::Context;
 use crate::protocol::{ErrorCode, FetchPartition, FetchPartitionResponse};
@@ -12,7 +14,7 @@ use crate::replica::sessions::Session;
 use crate::replica::{Own, Replicas, led};
 use crate::sorted::SortedMap;
 use crate::trace::{Event, FetchRedirected};
-use crate::types::{NodeId, RackId};
+use crate::types::{NodeId, RackId, TopicId};
 
 impl Replicas {
     /// The racks of the registered brokers.
@@ -28,6 +30,7 @@ pub(super) struct Selector<'a> {
     rack: Option<RackId>,
     /// `None` for a consumer.
     follower: Option<NodeId>,
+    denied: Option<Arc<[TopicId]>>,
 }
 
 impl<'a> Selector<'a> {
@@ -35,7 +38,12 @@ impl<'a> Selector<'a> {
     pub fn of(own: &'a Own, session: &Session) -> Selector<'a> {
         let rack = session.rack.clone().filter(|_| session.replica.is_none());
         let follower = session.replica.map(|replica| replica.id);
-        Selector { own, rack, follower }
+        Selector {
+            own,
+            rack,
+            follower,
+            denied: session.denied.clone(),
+        }
     }
 
     /// Whether the reader has a rack. What it is told may then change although the partition's log does not.
@@ -50,6 +58,11 @@ impl<'a> Selector<'a> {
         partition: Option<&'p Partition>,
         fetch: &FetchPartition,
     ) -> Result<&'p Partition, ErrorCode> {
+        if let Some(denied) = &self.denied
+            && denied.binary_search(&fetch.partition.topic).is_ok()
+        {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
         match (led(partition, fetch.current_leader_epoch), partition) {
             (Err(ErrorCode::NotLeaderOrFollower), Some(follower)) if self.has_rack() => Ok(follower),
             // Adding a replica does not change the leader epoch, so the follower may have heard of it first

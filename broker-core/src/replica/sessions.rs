@@ -6,6 +6,7 @@
 //! fetch.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::machine::{ConnectionId, Instant};
 use crate::protocol::{ErrorCode, FetchPartition, FetchRequest, FetchingReplica, IsolationLevel};
 use crate::replica::purgatory::ParkedId;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{Offset, RackId, TopicPartition};
+use crate::types::{Offset, RackId, TopicId, TopicPartition};
 
 /// How long a session has a right to its slot (Kafka `KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION: Duration = Duration::from_secs(120);
@@ -42,6 +43,8 @@ pub(super) struct Session {
     pub isolation: IsolationLevel,
     /// The rack of a consumer, as its latest fetch says.
     pub rack: Option<RackId>,
+    /// The topics that the user of its latest fetch may not read, sorted, if there are any.
+    pub denied: Option<Arc<[TopicId]>>,
     /// Whether it outlives its first fetch.
     is_kept: bool,
     /// The number of the next fetch.
@@ -131,6 +134,7 @@ impl Sessions {
         session.isolation = request.isolation;
         session.rack = request.rack;
         session.connection = connection;
+        session.denied = None;
         for fetch in request.partitions {
             let partition = fetch.partition;
             if session.set(fetch) {
@@ -159,6 +163,7 @@ impl Sessions {
                 replica: request.replica,
                 isolation: request.isolation,
                 rack: None,
+                denied: None,
                 is_kept,
                 epoch: 1,
                 created_at: now,
@@ -314,6 +319,19 @@ impl Session {
     fn all_is_news(&mut self) {
         let all = self.partitions.iter().map(|(id, wanted)| (wanted.turn, *id));
         self.news.extend(all);
+    }
+
+    /// Refuses the partitions of these topics until the next fetch. Returns whether that leaves none to wait for.
+    #[cold]
+    pub fn deny(&mut self, topics: &[TopicId]) -> bool {
+        self.denied = Some(topics.into());
+        self.all_is_news();
+        self.partitions()
+            .all(|partition| topics.binary_search(&partition.topic).is_ok())
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.partitions.keys().copied()
     }
 
     /// Whether nothing is wanted.

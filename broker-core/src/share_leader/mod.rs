@@ -27,7 +27,7 @@ use crate::machine::{ConnectionId, Context, Instant, earliest};
 use crate::replica::{ReadId, Replicas, ShareNotice};
 use crate::share_state::{CallId, Persister};
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{GroupId, NodeId, TopicPartition};
+use crate::types::{GroupId, NodeId, TopicId, TopicPartition};
 
 use cache::{Call, Reset};
 use dead_letters::DeadLetters;
@@ -67,6 +67,8 @@ pub(crate) struct Env<'a, 'b> {
     pub replicas: &'a mut Replicas,
     pub persister: &'a mut Persister,
     pub image: &'a ClusterImage,
+    /// The topics that the user of the request at hand may not read, sorted.
+    pub denied: &'a [TopicId],
 }
 
 impl ShareLeader {

@@ -17,7 +17,7 @@ use crate::protocol::{
     ShareAcknowledgeResponse, ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchResponse, ShareSessionEpoch,
 };
 use crate::trace::{Event, ShareSessionClosed};
-use crate::types::{LeaderIdAndEpoch, TopicPartition};
+use crate::types::{LeaderIdAndEpoch, TopicId, TopicPartition};
 
 type Acknowledgements = [(TopicPartition, Vec<AcknowledgementBatch>)];
 
@@ -64,6 +64,15 @@ impl ShareLeader {
         pending.fetch = Some(fetch);
         self.pending.insert(id, pending);
         self.respond_if_complete(env, id);
+    }
+
+    /// The topics that a fetch goes on reading because they are in its session.
+    pub fn session_topics(&self, request: &ShareFetchRequest) -> Vec<TopicId> {
+        let session = SessionKey::new(&request.group, &request.member);
+        self.sessions
+            .partitions(&session)
+            .map(|partition| partition.topic)
+            .collect()
     }
 
     pub fn on_acknowledge(&mut self, env: &mut Env<'_, '_>, reply_to: ReplyTo, request: &ShareAcknowledgeRequest) {
@@ -307,6 +316,8 @@ fn is_consistent(request: &ShareFetchRequest) -> bool {
 fn check_partition(env: &Env<'_, '_>, partition: TopicPartition) -> Result<(), ErrorCode> {
     if !env.image.topics.contains_key(&partition.topic) {
         Err(ErrorCode::UnknownTopicId)
+    } else if env.denied.binary_search(&partition.topic).is_ok() {
+        Err(ErrorCode::TopicAuthorizationFailed)
     } else if env.image.partition(partition).is_none() {
         Err(ErrorCode::UnknownTopicOrPartition)
     } else {

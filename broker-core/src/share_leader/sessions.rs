@@ -61,6 +61,13 @@ impl Sessions {
         }
     }
 
+    pub fn partitions(&self, key: &SessionKey) -> impl Iterator<Item = TopicPartition> {
+        self.open
+            .get(key)
+            .into_iter()
+            .flat_map(|session| session.partitions.keys().copied())
+    }
+
     /// Opens or continues a session. Returns the partitions to read, rotated so that each gets its turn to be first.
     pub fn on_fetch(
         &mut self,

@@ -14,6 +14,7 @@ macro_rules! hash_fields {
     };
 }
 
+mod acl;
 mod branch;
 mod client;
 mod group;
@@ -28,6 +29,7 @@ mod transaction;
 
 use alloc::boxed::Box;
 
+pub use acl::{AccessDecided, AclChanged};
 pub use branch::Branch;
 pub use client::{
     BatchCompleted, BatchSent, PartitionsAssigned, PartitionsLost, PartitionsRevoked, PositionReset,
@@ -165,6 +167,10 @@ pub enum Event {
     // ---- share groups, stated by partition leaders
     SharePartitionChanged(Box<SharePartitionChanged>),
     ShareSessionClosed(ShareSessionClosed),
+
+    // ---- authorization
+    AclChanged(Box<AclChanged>),
+    AccessDecided(Box<AccessDecided>),
 }
 
 // Facts are moved by value.

@@ -1,5 +1,6 @@
 //! Whole nodes without a world: three of them, a client that asks, and a disk each.
 
+mod acls;
 mod admin;
 mod any_request;
 mod corrupt_metadata;
@@ -25,6 +26,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Broker, Roles};
+use crate::authorizer::Authorizer;
 use crate::broker::Server;
 use crate::config::{BrokerConfig, Quirks};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
@@ -38,6 +40,7 @@ use crate::protocol::{
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event};
+use crate::types::acl::INTERNAL_USER;
 use crate::types::{
     ClientId, Directories, Endpoint, GroupEpoch, GroupId, Host, Listener, Listeners, NodeId, Offset, TopicName,
     TopicPartition,
@@ -80,6 +83,8 @@ struct Cluster {
     /// What nodes stated about groups and their logs.
     events: Vec<(u32, Event)>,
     forger: Option<Forger>,
+    /// That of the nodes that start from now on.
+    authorizer: Option<Authorizer>,
     /// A broker may be without a controller for so long that it gives up registering, and exits.
     may_fail_to_register: bool,
     /// Why nodes have halted over forged answers.
@@ -138,6 +143,7 @@ impl Cluster {
             accepted: SortedSet::new(),
             events: Vec::new(),
             forger: None,
+            authorizer: None,
             may_fail_to_register: false,
             halts: Vec::new(),
         };
@@ -167,7 +173,7 @@ impl Cluster {
         };
         let config = self.config.clone();
         let machine = Broker::new(Now::at(self.now), server, config, self.quirks, rng);
-        node.machine = Some(machine);
+        node.machine = Some(machine.with_authorizer(self.authorizer.clone()));
         node.peers = Peers::default();
         self.drain(id);
     }
@@ -226,6 +232,10 @@ impl Cluster {
                 client_id: (from == CLIENT.0).then(|| ClientId::from("app")),
             };
             self.post(to, Some(run), opened);
+            if self.authorizer.is_some() {
+                let user = INTERNAL_USER.into();
+                self.post(to, Some(run), Input::LoggedIn { connection, user });
+            }
         }
     }
 

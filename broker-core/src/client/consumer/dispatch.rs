@@ -1,11 +1,12 @@
 //! What the consumer does with the replies to its requests.
 
+use crate::client::metadata::is_refused;
 use crate::client::network::{Lost, Reply};
 use crate::config::millis;
 use crate::machine::{Channel, Instant};
 use crate::protocol::{ErrorCode, FetchPartitionResponse, Response};
 use crate::trace::{Event, ResetCause};
-use crate::types::{NodeId, TopicPartition};
+use crate::types::{NodeId, TopicName, TopicPartition};
 
 use super::asked::Asked;
 use super::assignment::{Change, Outcome, Stage, Tenure};
@@ -43,10 +44,21 @@ impl Consumer {
     pub(super) fn replied(&mut self, now: Instant, asked: Asked, reply: Reply) {
         match (asked, reply) {
             (Asked::Metadata, Reply::Answer(Response::Metadata(answer))) => {
-                if answer.topics.iter().any(|topic| topic.error == ErrorCode::InvalidTopic) {
-                    self.notices.push_back(ConsumerNotice::Error(ErrorCode::InvalidTopic));
+                if let Some(topic) = answer.topics.iter().find(|topic| is_refused(topic)) {
+                    self.notices.push_back(ConsumerNotice::Error(topic.error));
                 }
-                if self.metadata.update(&mut context!(self, now), answer) {
+                // A partition without a leader keeps asking, but a subscription alone waits for metadata.max.age.ms.
+                let is_assigned =
+                    |name: &TopicName| (0..self.assigned.len()).any(|index| self.assigned.at(index).topic == *name);
+                if answer
+                    .topics
+                    .iter()
+                    .any(|topic| topic.error.is_denial() && is_assigned(&topic.name))
+                {
+                    self.metadata.request_update();
+                }
+                let has_denial = answer.topics.iter().any(|topic| topic.error.is_denial());
+                if self.metadata.update(&mut context!(self, now), answer) || has_denial {
                     self.follow_metadata(now);
                 }
             }
@@ -167,6 +179,9 @@ impl Consumer {
             }
             Outcome::Unanswered => self.back_off(now, place),
             Outcome::Unexpected(error) => {
+                if self.assigned.at(place).stage() != Stage::Fetch {
+                    self.metadata.request_update();
+                }
                 self.notices.push_back(ConsumerNotice::Error(error));
                 self.back_off(now, place);
             }

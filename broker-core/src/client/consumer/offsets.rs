@@ -61,6 +61,9 @@ impl Consumer {
     ) {
         let mut turns = self.assigned.end_turns(turns);
         match reply {
+            Reply::Answer(Response::OffsetFetch(answer)) if !answer.denied.is_empty() => {
+                self.throw_unless_retriable(ErrorCode::TopicAuthorizationFailed);
+            }
             // A transaction has yet to commit or abort offsets of some partition (KIP-447): all are asked for again.
             Reply::Answer(Response::OffsetFetch(answer)) if !answer.unstable.is_empty() => {}
             Reply::Answer(Response::OffsetFetch(answer)) if answer.error.is_ok() => {

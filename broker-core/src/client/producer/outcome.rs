@@ -29,6 +29,8 @@ pub(super) fn excludes_append(error: ErrorCode) -> bool {
             | E::InvalidProducerIdMapping
             | E::ConcurrentTransactions
             | E::TransactionAbortable
+            | E::TopicAuthorizationFailed
+            | E::TransactionalIdAuthorizationFailed
     )
 }
 

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::client::metadata::is_refused;
 use crate::client::network::{Lost, Reply};
 use crate::config::{AcksSetting, millis};
 use crate::machine::{Channel, Instant, earliest};
@@ -178,7 +179,7 @@ impl Producer {
                 if self.quirks.sequence_reset_on_metadata_loss {
                     self.forget_lost_topics(&answer);
                 }
-                for invalid in answer.topics.iter().filter(|of| of.error == ErrorCode::InvalidTopic) {
+                for invalid in answer.topics.iter().filter(|topic| is_refused(topic)) {
                     let topic = self.topics.index(&invalid.name);
                     if self.fail_topic(topic, invalid.error) {
                         self.fail_transaction(invalid.error);
@@ -370,6 +371,11 @@ impl Producer {
                 };
                 identity.answered(news);
                 self.take_identity(now, Some(news));
+            }
+            // The sends so far fail, but the producer keeps asking (`Sender.shouldHandleAuthorizationError`).
+            Reply::Answer(Response::InitProducerId(answer)) if answer.error.is_denial() => {
+                identity.failed(&mut context!(self, now));
+                self.fail_unsent(now, answer.error);
             }
             Reply::Answer(Response::InitProducerId(answer)) if !answer.error.is_retriable() => {
                 self.stop(now, answer.error);

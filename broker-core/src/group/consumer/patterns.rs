@@ -23,7 +23,8 @@ impl ConsumerGroup {
         let mut draft = Draft::new(self, turn);
         let mut has_changed = false;
         for pattern in self.subscribed_patterns().collect::<SortedSet<_>>() {
-            let matched = TopicPattern::new(pattern).map_or(Vec::new(), |pattern| topics.matching(&pattern));
+            let mut matched = TopicPattern::new(pattern).map_or(Vec::new(), |pattern| topics.matching(&pattern));
+            matched.retain(|topic| topics.is_visible_to(&draft.turn.group, topic));
             has_changed |= self.patterns.get(pattern).map_or(&[][..], |before| &before.topics) != matched;
             draft.set_pattern(
                 pattern,

@@ -82,6 +82,7 @@ pub(super) fn failed(response: Response, error: ErrorCode) -> Response {
             error,
             partitions: Vec::new(),
             unstable: Vec::new(),
+            denied: Vec::new(),
         }
         .into(),
         Response::DeleteGroups(_) => DeleteGroupsResponse { error }.into(),

@@ -143,6 +143,7 @@ impl Arbitrary<'_> {
                     error: self.error(),
                     partitions: self.about(&asked, |draw, partition| (partition, draw.some(Self::position))),
                     unstable: asked.into_iter().filter(|_| self.0.chance(0.1)).collect(),
+                    denied: Vec::new(),
                 }
                 .into()
             }

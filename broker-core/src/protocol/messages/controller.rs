@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use crate::protocol::ErrorCode;
+use crate::protocol::access::{Access, Authorized, Cluster};
 use crate::protocol::declaration::{Api, Route};
+use crate::types::acl::Operation;
 use crate::types::{
     BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, RackId,
     TopicPartition,
@@ -35,6 +37,10 @@ impl Api for AllocateProducerIdsRequest {
     const KEY: i16 = 67;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const ROUTE: Route = Route::Controller;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> AllocateProducerIdsResponse {
         AllocateProducerIdsResponse {
@@ -81,6 +87,10 @@ impl Api for BrokerRegistrationRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const ROUTE: Route = Route::Controller;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
+
     fn error_response(&self, error: ErrorCode) -> BrokerRegistrationResponse {
         BrokerRegistrationResponse {
             error,
@@ -126,6 +136,10 @@ impl Api for BrokerHeartbeatRequest {
     const KEY: i16 = 63;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Controller;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> BrokerHeartbeatResponse {
         BrokerHeartbeatResponse {
@@ -179,6 +193,10 @@ impl Api for AlterPartitionRequest {
     const KEY: i16 = 56;
     const VERSIONS: RangeInclusive<i16> = 2..=3;
     const ROUTE: Route = Route::Controller;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> AlterPartitionResponse {
         AlterPartitionResponse {

@@ -7,8 +7,10 @@ use core::ops::RangeInclusive;
 use bytes::Bytes;
 
 use crate::config::IsolationLevel;
+use crate::protocol::access::{Access, Authorized, Cluster, serve_each};
 use crate::protocol::declaration::{Api, Route};
 use crate::protocol::{AbortedTransaction, ErrorCode, RecordBatch};
+use crate::types::acl::Operation;
 use crate::types::{
     BrokerEpoch, DirectoryId, EpochEndOffset, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, RackId, Timestamp,
     TopicPartition,
@@ -150,6 +152,18 @@ impl Api for FetchRequest {
         }
     }
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        if self.route() == Route::Quorum {
+            access.serve_if(Operation::ClusterAction, &Cluster)
+        } else if self.replica.is_some() {
+            access
+                .serve_if(Operation::ClusterAction, &Cluster)
+                .map_err(|_| ErrorCode::TopicAuthorizationFailed)
+        } else {
+            access.serve_readable(self.partitions.iter().map(|fetch| fetch.partition.topic))
+        }
+    }
+
     fn error_response(&self, error: ErrorCode) -> FetchResponse {
         let asked = self.partitions.iter().map(|fetch| fetch.partition);
         let partitions = asked.map(|partition| FetchPartitionResponse::error(partition, error));
@@ -254,6 +268,12 @@ impl Api for ListOffsetsRequest {
     const VERSIONS: RangeInclusive<i16> = 1..=10;
     const ROUTE: Route = Route::Broker;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        serve_each!(self.partitions, |(partition, ..)| {
+            access.require(Operation::Describe, &partition.topic)
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> ListOffsetsResponse {
         let refused = |(partition, ..): &(_, _, _)| ListOffsetsPartitionResponse {
             partition: *partition,
@@ -305,6 +325,13 @@ impl Api for OffsetForLeaderEpochRequest {
     const KEY: i16 = 23;
     const VERSIONS: RangeInclusive<i16> = 2..=4;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        let is_broker = access.has(Operation::ClusterAction, &Cluster);
+        serve_each!(self.partitions, |(partition, ..)| {
+            access.require_unless(is_broker, Operation::Describe, &partition.topic)
+        })
+    }
 
     fn error_response(&self, error: ErrorCode) -> OffsetForLeaderEpochResponse {
         let asked = self.partitions.iter();

@@ -4,8 +4,10 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use crate::protocol::access::{Access, Authorized, Cluster, Serve, serve_each};
 use crate::protocol::declaration::{Api, Route};
 use crate::protocol::{ErrorCode, ProduceTransaction, RecordBatch};
+use crate::types::acl::Operation;
 use crate::types::{LeaderIdAndEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicPartition, TransactionalId};
 
 /// How many replicas must have a batch before the producer is answered.
@@ -46,6 +48,17 @@ impl Api for ProduceRequest {
     const KEY: i16 = 0;
     const VERSIONS: RangeInclusive<i16> = 3..=13;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        if let Some(transaction) = &self.transaction
+            && self.partitions.iter().any(|(_, batch)| batch.is_transactional())
+        {
+            access.require(Operation::Write, &transaction.transactional_id)?;
+        }
+        serve_each!(self.partitions, |(partition, _)| {
+            access.require(Operation::Write, &partition.topic)
+        })
+    }
 
     fn error_response(&self, error: ErrorCode) -> ProduceResponse {
         let refused = |(partition, _): &(_, _)| ProducePartitionResponse {
@@ -118,6 +131,15 @@ impl Api for InitProducerIdRequest {
             Some(_) => Self::ROUTE,
             None => Route::Broker,
         }
+    }
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        if let Some(id) = &self.transactional_id {
+            return access.serve_if(Operation::Write, id);
+        }
+        let may_write = access.may_write_some_topic();
+        access.require_unless(may_write, Operation::IdempotentWrite, &Cluster)?;
+        Ok(Serve::All)
     }
 
     fn error_response(&self, error: ErrorCode) -> InitProducerIdResponse {

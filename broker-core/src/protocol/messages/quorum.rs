@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use crate::protocol::ErrorCode;
+use crate::protocol::access::{Access, Authorized, Cluster};
 use crate::protocol::declaration::{Api, Route};
+use crate::types::acl::Operation;
 use crate::types::{LeaderEpoch, NodeId, Offset};
 
 /// A vote, please.
@@ -42,6 +44,10 @@ impl Api for VoteRequest {
     const KEY: i16 = 52;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const ROUTE: Route = Route::Quorum;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> VoteResponse {
         VoteResponse {
@@ -84,6 +90,10 @@ impl Api for BeginQuorumEpochRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Quorum;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
+
     fn error_response(&self, error: ErrorCode) -> BeginQuorumEpochResponse {
         BeginQuorumEpochResponse {
             error,
@@ -122,6 +132,10 @@ impl Api for EndQuorumEpochRequest {
     const KEY: i16 = 54;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const ROUTE: Route = Route::Quorum;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::ClusterAction, &Cluster)
+    }
 
     fn error_response(&self, error: ErrorCode) -> EndQuorumEpochResponse {
         EndQuorumEpochResponse {

@@ -7,7 +7,9 @@ use core::time::Duration;
 
 use crate::config::TopicConfig;
 use crate::protocol::ErrorCode;
+use crate::protocol::access::{Access, Authorized, Cluster, Serve, serve_each};
 use crate::protocol::declaration::{Api, Route};
+use crate::types::acl::Operation;
 use crate::types::{Endpoint, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// Who leads what?
@@ -34,6 +36,24 @@ impl Api for MetadataRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=13;
     const ROUTE: Route = Route::Broker;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        let Some(names) = &mut self.topics else {
+            return Serve::amended(|response: &mut MetadataResponse, access| {
+                response
+                    .topics
+                    .retain(|topic| access.has(Operation::Describe, &topic.name));
+            });
+        };
+        let may_create = self.allow_auto_topic_creation;
+        let denied = names.extract_if(.., |name| authorize_description(access, name, may_create).is_err());
+        let denied = MetadataRequest {
+            topics: Some(denied.collect()),
+            ..*self
+        };
+        let refusals = denied.error_response(ErrorCode::TopicAuthorizationFailed).topics;
+        Serve::amended(|response: &mut MetadataResponse, _| response.topics.extend(refusals))
+    }
+
     fn error_response(&self, error: ErrorCode) -> MetadataResponse {
         let refused = |name: &_| MetadataTopic {
             name: Clone::clone(name),
@@ -50,6 +70,16 @@ impl Api for MetadataRequest {
     fn error_codes(response: &MetadataResponse) -> Vec<ErrorCode> {
         response.topics.iter().map(|result| result.error).collect()
     }
+}
+
+/// A missing topic that the request would create needs the permission for that too.
+fn authorize_description(access: &mut dyn Access, name: &TopicName, may_create: bool) -> Result<(), ErrorCode> {
+    access.require(Operation::Describe, name)?;
+    if may_create && access.creates_topics() && !access.has_topic(name) {
+        let may_create_any = access.has(Operation::Create, &Cluster);
+        access.require_unless(may_create_any, Operation::Create, name)?;
+    }
+    Ok(())
 }
 
 /// One topic of a [`MetadataResponse`].
@@ -140,6 +170,13 @@ impl Api for CreateTopicsRequest {
     const VERSIONS: RangeInclusive<i16> = 2..=7;
     const ROUTE: Route = Route::Forwarded;
 
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        let may_create_any = access.has(Operation::Create, &Cluster);
+        serve_each!(self.topics, |topic| {
+            access.require_unless(may_create_any, Operation::Create, &topic.name)
+        })
+    }
+
     fn error_response(&self, error: ErrorCode) -> CreateTopicsResponse {
         let topics = self.topics.iter().map(|topic| (topic.name.clone(), error, None));
         let topics = topics.collect();
@@ -167,6 +204,21 @@ pub enum TopicReference {
     Id(TopicId),
 }
 
+impl TopicReference {
+    /// A user who may describe a topic, but not delete it, still learns that it does not exist.
+    fn authorize_deletion(&self, access: &mut dyn Access, may_delete_any: bool) -> Result<(), ErrorCode> {
+        let name = match self {
+            TopicReference::Name(name) => name.clone(),
+            TopicReference::Id(id) => access.topic_name(*id).ok_or(ErrorCode::UnknownTopicId)?,
+        };
+        access.require_unless(may_delete_any, Operation::Describe, &name)?;
+        match access.require_unless(may_delete_any, Operation::Delete, &name) {
+            Err(_) if !access.has_topic(&name) => Err(ErrorCode::UnknownTopicOrPartition),
+            result => result,
+        }
+    }
+}
+
 /// The answer to a [`DeleteTopicsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteTopicsResponse {
@@ -180,6 +232,11 @@ impl Api for DeleteTopicsRequest {
     const KEY: i16 = 20;
     const VERSIONS: RangeInclusive<i16> = 1..=6;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        let may_delete_any = access.has(Operation::Delete, &Cluster);
+        serve_each!(self.topics, |topic| topic.authorize_deletion(access, may_delete_any))
+    }
 
     fn error_response(&self, error: ErrorCode) -> DeleteTopicsResponse {
         let topics = self.topics.iter().map(|topic| (topic.clone(), error));
@@ -215,6 +272,12 @@ impl Api for DeleteRecordsRequest {
     const KEY: i16 = 21;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const ROUTE: Route = Route::Broker;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        serve_each!(self.partitions, |(partition, _)| {
+            access.require(Operation::Delete, &partition.topic)
+        })
+    }
 
     fn error_response(&self, error: ErrorCode) -> DeleteRecordsResponse {
         let asked = self.partitions.iter();
@@ -252,6 +315,10 @@ impl Api for CreatePartitionsRequest {
     const KEY: i16 = 37;
     const VERSIONS: RangeInclusive<i16> = 0..=3;
     const ROUTE: Route = Route::Forwarded;
+
+    fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
+        access.serve_if(Operation::Alter, &self.topic)
+    }
 
     fn error_response(&self, error: ErrorCode) -> CreatePartitionsResponse {
         CreatePartitionsResponse { error }

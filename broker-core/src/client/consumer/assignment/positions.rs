@@ -165,6 +165,9 @@ impl Assignment {
 
     /// What the leader says of the offset that it was asked for.
     pub fn offset_found(&mut self, place: usize, answer: &ListOffsetsPartitionResponse) -> Outcome {
+        if answer.error.is_denial() {
+            return Outcome::Unexpected(answer.error);
+        }
         if !answer.error.is_ok() {
             return Outcome::Failed;
         }
@@ -186,6 +189,9 @@ impl Assignment {
         end: Option<EpochEndOffset>,
         policy: AutoOffsetReset,
     ) -> Outcome {
+        if error.is_denial() {
+            return Outcome::Unexpected(error);
+        }
         if !error.is_ok() {
             return Outcome::Failed;
         }

@@ -15,9 +15,9 @@ use crate::machine::Instant;
 use crate::protocol::{ErrorCode, LeaveGroupRequest};
 use crate::types::{GroupEpoch, GroupId, MemberId, PartitionIndex, TopicName, TopicPartition};
 
-use super::Rebalance;
 use super::assignment::Assigned;
 use super::step::{Action, Question, Step};
+use super::{ConsumerNotice, Rebalance};
 
 mod classic;
 mod consumer;
@@ -292,6 +292,10 @@ impl Membership {
             Next::Assigned => (self.is_dirty, self.has_new_target) = (true, true),
             Next::JoinLater(_) | Next::HeartbeatLater(_) => self.retry_later(step),
             Next::Lost { keeps_id } => self.lose(step, keeps_id),
+            Next::Denied(error) => {
+                step.want(Action::Notify(ConsumerNotice::Error(error)));
+                self.retry_later(step);
+            }
             Next::Failed(error) => self.fail(step, error),
         }
     }

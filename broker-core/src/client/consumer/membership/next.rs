@@ -24,4 +24,6 @@ pub(in super::super) enum Next {
     Lost { keeps_id: bool },
     /// It cannot stay in its group.
     Failed(ErrorCode),
+    /// The next poll fails with this authorization error, and the member tries again after a pause.
+    Denied(ErrorCode),
 }

@@ -407,6 +407,7 @@ impl World {
                     error: error.unwrap_or(ErrorCode::None),
                     partitions: asked.map(|id| (*id, self.stored.get(id).cloned())).collect(),
                     unstable: Vec::new(),
+                    denied: Vec::new(),
                 }
                 .into()
             }

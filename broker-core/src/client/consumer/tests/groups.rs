@@ -135,6 +135,7 @@ impl Coordinator {
                     error,
                     partitions: asked.map(|id| (*id, self.stored.get(id).cloned())).collect(),
                     unstable: Vec::new(),
+                    denied: Vec::new(),
                 }
                 .into()
             }

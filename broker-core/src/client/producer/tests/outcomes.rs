@@ -56,7 +56,8 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         | E::OperationNotAttempted
         | E::TransactionalIdNotFound => (O::Fail, O::Fail, false),
         // Only real clients get these.
-        E::TransactionalIdAuthorizationFailed | E::UnsupportedCompressionType => (O::Fail, O::Fail, false),
+        E::TopicAuthorizationFailed | E::TransactionalIdAuthorizationFailed => (O::Fail, O::Fail, true),
+        E::UnsupportedCompressionType => (O::Fail, O::Fail, false),
         E::UnstableOffsetCommit => (O::Retry, O::Retry, false),
         E::FetchSessionIdNotFound | E::InvalidFetchSessionEpoch => (O::Retry, O::Retry, false),
         E::ShareSessionNotFound | E::InvalidShareSessionEpoch | E::ShareSessionLimitReached => {
@@ -72,7 +73,9 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         | E::InvalidSessionTimeout
         | E::RebalanceInProgress
         | E::InvalidCommitOffsetSize
-        | E::TopicAuthorizationFailed
+        | E::GroupAuthorizationFailed
+        | E::ClusterAuthorizationFailed
+        | E::SecurityDisabled
         | E::NonEmptyGroup
         | E::GroupIdNotFound
         | E::GroupSubscribedToTopic

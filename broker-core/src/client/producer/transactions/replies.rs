@@ -22,6 +22,8 @@ enum Reaction {
     FindCoordinator,
     Abort,
     AbortAndBump,
+    /// The call fails, and only `init_transactions` can follow.
+    Uninitialize,
     Fail,
 }
 
@@ -53,6 +55,10 @@ impl TransactionManager {
             Reaction::AbortAndBump => {
                 self.require_abort_and_bump(error);
                 self.end_call(queued.call, Err(TransactionError::Abortable(error)));
+            }
+            Reaction::Uninitialize => {
+                self.transition(State::Uninitialized);
+                self.end_call(queued.call, Err(TransactionError::Fatal(error)));
             }
             Reaction::Fail if error == ErrorCode::InvalidProducerEpoch => self.fail(ErrorCode::ProducerFenced),
             Reaction::Fail => self.fail(error),
@@ -153,9 +159,10 @@ fn reaction(ask: &Ask, error: ErrorCode) -> Reaction {
         (Ask::CommitOffsets(_), error) if loses_group_coordinator(error) => Reaction::FindCoordinator,
         (_, E::CoordinatorNotAvailable | E::NotCoordinator) => Reaction::FindCoordinator,
         (_, error) if error.is_retriable() => Reaction::Retry,
+        (Ask::InitProducerId(InitReason::First), E::TransactionalIdAuthorizationFailed) => Reaction::Uninitialize,
         // An application that answered this with another abort would never end.
         (Ask::EndTxn(TransactionResult::Abort), E::TransactionAbortable) => Reaction::Fail,
-        (_, E::TransactionAbortable) => Reaction::Abort,
+        (_, E::TransactionAbortable | E::GroupAuthorizationFailed) => Reaction::Abort,
         (Ask::AddPartitions(_) | Ask::AddOffsets(_) | Ask::EndTxn(_), E::UnknownProducerId) => Reaction::AbortAndBump,
         (Ask::CommitOffsets(_), E::UnknownMemberId | E::IllegalGeneration | E::FencedInstanceId) => Reaction::Abort,
         (

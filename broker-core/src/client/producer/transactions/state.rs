@@ -39,6 +39,7 @@ pub enum TransactionError {
     Abortable(ErrorCode),
     /// The producer cannot be used any more. PRODUCER_FENCED means that another producer has its `transactional.id`, or
     /// that its transaction timed out; INVALID_TXN_STATE can mean the same. A commit that fails this way may have taken effect.
+    /// An init that the coordinator refused for lack of an ACL may be called again.
     #[error("the producer failed with {0:?}: create a new one")]
     Fatal(ErrorCode),
     /// The call did not end within `max.block.ms`, and may still take effect. An init, commit or abort must be called again
@@ -80,6 +81,7 @@ impl State {
             (self, next),
             (S::Uninitialized | S::Committing | S::Aborting, S::Initializing)
                 | (S::Initializing | S::Committing | S::Aborting, S::Ready)
+                | (S::Initializing, S::Uninitialized)
                 | (S::Ready, S::InTransaction)
                 | (S::InTransaction, S::Committing)
                 | (S::InTransaction | S::Abortable(_), S::Aborting)

@@ -273,6 +273,7 @@ impl Classic {
             ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
                 Next::JoinLater(Some(answer.error))
             }
+            ErrorCode::GroupAuthorizationFailed => Next::Denied(answer.error),
             error => Next::Failed(error),
         }
     }
@@ -327,6 +328,7 @@ impl Classic {
             // It did not get an assignment, so its old one is what it claims (KAFKA-13891).
             ErrorCode::RebalanceInProgress => self.join_at_once(),
             ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => Next::JoinLater(Some(answer.error)),
+            ErrorCode::GroupAuthorizationFailed => Next::Denied(answer.error),
             error => loss(error).unwrap_or(Next::Failed(error)),
         }
     }

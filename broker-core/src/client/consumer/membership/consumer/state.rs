@@ -201,6 +201,10 @@ impl Heartbeating {
                 self.sent = None;
                 Next::HeartbeatLater(error)
             }
+            ErrorCode::TopicAuthorizationFailed => {
+                self.sent = None;
+                Next::Denied(error)
+            }
             error => Next::Failed(error),
         }
     }

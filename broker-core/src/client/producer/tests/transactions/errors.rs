@@ -113,7 +113,12 @@ fn find_coordinator() {
 
 #[test]
 fn init_producer_id() {
-    check(A::InitProducerId, V2, &COMMON);
+    let [others @ .., (denial, _)] = COMMON;
+    check(A::InitProducerId, V2, &others);
+    let (mut bench, sent) = asking(A::InitProducerId, V2);
+    bench.refuse(&sent, denial);
+    assert_eq!(bench.outcome(), Some((Call::Init, Err(Fatal(denial)))));
+    assert_eq!(bench.init(), Ok(()), "the user may have got the ACL meanwhile");
     let too_long = (E::InvalidTransactionTimeout, Fails(E::InvalidTransactionTimeout));
     check(A::InitProducerId, V2, &[too_long, UNEXPECTED]);
 }

@@ -1,0 +1,62 @@
+//! Facts about authorization.
+
+use alloc::string::String;
+use core::fmt;
+
+use crate::types::acl::{Acl, Need, Operation, ResourceType};
+use crate::types::{NodeId, Offset};
+
+/// The node applied the creation or deletion of an ACL.
+#[derive(Clone, Debug, Hash)]
+#[non_exhaustive]
+pub struct AclChanged {
+    /// The offset of the record in the metadata log.
+    pub offset: Offset,
+    /// The ACL.
+    pub acl: Acl,
+    /// Whether it was created.
+    pub exists: bool,
+}
+
+/// The node's authorizer allowed or denied an operation. Those of the internal user are left out.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+#[non_exhaustive]
+pub struct AccessDecided {
+    /// The client that sent the request, or the broker that forwarded it.
+    pub sender: NodeId,
+    /// The request's user.
+    pub user: String,
+    /// The operation.
+    pub operation: Operation,
+    /// The type of its resource.
+    pub resource_type: ResourceType,
+    /// The name of its resource.
+    pub name: String,
+    /// What depends on the decision.
+    pub need: Need,
+    /// The decision.
+    pub is_allowed: bool,
+}
+
+impl AccessDecided {
+    /// Whether the request, or a part of it, failed because of this decision.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        self.need == Need::Required && !self.is_allowed
+    }
+}
+
+/// `allowed user billing to Read topic orders`
+impl fmt::Display for AccessDecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = if self.is_allowed { "allowed" } else { "did not allow" };
+        write!(
+            f,
+            "{verb} user {} to {} {} {}",
+            self.user,
+            self.operation.name(),
+            self.resource_type,
+            self.name
+        )
+    }
+}

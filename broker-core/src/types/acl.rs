@@ -1,0 +1,203 @@
+//! Access control lists, as data. The numbers of the variants are Kafka's.
+
+use alloc::string::String;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the one resource of type [`ResourceType::Cluster`].
+pub const CLUSTER_NAME: &str = "kafka-cluster";
+/// Stands for every user, every host, or every name in a literal pattern.
+pub const WILDCARD: &str = "*";
+/// The user of brokers and controllers, and of the host's own clients. It is always a super user.
+pub const INTERNAL_USER: &str = "trial/internal";
+
+macro_rules! coded {
+    ($(#[$doc:meta])* $name:ident { $($variant:ident = $code:literal),+ $(,)? }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
+        #[allow(missing_docs)] // Kafka's names
+        pub enum $name { $($variant = $code),+ }
+
+        impl $name {
+            /// Every variant, in the order of their numbers.
+            pub const ALL: &'static [$name] = &[$($name::$variant),+];
+            /// Their names, in the same order.
+            pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),+];
+
+            /// The variant with this number.
+            #[must_use]
+            pub fn from_code(code: i8) -> Option<$name> {
+                Self::ALL.iter().copied().find(|variant| *variant as i8 == code)
+            }
+
+            /// The variant with this name.
+            #[must_use]
+            pub fn from_name(name: &str) -> Option<$name> {
+                Self::ALL.iter().copied().find(|variant| variant.name() == name)
+            }
+
+            /// Its name in Kafka's tools.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self { $($name::$variant => stringify!($variant)),+ }
+            }
+        }
+    };
+}
+
+coded! {
+    /// What an ACL protects.
+    ResourceType { Topic = 2, Group = 3, Cluster = 4, TransactionalId = 5, DelegationToken = 6, User = 7 }
+}
+
+coded! {
+    /// Whether an ACL gives the whole name of a resource, or its beginning.
+    PatternType { Literal = 3, Prefixed = 4 }
+}
+
+coded! {
+    /// What a user does to a resource.
+    Operation {
+        All = 2, Read = 3, Write = 4, Create = 5, Delete = 6, Alter = 7, Describe = 8, ClusterAction = 9,
+        DescribeConfigs = 10, AlterConfigs = 11, IdempotentWrite = 12, CreateTokens = 13, DescribeTokens = 14,
+        TwoPhaseCommit = 15,
+    }
+}
+
+coded! {
+    /// Whether an ACL allows its operation or denies it.
+    Permission { Deny = 2, Allow = 3 }
+}
+
+impl ResourceType {
+    /// The operations that exist on such a resource.
+    #[must_use]
+    pub fn operations(self) -> &'static [Operation] {
+        use Operation::*;
+        match self {
+            ResourceType::Topic => &[
+                Read,
+                Write,
+                Create,
+                Delete,
+                Alter,
+                Describe,
+                DescribeConfigs,
+                AlterConfigs,
+            ],
+            ResourceType::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+            ResourceType::Cluster => &[
+                Create,
+                Alter,
+                Describe,
+                ClusterAction,
+                DescribeConfigs,
+                AlterConfigs,
+                IdempotentWrite,
+            ],
+            ResourceType::TransactionalId => &[Write, Describe, TwoPhaseCommit],
+            ResourceType::DelegationToken => &[Describe],
+            ResourceType::User => &[CreateTokens, DescribeTokens],
+        }
+    }
+}
+
+impl fmt::Display for ResourceType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ResourceType::Topic => "topic",
+            ResourceType::Group => "group",
+            ResourceType::Cluster => "cluster",
+            ResourceType::TransactionalId => "transactional id",
+            ResourceType::DelegationToken => "delegation token",
+            ResourceType::User => "user",
+        })
+    }
+}
+
+/// One ACL (Kafka's `AclBinding`). ACLs sort by resource type and name, which lookups rely on.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
+pub struct Acl {
+    /// The type of its resources.
+    pub resource_type: ResourceType,
+    /// Their name, or their prefix.
+    pub name: String,
+    /// Which of the two `name` is.
+    pub pattern_type: PatternType,
+    /// Whom it is for, such as `User:billing` or `User:*`.
+    pub principal: String,
+    /// The address that the user connects from, a range of addresses, or `*`.
+    pub host: String,
+    /// The operation.
+    pub operation: Operation,
+    /// Whether the operation is allowed or denied.
+    pub permission: Permission,
+}
+
+/// `allow User:billing to Read topic orders`
+impl fmt::Display for Acl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self.permission {
+            Permission::Allow => "allow",
+            Permission::Deny => "forbid",
+        };
+        write!(
+            f,
+            "{verb} {} to {} {}",
+            self.principal,
+            self.operation.name(),
+            self.resource_type
+        )?;
+        match self.pattern_type {
+            PatternType::Literal => write!(f, " {}", self.name)?,
+            PatternType::Prefixed => write!(f, "s with the prefix {}", self.name)?,
+        }
+        if self.host != WILDCARD {
+            write!(f, " from {}", self.host)?;
+        }
+        Ok(())
+    }
+}
+
+/// Selects ACLs by their fields. `None` accepts any value, so the default selects all.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Hash)]
+#[allow(missing_docs)] // the fields of an ACL
+pub struct AclFilter {
+    pub resource_type: Option<ResourceType>,
+    pub name: Option<String>,
+    pub pattern_type: Option<PatternType>,
+    /// Also selects the wildcard and the prefixes that cover `name` (Kafka's pattern type MATCH).
+    pub includes_covering: bool,
+    pub principal: Option<String>,
+    pub host: Option<String>,
+    pub operation: Option<Operation>,
+    pub permission: Option<Permission>,
+}
+
+/// The filter that selects only this ACL.
+impl From<Acl> for AclFilter {
+    fn from(acl: Acl) -> AclFilter {
+        AclFilter {
+            resource_type: Some(acl.resource_type),
+            name: Some(acl.name),
+            pattern_type: Some(acl.pattern_type),
+            includes_covering: false,
+            principal: Some(acl.principal),
+            host: Some(acl.host),
+            operation: Some(acl.operation),
+            permission: Some(acl.permission),
+        }
+    }
+}
+
+/// How much a request depends on a permission.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
+pub enum Need {
+    /// Without it, the request or a part of it is refused.
+    Required,
+    /// It would be required, but the user has another permission that suffices.
+    Covered,
+    /// It decides what a listing shows, or would make a narrower permission unnecessary.
+    Optional,
+}
