@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_core::authorizer::{Acls, Authorizer};
 use broker_core::config::BrokerConfigs;
 use broker_core::random::Random;
 use broker_core::trace::{Event, PartitionChanged};
@@ -21,6 +22,11 @@ pub struct Catalog {
     configured_at: Option<Offset>,
     /// The racks of the brokers that have registered with one.
     racks: BTreeMap<NodeId, RackId>,
+    /// The brokers' authorizer, if they have one.
+    pub(crate) authorizer: Option<Authorizer>,
+    /// The ACLs, as of `acls_changed_at` in the metadata log.
+    pub(crate) acls: Acls,
+    acls_changed_at: Option<Offset>,
 }
 
 impl Catalog {
@@ -35,6 +41,12 @@ impl Catalog {
         }
     }
 
+    /// Sets the authorizer that the brokers have.
+    #[must_use]
+    pub fn with_authorizer(self, authorizer: Option<Authorizer>) -> Catalog {
+        Catalog { authorizer, ..self }
+    }
+
     /// Takes a fact of any node. Nodes repeat them when they restart.
     pub fn observe(&mut self, event: &Event) {
         match event {
@@ -45,6 +57,10 @@ impl Catalog {
             Event::BrokerConfigured(fact) if self.configured_at < Some(fact.offset) => {
                 self.configured_at = Some(fact.offset);
                 self.broker_configs.set(fact.broker, fact.configs.clone());
+            }
+            Event::AclChanged(fact) if self.acls_changed_at < Some(fact.offset) => {
+                self.acls_changed_at = Some(fact.offset);
+                self.acls.set(&fact.acl, fact.exists);
             }
             Event::RackRegistered(fact) => _ = self.racks.insert(fact.broker, fact.rack.clone()),
             Event::TopicDeleted(fact) => self.ids.retain(|_, id| *id != fact.topic),

@@ -16,6 +16,8 @@ pub struct Context<'a> {
     pub catalog: &'a Catalog,
     /// The settings of every broker.
     pub config: &'a BrokerConfig,
+    /// Who has logged in on the session's connection.
+    pub user: &'a str,
     /// The host that clients are told to connect to.
     pub host: &'a str,
     /// The port of each broker, from broker 1 on.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use broker_core::config::ConfigChange;
 use broker_core::protocol::{self as core, ErrorCode};
+use broker_core::types::acl::Operation;
 use broker_core::types::{NodeId, TopicName};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource;
@@ -42,11 +43,14 @@ fn named_broker(call: Call, name: &str) -> Result<Option<NodeId>, Failure> {
 
 /// Kafka also lists the groups and client metrics that have configs. Version 0 asks for the latter, which Trial lacks.
 pub(super) fn list_resources(
-    _: Context<'_>,
+    cx: Context<'_>,
     call: Call,
     asked: kafka::ListConfigResourcesRequest,
 ) -> Plan<kafka::ListConfigResourcesResponse> {
     let (types, response) = (asked.resource_types, kafka::ListConfigResourcesResponse::default());
+    if let Some(error) = cx.cluster_denial(Operation::DescribeConfigs) {
+        return Plan::respond(response.with_error_code(error as i16));
+    }
     if types.iter().any(|wanted| !RESOURCE_TYPES.contains(wanted)) {
         return Plan::respond(response.with_error_code(ErrorCode::UnsupportedVersion as i16));
     }
@@ -54,10 +58,12 @@ pub(super) fn list_resources(
         topics: None,
         allow_auto_topic_creation: false,
     };
-    Plan::ask(request, move |cx, answer: core::MetadataResponse| {
+    Plan::ask(request, move |cx, _: core::MetadataResponse| {
+        // The list includes the topics that Metadata hides from the user.
+        let topics = cx.catalog.ids().map(|id| (TOPIC, cx.topic_name(id).0));
         let brokers = (1..=cx.ports.len()).flat_map(|id| [(BROKER, text(id)), (BROKER_LOGGER, text(id))]);
         let resources = brokers
-            .chain(answer.topics.iter().map(|topic| (TOPIC, text(&topic.name))))
+            .chain(topics)
             .filter(|(kind, _)| call.version >= 1 && (types.is_empty() || types.contains(kind)))
             .map(|(kind, name)| {
                 ConfigResource::default()

@@ -11,17 +11,7 @@ use uuid::Uuid;
 
 use crate::plan::{Call, Context};
 
-/// The ACL operations on each kind of resource as a bit field. Everything is authorized.
-pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
-pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-pub(super) const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
-
 pub(super) const UNKNOWN_PARTITION: i16 = ErrorCode::UnknownTopicOrPartition as i16;
-
-/// The authorized operations if they were asked for, and otherwise Kafka's value for "omitted".
-pub(super) fn operations(all: i32, is_wanted: bool) -> i32 {
-    if is_wanted { all } else { i32::MIN }
-}
 
 pub(super) fn text(text: impl ToString) -> StrBytes {
     StrBytes::from_string(text.to_string())
@@ -227,17 +217,20 @@ impl Layout {
     }
 
     /// Builds a response. `partition` gets each index with the core's result for it, if there is one.
+    /// `denied` has the result for a topic's partitions that do not exist, if the user may not learn that.
     pub fn fill<A, P, T>(
         self,
         results: impl IntoIterator<Item = (TopicPartition, A)>,
+        denied: impl Fn(&str) -> Option<A>,
         mut partition: impl FnMut(i32, Option<&A>) -> P,
         topic: impl Fn(TopicName, Vec<P>) -> T,
     ) -> Vec<T> {
         let results: BTreeMap<TopicPartition, A> = results.into_iter().collect();
-        let mut one = |(index, id): Entry| partition(index, id.and_then(|id| results.get(&id)));
-        let topics = self.0.into_iter();
-        topics
-            .map(|(name, all)| topic(name, all.into_iter().map(&mut one).collect()))
-            .collect()
+        let topics = self.0.into_iter().map(|(name, entries)| {
+            let denial = denied(&name);
+            let one = |(index, id): Entry| partition(index, id.map_or(denial.as_ref(), |id| results.get(&id)));
+            topic(name, entries.into_iter().map(one).collect())
+        });
+        topics.collect()
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::{self as core, ErrorCode, FetchMetadata, IsolationLevel, OffsetSpec, RecordBatch};
+use broker_core::types::acl::Operation;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
 use bytes::Bytes;
 use kafka_protocol::messages as kafka;
@@ -50,7 +51,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                 Err(error) => refused.push(
                     PartitionData::default()
                         .with_partition_index(wanted.partition)
-                        .with_error_code(error as i16)
+                        .with_error_code(cx.topic_denial(Operation::Read, &topic.topic).unwrap_or(error) as i16)
                         .with_high_watermark(-1),
                 ),
             }
@@ -209,7 +210,10 @@ pub(super) fn list_offsets(
             };
             let partition = spec.and_then(|spec| {
                 let partition = cx.catalog.named(&topic.name, asked.partition_index);
-                let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+                let partition = partition.ok_or_else(|| {
+                    cx.topic_denial(Operation::Describe, &topic.name)
+                        .unwrap_or(ErrorCode::UnknownTopicOrPartition)
+                })?;
                 partitions.push((partition, epoch(asked.current_leader_epoch), spec));
                 Ok(partition)
             });
@@ -269,11 +273,17 @@ pub(super) fn offset_for_leader_epoch(
         // A partition that is named twice has two results, in the order of the request.
         let mut results = answer.partitions.iter();
         kafka::OffsetForLeaderEpochResponse::default().with_topics(layout.fill(
-            answer.partitions.iter().map(|(partition, ..)| (*partition, ())),
-            |index, is_known| {
-                let (error, end) = match is_known.and_then(|()| results.next()) {
-                    Some(&(partition, error, end)) => (cx.error_at(call.broker, partition, error), end),
-                    None => (ErrorCode::UnknownTopicOrPartition, None),
+            answer.partitions.iter().map(|(partition, ..)| (*partition, Ok(()))),
+            |topic| {
+                cx.cluster_denial(Operation::ClusterAction)
+                    .and(cx.topic_denial(Operation::Describe, topic))
+                    .map(Err)
+            },
+            |index, known| {
+                let (error, end) = match known.map(|known| known.map(|()| results.next())) {
+                    Some(Ok(Some(&(partition, error, end)))) => (cx.error_at(call.broker, partition, error), end),
+                    Some(Err(denial)) => (denial, None),
+                    _ => (ErrorCode::UnknownTopicOrPartition, None),
                 };
                 epochs::EpochEndOffset::default()
                     .with_partition(index)

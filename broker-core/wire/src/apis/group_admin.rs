@@ -2,6 +2,7 @@
 
 use broker_core::protocol::{self as core, ErrorCode, GroupDescription, MemberDescription, MemberDetails};
 use broker_core::types::TopicPartition;
+use broker_core::types::acl::ResourceType;
 use kafka_protocol::messages::consumer_group_describe_response::{self as consumer, Assignment, TopicPartitions};
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -9,7 +10,7 @@ use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{self as kafka, GroupId};
 use kafka_protocol::protocol::StrBytes;
 
-use super::convert::{GROUP_OPERATIONS, by_topic, dedup, error_text, operations, text, uuid};
+use super::convert::{by_topic, dedup, error_text, text, uuid};
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 /// The core does not know where a client connects from.
@@ -57,7 +58,11 @@ fn describe(groups: &mut Vec<GroupId>) -> Vec<core::DescribeGroupsRequest> {
 
 /// The group if it is of the wanted protocol. Each API denies the groups of the other.
 fn of_protocol(answer: core::DescribeGroupsResponse, is_consumer: bool) -> Result<GroupDescription, ErrorCode> {
-    let group = *answer.group?;
+    let group = match answer.group {
+        // Only the description of a consumer group depends on the ACLs of topics.
+        Err(ErrorCode::TopicAuthorizationFailed) if !is_consumer => return Err(ErrorCode::GroupIdNotFound),
+        group => *group?,
+    };
     (group.epochs.is_some() == is_consumer)
         .then_some(group)
         .ok_or(ErrorCode::GroupIdNotFound)
@@ -72,7 +77,7 @@ pub(super) fn describe_classic(
     call: Call,
     mut asked: kafka::DescribeGroupsRequest,
 ) -> Plan<kafka::DescribeGroupsResponse> {
-    Plan::ask_all(describe(&mut asked.groups), move |_, answers| {
+    Plan::ask_all(describe(&mut asked.groups), move |cx, answers| {
         let groups = asked.groups.into_iter().zip(answers).map(|(id, answer)| {
             let described = match of_protocol(answer, false) {
                 Ok(group) => DescribedGroup::default()
@@ -92,8 +97,9 @@ pub(super) fn describe_classic(
                     .with_error_code(error as i16)
                     .with_error_message(message(&id, error)),
             };
-            let allowed = operations(
-                GROUP_OPERATIONS,
+            let allowed = cx.operations(
+                ResourceType::Group,
+                &id,
                 described.error_code == 0 && asked.include_authorized_operations,
             );
             described.with_group_id(id).with_authorized_operations(allowed)
@@ -143,8 +149,9 @@ pub(super) fn describe_consumer(
                     .with_error_code(error as i16)
                     .with_error_message(message(&id, error)),
             };
-            let allowed = operations(
-                GROUP_OPERATIONS,
+            let allowed = cx.operations(
+                ResourceType::Group,
+                &id,
                 described.error_code == 0 && asked.include_authorized_operations,
             );
             described.with_group_id(id).with_authorized_operations(allowed)

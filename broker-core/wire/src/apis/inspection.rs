@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::{self as core, ErrorCode, ReplicaProgress};
 use broker_core::types::NodeId;
+use broker_core::types::acl::Operation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages as kafka;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
@@ -30,6 +31,9 @@ pub(super) fn describe_log_dirs(
     Plan::ask(
         core::DescribeLogDirsRequest,
         move |cx, mut answer: core::DescribeLogDirsResponse| {
+            if answer.error.is_denial() {
+                return kafka::DescribeLogDirsResponse::default().with_error_code(answer.error as i16);
+            }
             if let Some(topics) = &asked.topics {
                 let wanted = topics.iter().flat_map(|requested| {
                     requested
@@ -79,11 +83,12 @@ pub(super) fn alter_replica_log_dirs(
     Plan::ask(
         core::DescribeLogDirsRequest,
         move |cx, answer: core::DescribeLogDirsResponse| {
+            let refusal = cx.cluster_denial(Operation::Alter).unwrap_or(answer.error);
             let replicas = BTreeMap::from_iter(answer.sizes);
             let topics = moves.into_iter().map(|(name, partitions)| {
                 let results = partitions.into_iter().map(|(index, is_found)| {
                     let error = match cx.catalog.named(&name, index) {
-                        _ if !answer.error.is_ok() => answer.error as i16,
+                        _ if !refusal.is_ok() => refusal as i16,
                         _ if !is_found => ResponseError::LogDirNotFound.code(),
                         Some(partition) if replicas.contains_key(&partition) => ErrorCode::None as i16,
                         Some(_) => ErrorCode::ReplicaNotAvailable as i16,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker_core::protocol::{self as core, ErrorCode};
+use broker_core::types::acl::{CLUSTER_NAME, ResourceType};
 use broker_core::types::{NodeId, TopicName};
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_topic_partitions_response::{
@@ -13,7 +14,7 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{self as kafka, BrokerId};
 
-use super::convert::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS, broker_id, operations, text, topic_id, unsigned, uuid};
+use super::convert::{broker_id, text, topic_id, unsigned, uuid};
 use crate::plan::{Call, Context, Plan};
 
 /// Kafka's `max.request.partition.size.limit`.
@@ -65,6 +66,14 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
                 .with_rack(cx.catalog.rack(*broker).map(text))
         });
         let topics = answer.topics.iter().map(|topic| {
+            // A denial repeats what the request named, and keeps the rest secret.
+            if by_id && topic.error.is_denial() {
+                let id = cx.catalog.id(&topic.name.0).map(uuid).unwrap_or_default();
+                return MetadataResponseTopic::default()
+                    .with_error_code(error(topic))
+                    .with_topic_id(id)
+                    .with_name(None);
+            }
             let partitions = topic.partitions.iter().map(|partition| {
                 MetadataResponsePartition::default()
                     .with_error_code(partition.error as i16)
@@ -81,9 +90,10 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
                 .with_topic_id(topic.id.map(uuid).unwrap_or_default())
                 .with_is_internal(topic.name.is_internal())
                 .with_partitions(partitions.collect())
-                .with_topic_authorized_operations(operations(
-                    TOPIC_OPERATIONS,
-                    asked.include_topic_authorized_operations,
+                .with_topic_authorized_operations(cx.operations(
+                    ResourceType::Topic,
+                    &topic.name.0,
+                    asked.include_topic_authorized_operations && !topic.error.is_denial(),
                 ))
         });
         let unknown = unknown_ids.into_iter().map(|id| {
@@ -95,8 +105,9 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
             .with_cluster_id(Some(text(&cx.catalog.cluster_id)))
             .with_controller_id(controller(call, &answer))
             .with_topics(topics.chain(unknown).collect())
-            .with_cluster_authorized_operations(operations(
-                CLUSTER_OPERATIONS,
+            .with_cluster_authorized_operations(cx.operations(
+                ResourceType::Cluster,
+                CLUSTER_NAME,
                 asked.include_cluster_authorized_operations,
             ))
     })
@@ -132,8 +143,9 @@ pub(super) fn describe_cluster(
                 .with_cluster_id(text(&cx.catalog.cluster_id))
                 .with_controller_id(controller(call, &answer))
                 .with_brokers(brokers.collect())
-                .with_cluster_authorized_operations(operations(
-                    CLUSTER_OPERATIONS,
+                .with_cluster_authorized_operations(cx.operations(
+                    ResourceType::Cluster,
+                    CLUSTER_NAME,
                     asked.include_cluster_authorized_operations,
                 ))
         },
@@ -157,7 +169,7 @@ pub(super) fn describe_topic_partitions(
         return Plan::respond(kafka::DescribeTopicPartitionsResponse::default().with_topics(refused.collect()));
     }
     let request = request((!names.is_empty()).then_some(names), false);
-    Plan::ask(request, move |_, mut answer: core::MetadataResponse| {
+    Plan::ask(request, move |cx, mut answer: core::MetadataResponse| {
         answer.topics.sort_by(|one, other| one.name.cmp(&other.name));
         let cursor = asked.cursor.as_ref();
         let (from, first) = cursor.map_or(("", 0), |at| (at.topic_name.as_str(), unsigned(at.partition_index)));
@@ -189,7 +201,11 @@ pub(super) fn describe_topic_partitions(
                 .with_topic_id(topic.id.map(uuid).unwrap_or_default())
                 .with_is_internal(topic.name.is_internal())
                 .with_partitions(partitions.collect())
-                .with_topic_authorized_operations(TOPIC_OPERATIONS);
+                .with_topic_authorized_operations(cx.operations(
+                    ResourceType::Topic,
+                    &topic.name.0,
+                    !topic.error.is_denial(),
+                ));
             response.topics.push(described);
             if let Some(next) = rest.first() {
                 return response.with_next_cursor(Some(cursor.with_partition_index(next.index.0)));
@@ -206,7 +222,7 @@ fn controller(call: Call, answer: &core::MetadataResponse) -> BrokerId {
 }
 
 fn error(topic: &core::MetadataTopic) -> i16 {
-    (if topic.name.is_legal() {
+    (if topic.name.is_legal() || topic.error.is_denial() {
         topic.error
     } else {
         ErrorCode::InvalidTopic

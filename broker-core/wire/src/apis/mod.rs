@@ -1,5 +1,6 @@
 //! The APIs that are served: from a frame to the plan for its response.
 
+mod acls;
 mod config_entries;
 mod configs;
 mod convert;
@@ -13,6 +14,7 @@ mod metadata;
 mod needs;
 mod offsets;
 mod offsets_topic;
+mod permissions;
 mod produce;
 mod quotas;
 mod reassignments;
@@ -99,9 +101,9 @@ apis! {
     EndTxn => transactions::end,
     WriteTxnMarkers => transactions::write_markers,
     TxnOffsetCommit => transactions::commit_offsets,
-    DescribeAcls 1..=3 => disabled::describe_acls,
-    CreateAcls 1..=3 => disabled::create_acls,
-    DeleteAcls 1..=3 => disabled::delete_acls,
+    DescribeAcls => acls::describe,
+    CreateAcls => acls::create,
+    DeleteAcls => acls::delete,
     DescribeConfigs => configs::describe,
     AlterConfigs 0..=2 => configs::replace,
     AlterReplicaLogDirs 1..=2 => inspection::alter_replica_log_dirs,

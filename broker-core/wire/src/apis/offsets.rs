@@ -2,6 +2,7 @@
 
 use broker_core::protocol::{self as core, ErrorCode, OffsetAndMetadata};
 use broker_core::types::GroupEpoch;
+use broker_core::types::acl::Operation;
 use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -39,9 +40,10 @@ pub(super) fn commit(
         partitions: partitions.collect(),
         is_classic_only: call.version < 9,
     };
-    Plan::ask(request, move |_, answer: core::OffsetCommitResponse| {
+    Plan::ask(request, move |cx, answer: core::OffsetCommitResponse| {
         kafka::OffsetCommitResponse::default().with_topics(layout.fill(
             answer.partitions,
+            |topic| cx.commit_denial(&asked.group_id, topic),
             |index, error| {
                 let partition = OffsetCommitResponsePartition::default().with_partition_index(index);
                 partition.with_error_code(match error {
@@ -148,10 +150,21 @@ fn group_offsets(
             .iter()
             .map(|id| (*id, Err(ErrorCode::UnstableOffsetCommit))),
     );
+    let denied = answer.denied.iter();
+    let stored = stored.chain(denied.map(|id| (*id, Err(ErrorCode::TopicAuthorizationFailed))));
     let topics = match layout {
         // Version 1 has no error for the whole request.
         _ if !answer.error.is_ok() && call.version > 1 => Vec::new(),
-        Some(layout) => layout.fill(stored, partition, topic),
+        Some(layout) => layout.fill(
+            stored,
+            |topic| {
+                cx.topic_denial(Operation::Describe, topic)
+                    .filter(|_| answer.error.is_ok())
+                    .map(Err)
+            },
+            partition,
+            topic,
+        ),
         None => {
             let stored = by_topic(stored.map(|(id, found)| (id, partition(id.partition.0, Some(&found)))));
             stored
@@ -192,13 +205,14 @@ pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::OffsetDeleteRequest
         group: asked.group_id.as_str().into(),
         partitions: known.into_iter().map(|(partition, _)| partition).collect(),
     };
-    Plan::ask(request, |_, answer: core::OffsetDeleteResponse| {
+    Plan::ask(request, |cx, answer: core::OffsetDeleteResponse| {
         let response = kafka::OffsetDeleteResponse::default().with_error_code(answer.error as i16);
         if answer.error != ErrorCode::None {
             return response;
         }
         response.with_topics(layout.fill(
             answer.partitions,
+            |topic| cx.topic_denial(Operation::Read, topic),
             |index, error| {
                 let partition = OffsetDeleteResponsePartition::default().with_partition_index(index);
                 partition.with_error_code(error.copied().map_or(UNKNOWN_PARTITION, by_name))

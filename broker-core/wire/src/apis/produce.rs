@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::record_batch::{COMPRESSION, LOG_APPEND_TIME, TRANSACTIONAL};
 use broker_core::protocol::{self as core, Acks, CorruptBatch, ErrorCode, RecordBatch};
+use broker_core::types::acl::Operation;
 use broker_core::types::{Compression, NodeId, Offset, TopicPartition};
 use bytes::{Buf, Bytes};
 use codecs::CODECS;
@@ -58,6 +59,16 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
         let mut partitions = Vec::new();
         for data in topic.partition_data {
             let partition = whole.and_then(|()| cx.partition(&topic.name, topic.topic_id, data.index));
+            let partition = partition.map_err(|error| {
+                let of_transaction = request
+                    .transactional_id
+                    .as_ref()
+                    .and_then(|id| cx.transaction_denial(id));
+                let of_topic = cx
+                    .topic_denial(Operation::Write, &topic.name)
+                    .filter(|_| topic.topic_id.is_nil());
+                of_transaction.or(of_topic).unwrap_or(error)
+            });
             if let Ok(id) = partition {
                 match only_batch(call, &data.records.unwrap_or_default()) {
                     Ok(batch) => drop(batches.insert(id, batch)),

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{EntityName, QuotaEntity, QuotaKind};
 use broker_core::protocol::{self as core, ErrorCode};
+use broker_core::types::acl::Operation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
@@ -203,7 +204,7 @@ pub(super) fn describe_scram_credentials(
         result.with_error_code(error.code())
     });
     let response = kafka::DescribeUserScramCredentialsResponse::default().with_results(results.collect());
-    Plan::ask(ping(), |_, answer: core::ApiVersionsResponse| {
-        response.with_error_code(answer.error as i16)
+    Plan::ask(ping(), |cx, answer: core::ApiVersionsResponse| {
+        response.with_error_code(cx.cluster_denial(Operation::Describe).unwrap_or(answer.error) as i16)
     })
 }

@@ -49,7 +49,12 @@ pub(super) fn alter(
             .with_allow_replication_factor_change(allow_replication_factor_change)
             .with_error_code(answer.error as i16)
             .with_error_message(None)
-            .with_responses(layout.fill(answer.partitions, partition, topic))
+            .with_responses(layout.fill(
+                answer.partitions,
+                |_| Some(answer.error).filter(|error| error.is_denial()),
+                partition,
+                topic,
+            ))
     })
 }
 

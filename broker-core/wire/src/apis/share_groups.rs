@@ -1,6 +1,7 @@
 //! Being a member of a share group, describing one, and administering its start offsets.
 
 use broker_core::protocol::{self as core, ErrorCode, MemberDescription, MemberDetails};
+use broker_core::types::acl::{Operation, ResourceType};
 use broker_core::types::{GroupEpoch, Offset, TopicPartition};
 use kafka_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
@@ -11,7 +12,7 @@ use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use kafka_protocol::messages::{self as kafka, GroupId};
 use uuid::Uuid;
 
-use super::convert::{GROUP_OPERATIONS, Layout, UNKNOWN_PARTITION, by_topic, dedup, operations, text, uuid};
+use super::convert::{Layout, UNKNOWN_PARTITION, by_topic, dedup, text, uuid};
 use super::group_admin::{CLIENT_HOST, message};
 use crate::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, GroupOffsets, PartitionOffset, TopicOffsets,
@@ -86,7 +87,11 @@ pub(super) fn describe(
                             .filter_map(|member| describe_member(cx, member))
                             .collect(),
                     )
-                    .with_authorized_operations(operations(GROUP_OPERATIONS, asked.include_authorized_operations)),
+                    .with_authorized_operations(cx.operations(
+                        ResourceType::Group,
+                        &id,
+                        asked.include_authorized_operations,
+                    )),
                 Err(error) => DescribedGroup::default()
                     .with_error_code(error as i16)
                     .with_error_message(message(&id, error)),
@@ -141,7 +146,7 @@ pub(super) fn describe_offsets(
         for topic in group.topics.into_iter().flatten() {
             match cx.catalog.id(&topic.topic_name) {
                 Some(id) => partitions.extend(topic.partitions.iter().map(|index| TopicPartition::new(id, *index))),
-                None => unknown_topics.push(without_offsets(topic)),
+                None => unknown_topics.push(without_offsets(cx, topic)),
             }
         }
         if partitions.len() > MAX_KEYS {
@@ -167,7 +172,11 @@ pub(super) fn describe_offsets(
                         .map(|result| (result.partition, partition_offset(result)));
                     let topics = by_topic(offsets).into_iter().map(|(id, partitions)| TopicOffsets {
                         topic_name: cx.topic_name(id).0,
-                        topic_id: uuid(id),
+                        topic_id: if cx.topic_denial(Operation::Describe, &cx.topic_name(id)).is_none() {
+                            uuid(id)
+                        } else {
+                            Uuid::nil()
+                        },
                         partitions,
                     });
                     GroupOffsets {
@@ -197,11 +206,15 @@ fn partition_offset(result: &core::SharePartitionOffset) -> PartitionOffset {
 }
 
 /// A topic that does not exist is not an error.
-fn without_offsets(topic: WantedTopic) -> TopicOffsets {
+fn without_offsets(cx: Context<'_>, topic: WantedTopic) -> TopicOffsets {
+    let error = cx
+        .topic_denial(Operation::Describe, &topic.topic_name)
+        .unwrap_or(ErrorCode::None);
     let partitions = topic.partitions.into_iter().map(|partition_index| PartitionOffset {
         partition_index,
         start_offset: -1,
         lag: -1,
+        error_code: error as i16,
         ..PartitionOffset::default()
     });
     TopicOffsets {
@@ -235,6 +248,7 @@ pub(super) fn alter_offsets(
         }
         response.with_responses(layout.fill(
             answer.partitions,
+            |topic| cx.topic_denial(Operation::Read, topic),
             |index, error| {
                 AlterShareGroupOffsetsResponsePartition::default()
                     .with_partition_index(index)
@@ -242,7 +256,13 @@ pub(super) fn alter_offsets(
             },
             |name, partitions| {
                 AlterShareGroupOffsetsResponseTopic::default()
-                    .with_topic_id(cx.catalog.id(&name).map(uuid).unwrap_or_default())
+                    .with_topic_id(
+                        cx.catalog
+                            .id(&name)
+                            .filter(|_| cx.topic_denial(Operation::Read, &name).is_none())
+                            .map(uuid)
+                            .unwrap_or_default(),
+                    )
                     .with_topic_name(name)
                     .with_partitions(partitions)
             },

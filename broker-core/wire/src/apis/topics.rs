@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_core::config::{ConfigChange, TopicSettings};
 use broker_core::protocol::{self as core, ErrorCode, NewTopic, TopicReference};
+use broker_core::types::acl::Operation;
 use broker_core::types::{NodeId, Offset};
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -85,6 +86,14 @@ pub(super) fn create(
                     Ok(created) => created,
                     Err((error, message)) => return result.with_error_code(error as i16).with_error_message(message),
                 };
+                // A topic that was only validated gets an id that no topic has.
+                let unused = Uuid::from_u64_pair(!call.unique.0, (call.unique.1 << 16) | index);
+                let result = result.with_error_message(None).with_topic_id(id.map_or(unused, uuid));
+                if let Some(error) = cx.topic_denial(Operation::DescribeConfigs, &new.name.0)
+                    && call.version >= 5
+                {
+                    return result.with_topic_config_error_code(error as i16);
+                }
                 let (config, overrides) = (new.config, new.overrides);
                 let entries = Sources::new(cx, &cx.catalog.broker_configs, None);
                 let entries = entries
@@ -97,11 +106,7 @@ pub(super) fn create(
                         .with_value(as_sent.map_or(entry.value, |config| config.value.clone()))
                         .with_config_source(entry.config_source)
                 });
-                // A topic that was only validated gets an id that no topic has.
-                let unused = Uuid::from_u64_pair(!call.unique.0, (call.unique.1 << 16) | index);
                 result
-                    .with_error_message(None)
-                    .with_topic_id(id.map_or(unused, uuid))
                     .with_num_partitions(new.partitions as i32)
                     .with_replication_factor(new.replication_factor as i16)
                     .with_configs(Some(entries.collect()))
@@ -228,7 +233,14 @@ pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteTopicsRequest
         core::DeleteTopicsRequest { topics },
         |_, answer: core::DeleteTopicsResponse| {
             let results = results.into_iter().zip(answer.topics);
-            let results = results.map(|(result, (_, error))| result.with_error_code(error as i16));
+            let results = results.map(|(result, (topic, error))| {
+                let result = result.with_error_code(error as i16);
+                match topic {
+                    _ if !error.is_denial() => result,
+                    TopicReference::Name(_) => result.with_topic_id(Uuid::nil()),
+                    TopicReference::Id(_) => result.with_name(None),
+                }
+            });
             kafka::DeleteTopicsResponse::default().with_responses(results.chain(refused).collect())
         },
     )
@@ -299,6 +311,7 @@ pub(super) fn delete_records(
         let results = answer.partitions.into_iter();
         kafka::DeleteRecordsResponse::default().with_topics(layout.fill(
             results.map(|(id, result)| (id, result.map_err(|error| cx.error_at(call.broker, id, error)))),
+            |topic| cx.topic_denial(Operation::Delete, topic).map(Err),
             |index, result| {
                 let result = result.copied().unwrap_or(Err(ErrorCode::UnknownTopicOrPartition));
                 DeleteRecordsPartitionResult::default()
@@ -348,8 +361,13 @@ pub(super) fn elect_leaders(
                 .with_partition_result(all)
         };
         let results = match layout {
-            Some(layout) => layout.fill(answer.partitions, partition, topic),
-            None if refusal.is_some() => Vec::new(),
+            Some(layout) => layout.fill(
+                answer.partitions,
+                |_| Some(answer.error).filter(|error| error.is_denial()),
+                partition,
+                topic,
+            ),
+            None if refusal.is_some() || answer.error.is_denial() => Vec::new(),
             None => {
                 let mut all: BTreeMap<_, Vec<_>> = cx.catalog.ids().map(|id| (id, Vec::new())).collect();
                 for (id, error) in &answer.partitions {

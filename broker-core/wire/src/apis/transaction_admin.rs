@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_core::protocol::{self as core, ActiveProducer, ErrorCode, TransactionDescription};
 use broker_core::topic_pattern::TopicPattern;
+use broker_core::types::acl::Operation;
 use broker_core::types::{TopicName, TransactionState};
 use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use kafka_protocol::messages::{
@@ -109,6 +110,7 @@ pub(super) fn describe_producers(
         let results = results.map(|(id, result)| (id, result.map_err(|error| cx.error_at(call.broker, id, error))));
         kafka::DescribeProducersResponse::default().with_topics(layout.fill(
             results,
+            |topic| cx.topic_denial(Operation::Read, topic).map(Err),
             |index, result| {
                 let partition = PartitionResponse::default().with_partition_index(index);
                 match result {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_core::protocol::{self as core, ErrorCode};
+use broker_core::types::acl::Operation;
 use broker_core::types::{
     GroupEpoch, LeaderEpoch, ProducerEpoch, ProducerId, TopicId, TopicPartition, TransactionResult,
 };
@@ -88,10 +89,18 @@ pub(super) fn add_partitions(
         transactions,
         transaction_version: call.v2_since(FROM_BROKER),
     };
-    Plan::ask(request, move |_, answer: core::AddPartitionsToTxnResponse| {
+    Plan::ask(request, move |cx, answer: core::AddPartitionsToTxnResponse| {
+        let mut errors = answer.transactions.iter().flat_map(|(_, results)| results);
+        if let Some((_, error)) = errors.find(|(_, error)| *error == ErrorCode::ClusterAuthorizationFailed) {
+            return kafka::AddPartitionsToTxnResponse::default().with_error_code(*error as i16);
+        }
         let mut by_id: BTreeMap<_, _> = answer.transactions.into_iter().map(|(id, all)| (id.0, all)).collect();
         let mut results = layouts.into_iter().map(|(id, layout)| {
-            let topics = added(call, layout, by_id.remove(id.as_str()).unwrap_or_default());
+            let denial = |topic: &str| {
+                let denial = cx.transaction_denial(&id).or(cx.topic_denial(Operation::Write, topic));
+                denial.filter(|_| call.version < FROM_BROKER)
+            };
+            let topics = added(call, layout, denial, by_id.remove(id.as_str()).unwrap_or_default());
             let result = AddPartitionsToTxnResult::default().with_transactional_id(id);
             result.with_topic_results(topics)
         });
@@ -103,9 +112,15 @@ pub(super) fn add_partitions(
     })
 }
 
-fn added(call: Call, layout: Layout, results: Vec<(TopicPartition, ErrorCode)>) -> Vec<AddPartitionsToTxnTopicResult> {
+fn added(
+    call: Call,
+    layout: Layout,
+    denial: impl Fn(&str) -> Option<ErrorCode>,
+    results: Vec<(TopicPartition, ErrorCode)>,
+) -> Vec<AddPartitionsToTxnTopicResult> {
     layout.fill(
         results,
+        denial,
         |index, error| {
             let code = error.map_or(UNKNOWN_PARTITION, |error| by_name(call.fenced_since(2, *error)));
             let result = AddPartitionsToTxnPartitionResult::default().with_partition_index(index);
@@ -185,9 +200,13 @@ pub(super) fn commit_offsets(
     };
     // Without a partition that exists, the coordinator is not asked, and so does not join the transaction.
     let request = Some(request).filter(|request| !request.partitions.is_empty());
-    Plan::ask_all(request, move |_, answers| {
+    Plan::ask_all(request, move |cx, answers| {
         kafka::TxnOffsetCommitResponse::default().with_topics(layout.fill(
             answers.flat_map(|answer: core::TxnOffsetCommitResponse| answer.partitions),
+            |topic| {
+                cx.transaction_denial(&asked.transactional_id)
+                    .or(cx.commit_denial(&asked.group_id, topic))
+            },
             |index, error| {
                 let partition = TxnOffsetCommitResponsePartition::default().with_partition_index(index);
                 partition.with_error_code(error.map_or(UNKNOWN_PARTITION, code))
@@ -229,11 +248,15 @@ pub(super) fn write_markers(
     let layouts = layouts.map(|(id, topics)| (id, Layout::resolve_distinct(cx, topics, |index| *index).0));
     let layouts: Vec<_> = layouts.collect();
     let request = core::WriteTxnMarkersRequest { markers };
-    Plan::ask(request, |_, answer: core::WriteTxnMarkersResponse| {
+    Plan::ask(request, |cx, answer: core::WriteTxnMarkersResponse| {
         let results = layouts.into_iter().map(|(id, layout)| {
             let of_producer = answer.markers.iter().filter(|(producer, _)| *producer == id);
             let topics = layout.fill(
                 of_producer.flat_map(|(_, results)| results.iter().copied()),
+                |_| {
+                    cx.cluster_denial(Operation::ClusterAction)
+                        .and(cx.cluster_denial(Operation::Alter))
+                },
                 |index, error| {
                     let partition = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
                     partition.with_error_code(error.copied().map_or(UNKNOWN_PARTITION, by_name))

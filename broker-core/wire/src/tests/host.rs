@@ -58,6 +58,7 @@ fn context<'a>(catalog: &'a Catalog, config: &'a BrokerConfig) -> Context<'a> {
     Context {
         catalog,
         config,
+        user: broker_core::config::ANONYMOUS,
         host: "localhost",
         ports: &[9092],
     }

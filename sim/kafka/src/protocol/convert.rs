@@ -130,6 +130,7 @@ pub(super) fn error(code: i16) -> ErrorCode {
         CoordinatorLoadInProgress CoordinatorNotAvailable NotCoordinator InvalidTopic RecordListTooLarge
         NotEnoughReplicas NotEnoughReplicasAfterAppend InvalidRequiredAcks IllegalGeneration InconsistentGroupProtocol
         InvalidGroupId UnknownMemberId InvalidSessionTimeout RebalanceInProgress InvalidCommitOffsetSize
+        GroupAuthorizationFailed ClusterAuthorizationFailed SecurityDisabled
         TopicAuthorizationFailed InvalidTimestamp UnsupportedVersion TopicAlreadyExists InvalidPartitions
         InvalidReplicationFactor InvalidReplicaAssignment InvalidConfig NotController InvalidRequest PolicyViolation
         OutOfOrderSequenceNumber DuplicateSequenceNumber InvalidProducerEpoch InvalidTxnState InvalidProducerIdMapping

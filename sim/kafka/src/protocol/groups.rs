@@ -255,6 +255,7 @@ impl Translate for core::OffsetFetchRequest {
             error: error(group.map_or(response.error_code, |group| group.error_code)),
             partitions: Vec::new(),
             unstable: Vec::new(),
+            denied: Vec::new(),
         };
         // The versions before and after 8 have the same fields in different types.
         macro_rules! read {

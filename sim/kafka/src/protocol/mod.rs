@@ -123,6 +123,7 @@ impl Codec {
             Context {
                 catalog: &self.topics.catalog,
                 config: &config,
+                user: broker_core::config::ANONYMOUS,
                 host: "",
                 ports: &[],
             },

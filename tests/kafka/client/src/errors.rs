@@ -2,7 +2,7 @@
 
 use broker_core::protocol::ErrorCode::{self, *};
 
-const ERRORS: [ErrorCode; 56] = [
+const ERRORS: [ErrorCode; 59] = [
     UnknownServerError,
     OffsetOutOfRange,
     CorruptMessage,
@@ -28,6 +28,9 @@ const ERRORS: [ErrorCode; 56] = [
     RebalanceInProgress,
     InvalidCommitOffsetSize,
     TopicAuthorizationFailed,
+    GroupAuthorizationFailed,
+    ClusterAuthorizationFailed,
+    TransactionalIdAuthorizationFailed,
     InvalidTimestamp,
     UnsupportedVersion,
     InvalidRequest,

@@ -223,6 +223,7 @@ impl Server {
         let cx = Context {
             catalog: &self.catalog,
             config: &self.config,
+            user: broker_core::config::ANONYMOUS,
             host: &host,
             ports: &self.ports,
         };
