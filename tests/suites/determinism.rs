@@ -134,7 +134,10 @@ fn in_another_process(leak: &str) -> Result<Vec<String>, Failed> {
 }
 
 fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
-    let faults = [EVERY_FAULT, EVERY_OPERATION].map(|name| load(name).faults).concat();
+    const REVOKED_ACL: &str = "scenarios/history/allow-everyone-despite-acls";
+    let faults = [EVERY_FAULT, EVERY_OPERATION, REVOKED_ACL]
+        .map(|name| load(name).faults)
+        .concat();
     let kinds = faults.iter().map(|planned| planned.fault.entry().key.name);
     // `revoke` acts only on real clients. Their tests repeat it in virtual time.
     let kinds = kinds.chain(["revoke"]);
@@ -142,6 +145,7 @@ fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
     // Panics if a fault has no effect.
     digest((EVERY_FAULT, SEEDS[0]));
     digest((EVERY_OPERATION, SEEDS[0]));
+    assert_eq!(run(&load(REVOKED_ACL), SEEDS[0], Wanted::default()).faults_fired(), 1);
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 //! for each; parsing, `explain`, the JSON Schema, lint and the weights of the nemesis follow from it. Faults act through
 //! the [`Primitives`] of a world, and know of a scenario only its [`Surroundings`].
 
+pub(crate) mod acl_keys;
 pub(crate) mod api;
 mod draw;
 mod ends;
@@ -49,6 +50,7 @@ pub mod reassign;
 pub mod remove_broker;
 pub mod restart;
 pub mod revoke;
+pub mod revoke_acl;
 pub mod rolling_restart;
 pub mod service_down;
 pub mod slow_disk;

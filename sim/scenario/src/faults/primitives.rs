@@ -6,6 +6,7 @@ use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::protocol::{ApiKey, Response};
 use broker_core::types::NodeId;
+use broker_core::types::acl::Acl;
 
 use super::{Assignment, Member, Procedure, Target};
 
@@ -176,6 +177,15 @@ pub trait Primitives {
     /// Has the moves of a topic cancelled, or all. Returns false if there are none.
     fn cancel_reassignments(&mut self, _topic: Option<&str>) -> bool {
         false
+    }
+
+    // ---- ACLs
+
+    /// One more fault revokes these ACLs, or one less does.
+    fn set_acls_revoked(&mut self, _acls: Vec<Acl>, _begins: bool) {}
+    /// How often the authorizer has refused this user, or with `*` any.
+    fn refused_requests(&self, _user: &str) -> u64 {
+        0
     }
 
     // ---- credentials

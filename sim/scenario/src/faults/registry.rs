@@ -40,6 +40,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::quota::ENTRY,
     &super::throttle_replication::ENTRY,
     &super::load_balancer::ENTRY,
+    &super::revoke_acl::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -6,6 +6,7 @@ use broker_core::config::{Difference, KafkaVersion};
 use broker_core::types::TopicName;
 
 use super::Target;
+use super::acl_keys::AclEntry;
 use super::target::EXTERNAL;
 use crate::nearest::nearest;
 
@@ -58,6 +59,8 @@ pub struct Surroundings {
     pub transactional_ids: Vec<String>,
     /// The users that real clients log in as.
     pub users: Vec<String>,
+    /// The entries of `[authorizer]`.
+    pub acls: Vec<AclEntry>,
     /// Whether partitions have eligible leader replicas (KIP-966).
     pub has_elr: bool,
 }

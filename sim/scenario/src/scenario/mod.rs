@@ -6,6 +6,7 @@
 //! file of a scenario.
 
 mod aggregate;
+mod authorizer;
 mod clients;
 mod cluster;
 mod consumers;
@@ -81,7 +82,9 @@ use crate::faults::registry::FAULT;
 use crate::toml_file::section::{derived, optional, section, table, tables, value};
 use crate::toml_file::writer::texts;
 
+pub use crate::faults::acl_keys::AclEntry;
 pub use aggregate::{Aggregate, Aggregation};
+pub use authorizer::Authorization;
 pub use cluster::Cluster;
 pub use consumers::ConsumerGroup;
 pub use database::{Database, DatabaseKind};
@@ -211,6 +214,9 @@ section! {
         key("cluster", Table(&cluster::CLUSTER), Value("{}"), "the nodes and what they run on");
     security: Option<Security> => optional(Security::read, Security::write),
         key("security", Table(&security::SECURITY), Words("none: plaintext"), "TLS and SASL for real clients");
+    authorizer: Option<Authorization> => optional(Authorization::read, Authorization::write),
+        key("authorizer", Table(&authorizer::AUTHORIZER), Words("none: everything is allowed"),
+            "ACLs, for simulated and real clients");
     topics: Vec<Topic> => tables(|table| Some(Topic::read(table, &cluster)), |topic| topic.write(&cluster)),
         key("topics", Tables(&topic::TOPIC), Value("[]"), "topics, created before the load begins");
     quotas: Vec<ClientQuota> => tables(|table| Some(ClientQuota::read(table)), ClientQuota::write),

@@ -20,7 +20,7 @@ section! {
     user: Option<String>,
         key("user", String, Words("any"),
             "the user that it is for, or `<default>` for each one without a quota; clients without a login, and so all \
-             simulated ones, are `ANONYMOUS`");
+             simulated ones without `[authorizer]`, are `ANONYMOUS`");
     client_id: Option<String>,
         key("client_id", String, Words("any"),
             "the `client.id` that it is for, or `<default>` for each one without a quota; simulated clients are `producer` \

@@ -64,6 +64,11 @@ impl Scenario {
             transactional_ids: ids.collect(),
             users: users.map(|user| user.name.clone()).collect(),
             version: self.cluster.config.version,
+            acls: self
+                .authorizer
+                .iter()
+                .flat_map(|authorizer| authorizer.acls.clone())
+                .collect(),
             has_elr: self.cluster.config.eligible_leader_replicas_version > 0,
         }
     }

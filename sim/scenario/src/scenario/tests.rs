@@ -1,5 +1,6 @@
 //! Whole files in, scenarios or messages out.
 
+mod authorizer;
 mod cases;
 mod lint;
 mod notes;

@@ -1,5 +1,6 @@
 //! What must hold between the parts of a scenario: topologies are possible, names resolve, times fit.
 
+mod authorizer;
 mod groups;
 mod measures;
 mod programs;
@@ -45,6 +46,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.cluster();
     judge.zones();
     judge.security();
+    judge.authorizer();
     judge.topics();
     judge.quotas();
     judge.producers();

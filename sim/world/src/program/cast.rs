@@ -7,6 +7,7 @@ use std::sync::Arc;
 use broker_core::config::{AcksSetting, ProducerConfig};
 use broker_core::protocol::NewTopic;
 use broker_core::random::Random;
+use broker_core::types::acl::Acl;
 use broker_core::types::{NodeId, PartitionIndex, TopicName};
 
 use super::client::{Admin, ClientMachine, NewClient, config_of_run};
@@ -68,6 +69,7 @@ pub(crate) enum Role {
     Reader {
         group: Arc<ConsumerGroup>,
         partitions: Vec<TopicPartition>,
+        needs_acls: bool,
     },
     /// Sends one record to every partition, after the heal.
     Probe {
@@ -79,6 +81,7 @@ pub(crate) enum Role {
         topics: Vec<NewTopic>,
         quotas: Vec<ClientQuota>,
         groups: Vec<GroupSettings>,
+        acls: Vec<Acl>,
     },
     /// Works on records as a member of a group.
     Worker { group: Arc<WorkerGroup>, number: u32 },
@@ -115,6 +118,7 @@ pub(crate) fn cast(scenario: &Scenario, own: &[OwnProgram]) -> Cast {
             let mine = (0..partitions).filter(|partition| partition % group.count == number - 1);
             let name = TopicName::from(group.topic.as_str());
             let role = Role::Reader {
+                needs_acls: scenario.authorizer.is_some(),
                 partitions: mine
                     .map(|p| TopicPartition {
                         topic: name.clone(),
@@ -241,6 +245,7 @@ impl Role {
             topics: new.collect(),
             quotas: scenario.quotas.clone(),
             groups: scenario.group_configs(),
+            acls: scenario.acls(),
         }
     }
 
@@ -264,8 +269,13 @@ impl Role {
             }
             Role::Probe { config, .. } => new.producer(config),
             Role::Reader { group, .. } => new.consumer(group.config.clone()),
-            Role::Admin { topics, quotas, groups } => {
-                let machine = Admin::new(topics.clone(), new.bootstrap, new.random);
+            Role::Admin {
+                topics,
+                quotas,
+                groups,
+                acls,
+            } => {
+                let machine = Admin::new(topics.clone(), new.bootstrap, new.random).with_acls(acls);
                 (
                     ClientMachine::Admin(Box::new(machine.with_quotas(quotas).with_groups(groups))),
                     None,
@@ -294,7 +304,11 @@ impl Role {
                 });
                 Box::new(Load::new(client, group, keys, topics, *until, brake, random))
             }
-            Role::Reader { group, partitions } => Box::new(Reader::new(client, group, partitions)),
+            Role::Reader {
+                group,
+                partitions,
+                needs_acls,
+            } => Box::new(Reader::new(client, group, partitions, *needs_acls)),
             Role::Probe { topics, config } => Box::new(Probe::new(client, topics, config)),
             Role::Admin { .. } | Role::Worker { .. } | Role::Own { .. } | Role::Real => return None,
         })

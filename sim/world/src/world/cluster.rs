@@ -2,6 +2,7 @@
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, QuorumRole};
+use broker_core::types::acl::WILDCARD;
 use broker_core::types::{LeaderEpoch, MemberId, NodeId, Offset, Reassignment, TopicId, TopicName, TopicPartition};
 
 use crate::faults::Assignment;
@@ -35,6 +36,8 @@ pub(super) struct Cluster {
     applied: Offset,
     /// The nodes that have lost their metadata log, with how far it must reach again.
     catching_up: SortedMap<NodeId, Offset>,
+    /// How often the authorizer has refused each user.
+    refusals: SortedMap<String, u64>,
 }
 
 struct Partition {
@@ -129,6 +132,9 @@ impl Cluster {
                     self.reassigning.insert(fact.partition, fact.clone());
                 }
             }
+            Event::AccessDecided(fact) if fact.is_refusal() => {
+                *self.refusals.entry(fact.user.clone()).or_default() += 1
+            }
             Event::MetadataApplied(fact) => {
                 self.applied = self.applied.max(fact.end);
                 self.catching_up.retain(|id, end| *id != node || fact.end < *end);
@@ -154,6 +160,14 @@ impl Cluster {
         if let Some(broker) = self.brokers.get_mut(&node) {
             broker.is_in_service = false;
         }
+    }
+
+    pub(super) fn refused_requests(&self, user: &str) -> u64 {
+        let of_user = self
+            .refusals
+            .iter()
+            .filter(|(name, _)| user == WILDCARD || *name == user);
+        of_user.map(|(_, count)| count).sum()
     }
 
     pub(super) fn disk_replaced(&mut self, node: NodeId) {

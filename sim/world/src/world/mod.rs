@@ -191,6 +191,7 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
     let voters: Vec<_> = voters(&scenario.cluster).into_iter().map(voter).collect();
     let cluster = scenario.cluster.clone();
     let quirks = scenario.quirk_set;
+    let authorizer = scenario.node_authorizer();
     Box::new(move |new: NewNode| {
         let NewNode {
             now,
@@ -212,7 +213,7 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
             ..cluster.config.clone()
         };
         let broker = Broker::new(now, server, config, quirks, random);
-        Box::new(broker)
+        Box::new(broker.with_authorizer(authorizer.clone()))
     })
 }
 

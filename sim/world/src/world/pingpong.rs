@@ -44,6 +44,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         evidence: crate::scenario::Evidence::Clients,
         wall_clock: None,
         security: None,
+        authorizer: None,
         quotas: Vec::new(),
         time: None,
         origin: None,

@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::Limit;
 use broker_core::machine::{CloseReason, ConnectionId, Input, ReplyTo, RequestId};
 use broker_core::protocol::{Request, Response};
+use broker_core::types::acl::INTERNAL_USER;
 use broker_core::types::{ClientId, Endpoint, Listener, NodeId};
 
 use super::engine::World;
@@ -16,7 +17,9 @@ use super::node::{Kind, State};
 use crate::address;
 use crate::faults::Fate;
 use crate::history::{Link, Neglect, Traffic};
+use crate::program::Role;
 use crate::program::station::SocketBuffers;
+use crate::scenario::Authorization;
 
 /// When the ends of a connection learn that a message was lost: TCP has then tried again a few times.
 const RETRANSMISSIONS: u64 = 1_000_000_000;
@@ -75,6 +78,7 @@ impl World<'_> {
             .network
             .open((from, node.incarnation), number, (to, listener), client_id, buffers);
         node.opened.push(opened);
+        self.network.connections[opened as usize].login = self.implicit_user(from);
         self.show(opened, Traffic::Opened);
         if found.is_some() {
             self.begin_handshake(opened);
@@ -82,6 +86,17 @@ impl World<'_> {
             let refusal = self.now + self.network.latency(from, from);
             self.break_connection(opened, refusal, CloseReason::Refused);
         }
+    }
+
+    /// Whom an authorizer takes a node for without a login. Under `[security]`, real clients have to log in.
+    pub(super) fn implicit_user(&self, node: usize) -> Option<String> {
+        self.scenario.authorizer.as_ref()?;
+        let Kind::Client(index) = self.nodes[node].kind else {
+            return Some(INTERNAL_USER.to_owned());
+        };
+        let member = self.cast.member_of(index);
+        let logs_in = matches!(member.role, Role::Real) && self.scenario.security.is_some();
+        (!logs_in).then(|| Authorization::user_of(&member.name).to_owned())
     }
 
     /// The buffers of a connection that `client` opens: its own, and the server's.

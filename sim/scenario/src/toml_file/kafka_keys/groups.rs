@@ -35,7 +35,7 @@ const fn group(effect: Effect, reason: &'static str, names: &'static str) -> Gro
 }
 
 /// The reason of the settings whose values may be secret.
-pub const SECURITY: &str = "only `[security]` sets up TLS and SASL, and a trial has no authorization";
+pub const SECURITY: &str = "only `[security]` sets up TLS and SASL, and only `[authorizer]` turns on ACLs";
 
 const GROUPS: &[Group] = &[
     group(

@@ -6,11 +6,13 @@ use std::time::Duration;
 use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::machine::{Channel, Context, Input, Instant, Machine, Now, Outbox, Output, RequestId};
 use broker_core::protocol::{
-    AlterClientQuotasRequest, ConfigResource, CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
-    NewTopic, Request, Response, TopicReference, UnregisterBrokerRequest,
+    AlterClientQuotasRequest, ConfigResource, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteAclsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest,
+    ListPartitionReassignmentsRequest, MetadataRequest, NewTopic, Request, Response, TopicReference,
+    UnregisterBrokerRequest,
 };
 use broker_core::random::Random;
+use broker_core::types::acl::{Acl, AclFilter};
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
 
 use super::moves::{self, Cleanup, Move};
@@ -37,6 +39,8 @@ pub(crate) struct Admin {
     missing_settings: Vec<Request>,
     /// The quotas as the orders so far have left them.
     quotas: BTreeMap<QuotaEntity, BTreeMap<QuotaKind, Option<u64>>>,
+    /// How many faults revoke each ACL that any has revoked.
+    revocations: BTreeMap<Acl, u32>,
     /// The topics of the scenario, with as many partitions as they got.
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
@@ -93,6 +97,7 @@ impl Admin {
             missing: topics.clone(),
             missing_settings: Vec::new(),
             quotas: BTreeMap::new(),
+            revocations: BTreeMap::new(),
             topics,
             orders: VecDeque::new(),
             cleanup: Cleanup::default(),
@@ -132,15 +137,29 @@ impl Admin {
         self
     }
 
+    /// Also creates these ACLs.
+    pub(crate) fn with_acls(mut self, acls: &[Acl]) -> Admin {
+        if !acls.is_empty() {
+            self.missing_settings
+                .push(CreateAclsRequest { acls: acls.to_vec() }.into());
+        }
+        self
+    }
+
     /// Whether every topic and setting is there.
     pub(crate) fn is_done(&self) -> bool {
         self.missing.is_empty() && self.missing_settings.is_empty()
     }
 
-    /// Whether a topic is still to be deleted or recreated.
-    pub(crate) fn is_replacing_topic(&self) -> bool {
+    /// Whether a topic is still to be deleted or recreated, or an ACL to be restored.
+    pub(crate) fn is_restoring(&self) -> bool {
         let mut orders = self.orders.iter();
-        orders.any(|order| matches!(order, Order::Delete(_) | Order::Create(_)))
+        orders.any(|order| {
+            matches!(
+                order,
+                Order::Delete(_) | Order::Create(_) | Order::Send(Request::CreateAcls(_))
+            )
+        })
     }
 
     /// Gives a topic more partitions, once all topics are there.
@@ -187,6 +206,27 @@ impl Admin {
             validate_only: false,
         };
         self.take(now, Order::Quota(request));
+    }
+
+    /// One more fault revokes these ACLs, or one less does.
+    pub(crate) fn set_acls_revoked(&mut self, now: Now, acls: Vec<Acl>, begins: bool) {
+        for acl in &acls {
+            let faults = self.revocations.entry(acl.clone()).or_default();
+            *faults = if begins { *faults + 1 } else { *faults - 1 };
+        }
+        self.update_acls(now, acls);
+    }
+
+    /// Deletes those of these ACLs that a fault revokes, and creates the others.
+    fn update_acls(&mut self, now: Now, acls: Vec<Acl>) {
+        let (revoked, acls): (Vec<Acl>, Vec<Acl>) = acls.into_iter().partition(|acl| self.revocations[acl] > 0);
+        if !revoked.is_empty() {
+            let filters = revoked.into_iter().map(AclFilter::from).collect();
+            self.send(now, [DeleteAclsRequest { filters }.into()]);
+        }
+        if !acls.is_empty() {
+            self.send(now, [CreateAclsRequest { acls }.into()]);
+        }
     }
 
     /// Deletes a topic.
@@ -482,6 +522,12 @@ impl Machine for Admin {
                 for (entity, rates) in self.quotas.clone() {
                     self.alter_quota(clocks, entity, rates.into_iter().collect());
                 }
+            }
+            Input::Response {
+                body: Response::DeleteAcls(body),
+                ..
+            } if body.results.iter().flatten().any(|deleted| !deleted.is_empty()) => {
+                self.update_acls(clocks, self.revocations.keys().cloned().collect());
             }
             Input::Closed { connection, .. } => {
                 let lost = self.out.closed(connection);

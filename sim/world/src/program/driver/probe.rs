@@ -107,7 +107,7 @@ impl Probe {
                         return Pause::for_news();
                     }
                     // A send to a partition that the next topic lacks would block for the whole settle period.
-                    if station.is_replacing_topic() {
+                    if station.is_restoring() {
                         return Pause::until(station.at.time + PAUSE);
                     }
                     self.begin_round(station);

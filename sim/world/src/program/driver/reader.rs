@@ -26,6 +26,8 @@ pub(crate) struct Reader {
 }
 
 enum State {
+    /// The scenario's ACLs, which come with its topics, do not exist yet.
+    AwaitingAcls,
     /// Its time has not come.
     Beginning,
     Polling,
@@ -37,13 +39,22 @@ enum State {
 
 impl Reader {
     /// A reader that uses the consumer of `client`.
-    pub(crate) fn new(client: usize, group: &Arc<ConsumerGroup>, partitions: &[TopicPartition]) -> Reader {
+    pub(crate) fn new(
+        client: usize,
+        group: &Arc<ConsumerGroup>,
+        partitions: &[TopicPartition],
+        needs_acls: bool,
+    ) -> Reader {
         Reader {
             client,
             group: Arc::clone(group),
             partitions: partitions.to_vec(),
             steps: 0,
-            state: State::Beginning,
+            state: if needs_acls {
+                State::AwaitingAcls
+            } else {
+                State::Beginning
+            },
         }
     }
 
@@ -95,6 +106,8 @@ impl Step for Reader {
     fn step(&mut self, station: &mut Station) -> Pause {
         loop {
             match self.state {
+                State::AwaitingAcls if !station.has_topics() => return Pause::for_news(),
+                State::AwaitingAcls => self.state = State::Beginning,
                 State::Beginning => {
                     let start = SimTime::after(self.group.start);
                     if station.at.time < start {

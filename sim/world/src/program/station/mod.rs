@@ -430,9 +430,9 @@ impl Station {
     }
 
     /// Whether the administrator has yet to delete or recreate a topic.
-    pub(crate) fn is_replacing_topic(&self) -> bool {
+    pub(crate) fn is_restoring(&self) -> bool {
         let mut machines = self.clients.iter().map(|client| &client.machine);
-        machines.any(|machine| matches!(machine, Some(ClientMachine::Admin(admin)) if admin.is_replacing_topic()))
+        machines.any(|machine| matches!(machine, Some(ClientMachine::Admin(admin)) if admin.is_restoring()))
     }
 
     /// Whether the topics exist.

@@ -58,8 +58,7 @@ pub(super) fn has_producer(group: &WorkerGroup) -> bool {
 /// does: no position and no reset policy, no place in its group.
 pub(super) async fn run(group: Arc<WorkerGroup>, number: u32, mut env: Env) -> Exit {
     if let Some(member) = &group.share {
-        Box::pin(share::run(Hands::new(Arc::clone(&group), env), number, member)).await;
-        return Exit::Done;
+        return Box::pin(share::run(Hands::new(Arc::clone(&group), env), number, member)).await;
     }
     let mut consumer = env.consumer(group.consumer_of(number));
     match &group.pattern {
@@ -87,6 +86,8 @@ pub(super) async fn run(group: Arc<WorkerGroup>, number: u32, mut env: Env) -> E
     match (failure, committed) {
         // The session of a static member's former process goes on for a while.
         (Some(PollError::Group(ErrorCode::UnreleasedInstanceId)), _) => Exit::Restart,
+        // Its user may get the ACL back.
+        (Some(PollError::Group(error)), _) if error.is_denial() => Exit::Restart,
         (None, Err(error)) if error == TransactionError::TimedOut || on_fenced == Some(OnFenced::Reinitialize) => {
             Exit::Restart
         }

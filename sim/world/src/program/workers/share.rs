@@ -10,6 +10,7 @@ use std::time::Duration;
 use broker_core::client::share::ShareError;
 use broker_core::config::{AcknowledgementMode, ConsumerConfig};
 
+use super::Exit;
 use super::POLL;
 use super::hands::Hands;
 use crate::history::{ProcessOutcome, SimTime};
@@ -21,7 +22,7 @@ use crate::program::station::RETRY_PAUSE;
 use crate::scenario::{CommitMode, OnFailure, ShareMember};
 
 /// Polls, processes and acknowledges, until the worker has to end or its group refuses it.
-pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) {
+pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> Exit {
     let group = Arc::clone(&hands.group);
     let mut consumer = hands.env.share_consumer(ConsumerConfig {
         // The workers' default of `earliest` is a config of their group.
@@ -47,9 +48,15 @@ pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) {
         renewal: member.renew,
         polled_at: SimTime::default(),
     };
+    let mut exit = Exit::Done;
     while !hands.should_stop() {
         match holder.poll(POLL).await {
             Ok(()) | Err(ShareError::Broker(_)) => {}
+            // Its user may get the ACL back.
+            Err(ShareError::Group(error)) if error.is_denial() => {
+                exit = Exit::Restart;
+                break;
+            }
             Err(_) => break,
         }
         if group.commit == CommitMode::Before {
@@ -75,6 +82,7 @@ pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) {
         }
     }
     holder.consumer.close().await;
+    exit
 }
 
 /// Makes one attempt at a record, and waits for the ack of its output. False if the attempt fails.

@@ -1,5 +1,6 @@
 //! The connections of real clients: each is a simulated connection from the client's node, behind a [`Session`].
 
+use broker_core::config::ANONYMOUS;
 use broker_core::machine::{ConnectionId, Input, RequestId};
 use broker_core::protocol::Request;
 use broker_core::types::{Listener, NodeId};
@@ -18,6 +19,7 @@ const RECORD_SIZE: u64 = 200;
 impl World<'_> {
     pub(super) fn connect(&mut self, connection: u64, client: usize, broker: NodeId) {
         let node = self.node_of(client).filter(|node| self.nodes[*node].is_alive());
+        let user = node.and_then(|node| self.implicit_user(node));
         let (Some(node), Some(external)) = (node, &mut self.external) else {
             return self.emit(Emission::Close {
                 connection,
@@ -30,7 +32,7 @@ impl World<'_> {
             link,
             session: Session::new(broker, connection),
             is_closing: false,
-            user: None,
+            user,
             expires: None,
             is_logging_in: false,
         };
@@ -102,7 +104,9 @@ impl World<'_> {
         let Some(of) = external.connections.get_mut(&connection) else {
             return;
         };
+        let user = of.user.clone();
         let cx = Context {
+            user: user.as_deref().unwrap_or(ANONYMOUS),
             catalog: &external.catalog,
             config: &self.scenario.cluster.config,
             host: &external.site.host,

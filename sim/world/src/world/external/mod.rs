@@ -85,7 +85,7 @@ pub fn run<O: Observer>(
             is_running: false,
             output: None,
         })),
-        catalog: Catalog::new(setup.seed),
+        catalog: Catalog::new(setup.seed).with_authorizer(scenario.node_authorizer()),
         absences: Absences::new(scenario.cluster.config.version),
         connections: BTreeMap::new(),
         by_link: BTreeMap::new(),

@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::machine::Input;
+use broker_core::types::acl::Acl;
 use broker_core::types::{NodeId, Offset};
 
 use crate::faults::{Assignment, Drift, Filter, Member, Node, Primitives, Procedure, Target, Trouble};
@@ -299,6 +300,14 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn revoke(&mut self, user: &str) -> bool {
         self.world.set_revoked(user, true)
+    }
+
+    fn set_acls_revoked(&mut self, acls: Vec<Acl>, begins: bool) {
+        self.world.order(|admin, now| admin.set_acls_revoked(now, acls, begins));
+    }
+
+    fn refused_requests(&self, user: &str) -> u64 {
+        self.world.cluster.refused_requests(user)
     }
 
     fn end_revoke(&mut self, user: &str) {

@@ -1,0 +1,167 @@
+//! How ACLs are written, in `[authorizer]` and in the fault that revokes them.
+
+use broker_core::types::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD};
+
+use super::Objection;
+use crate::toml_file::keys::{Rule, Type};
+use crate::toml_file::reader::Value;
+use crate::toml_file::section::{Field, section, value};
+use crate::toml_file::writer::{list, text};
+
+/// The longest string of Kafka's protocol.
+const LONGEST_NAME: usize = i16::MAX as usize;
+
+section! {
+    /// The ACLs of one user on one resource or prefix.
+    #[derive(Default, Eq)]
+    #[non_exhaustive]
+    pub struct AclEntry is ACL {
+        name: "authorizer.acls",
+        meaning: "what one user may or may not do to one resource",
+        rules: &[
+            Rule::AtLeastOne(&["allow", "deny"]),
+            Rule::ExactlyOne(&["topic", "group", "transactional_id", "cluster"]),
+        ],
+    }
+
+    user: String,
+        key("user", String, Required,
+            "the user, without `User:`, or `*` for all. A program's user is its `name`, unless it is a real one that \
+             logs in under `[security]`");
+    allow: Vec<Operation>,
+        key("allow", List(&Word(Operation::NAMES)), Words("none"),
+            "the operations that it allows; `Read`, `Write`, `Delete` and `Alter` include `Describe`");
+    deny: Vec<Operation>,
+        key("deny", List(&Word(Operation::NAMES)), Words("none"), "the operations that it denies, whatever allows them");
+    topic: Option<String>,
+        key("topic", String, Words("none"), "the topic, or `*` for all");
+    group: Option<String>,
+        key("group", String, Words("none"), "the group, or `*` for all");
+    transactional_id: Option<String>,
+        key("transactional_id", String, Words("none"), "the transactional id, or `*` for all");
+    cluster: bool => value(bool::read, write_if_set),
+        key("cluster", Boolean, Value("false"), "whether the resource is the cluster");
+    prefixed: bool => value(bool::read, write_if_set),
+        key("prefixed", Boolean, Value("false"), "whether it covers every resource whose name begins with the given one");
+}
+
+fn write_if_set(is_set: &bool) -> Option<String> {
+    is_set.then(|| true.to_string())
+}
+
+impl Field for Vec<Operation> {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        value
+            .list()?
+            .iter()
+            .map(|item| Operation::from_name(item.word()?))
+            .collect()
+    }
+
+    fn write(&self, _: Type) -> Option<String> {
+        (!self.is_empty()).then(|| list(self.iter().map(|operation| text(operation.name()))))
+    }
+}
+
+impl AclEntry {
+    /// The entry that allows a user these operations on exactly one resource.
+    #[must_use]
+    pub fn allowing(user: &str, allow: Vec<Operation>, resource_type: ResourceType, name: &str) -> AclEntry {
+        let named = |wanted| (resource_type == wanted).then(|| name.to_owned());
+        AclEntry {
+            user: user.to_owned(),
+            allow,
+            topic: named(ResourceType::Topic),
+            group: named(ResourceType::Group),
+            transactional_id: named(ResourceType::TransactionalId),
+            cluster: resource_type == ResourceType::Cluster,
+            ..AclEntry::default()
+        }
+    }
+
+    /// The entry as an inline table.
+    #[must_use]
+    pub fn to_toml(&self) -> String {
+        self.write().inline()
+    }
+
+    /// One ACL for each of its operations.
+    #[must_use]
+    pub fn acls(&self) -> Vec<Acl> {
+        let Some((resource_type, name)) = self.resource() else {
+            return Vec::new();
+        };
+        let allowed = self.allow.iter().map(|operation| (Permission::Allow, *operation));
+        let denied = self.deny.iter().map(|operation| (Permission::Deny, *operation));
+        let acl = |(permission, operation)| Acl {
+            resource_type,
+            name: name.to_owned(),
+            pattern_type: if self.prefixed {
+                PatternType::Prefixed
+            } else {
+                PatternType::Literal
+            },
+            principal: format!("User:{}", self.user),
+            host: WILDCARD.to_owned(),
+            operation,
+            permission,
+        };
+        allowed.chain(denied).map(acl).collect()
+    }
+
+    /// `None` unless it names exactly one.
+    fn resource(&self) -> Option<(ResourceType, &str)> {
+        match (&self.topic, &self.group, &self.transactional_id, self.cluster) {
+            (Some(topic), None, None, false) => Some((ResourceType::Topic, topic)),
+            (None, Some(group), None, false) => Some((ResourceType::Group, group)),
+            (None, None, Some(id), false) => Some((ResourceType::TransactionalId, id)),
+            (None, None, None, true) => Some((ResourceType::Cluster, CLUSTER_NAME)),
+            _ => None,
+        }
+    }
+
+    /// What is wrong with the entry at this path.
+    pub(crate) fn objection(&self, path: &str) -> Option<Objection> {
+        let object = |message: &str, hint: &str| Some(Objection::new(path, message, hint));
+        let Some((resource_type, name)) = self.resource() else {
+            return object(
+                "an ACL needs exactly one resource",
+                "give one of `topic`, `group`, `transactional_id` and `cluster = true`",
+            );
+        };
+        let known = resource_type.operations();
+        let mut operations = self.allow.iter().chain(&self.deny);
+        if let Some(unknown) = operations.find(|operation| **operation != Operation::All && !known.contains(operation))
+        {
+            let names: Vec<&str> = known.iter().map(|operation| operation.name()).collect();
+            let message = format!("a {resource_type} has no operation `{}`", unknown.name());
+            object(&message, &format!("use {} or All", names.join(", ")))
+        } else if self.allow.is_empty() && self.deny.is_empty() {
+            object("this ACL has no operation", "add `allow = [\"Read\"]`")
+        } else if !(1..=LONGEST_NAME).contains(&name.len()) {
+            object(
+                &format!("the name of a resource has 1 to {LONGEST_NAME} bytes"),
+                "write `*` for all",
+            )
+        } else if resource_type == ResourceType::Topic && name.contains('*') && (name != WILDCARD || self.prefixed) {
+            object(
+                "`*` is a wildcard only as the whole name",
+                "write the prefix without it, and `prefixed = true`",
+            )
+        } else {
+            user_objection(&format!("{path}.user"), &self.user)
+        }
+    }
+}
+
+/// What is wrong with the name of a user at this path.
+pub(crate) fn user_objection(path: &str, user: &str) -> Option<Objection> {
+    let is_wrong = user.is_empty() || user.starts_with("User:") || "User:".len() + user.len() > LONGEST_NAME;
+    is_wrong.then(|| {
+        Objection::new(
+            path,
+            "this is not the name of a user",
+            "write the name without `User:`, such as `\"billing\"`",
+        )
+    })
+}

@@ -1,0 +1,69 @@
+//! `[authorizer]`: Kafka's standard authorizer, and the ACLs that exist from the start.
+
+use broker_core::authorizer::Authorizer;
+use broker_core::config::ANONYMOUS;
+use broker_core::types::acl::{Acl, INTERNAL_USER};
+
+use super::Scenario;
+use crate::faults::acl_keys::{ACL, AclEntry};
+use crate::faults::target::EXTERNAL;
+use crate::toml_file::reader::Value;
+use crate::toml_file::section::{Field, section, tables, value};
+use crate::toml_file::writer::texts;
+
+section! {
+    /// Who may do what.
+    #[non_exhaustive]
+    pub struct Authorization is AUTHORIZER {
+        name: "authorizer",
+        meaning: "Kafka's standard authorizer, which refuses every request that no ACL allows",
+        rules: &[],
+    }
+
+    super_users: Vec<String> => value(read_users, |users| Some(texts(users))),
+        key("super_users", List(&String), Value("[]"), "users who may do anything: Kafka's `super.users`, without `User:`");
+    allow_everyone_if_no_acl_found: bool,
+        key("allow_everyone_if_no_acl_found", Boolean, Value("false"),
+            "whether anyone may use a resource for which no user has an ACL: Kafka's `allow.everyone.if.no.acl.found`");
+    acls: Vec<AclEntry> => tables(|table| Some(AclEntry::read(table)), AclEntry::write),
+        key("acls", Tables(&ACL), Value("[]"), "the ACLs, created before the topics; at most 1,000 entries");
+}
+
+fn read_users(value: &Value<'_>) -> Option<Vec<String>> {
+    value.list()?.iter().map(String::read).collect()
+}
+
+impl Authorization {
+    /// The user of a node that does not log in by itself. `node` is a name such as `billing/2 producer` or `broker 1`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn user_of(node: &str) -> &str {
+        match node.split_once('/') {
+            Some((program, _)) => program,
+            None if node == EXTERNAL => ANONYMOUS,
+            None => INTERNAL_USER,
+        }
+    }
+}
+
+impl Scenario {
+    /// The authorizer of its brokers and controllers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn node_authorizer(&self) -> Option<Authorizer> {
+        let settings = self.authorizer.as_ref()?;
+        let mut authorizer = Authorizer::default();
+        authorizer.super_users.clone_from(&settings.super_users);
+        authorizer.allow_everyone_if_no_acl_found = settings.allow_everyone_if_no_acl_found;
+        authorizer.version = self.cluster.config.version;
+        authorizer.quirks = self.quirk_set;
+        Some(authorizer)
+    }
+
+    /// The ACLs that exist when the load begins.
+    #[must_use]
+    pub fn acls(&self) -> Vec<Acl> {
+        let entries = self.authorizer.iter().flat_map(|authorizer| &authorizer.acls);
+        entries.flat_map(AclEntry::acls).collect()
+    }
+}
