@@ -2,12 +2,12 @@
 
 use core::time::Duration;
 
-use broker_core::config::{BrokerConfig, TopicConfig};
+use broker_core::config::{ANONYMOUS, BrokerConfig, TopicConfig};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use sim_schemas::Registry;
 
-use crate::scenario::{ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
+use crate::scenario::{Authorization, ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
 use crate::verdict::{Check, Weakness};
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
@@ -18,6 +18,8 @@ pub struct Contract {
     pub config: BrokerConfig,
     /// The `broker.rack` of each broker that has one.
     pub(crate) racks: SortedMap<NodeId, String>,
+    /// The settings of the nodes' authorizer, if they have one.
+    pub(crate) authorizer: Option<Authorization>,
     /// How many voters the metadata quorum has.
     pub voters: usize,
     /// An upper bound for a few consecutive round trips and disk syncs.
@@ -99,6 +101,7 @@ impl Contract {
             racks: (1..=cluster.brokers + cluster.spare_brokers)
                 .filter_map(|id| Some((NodeId(id), cluster.rack_of(id)?.to_owned())))
                 .collect(),
+            authorizer: scenario.authorizer.clone(),
             voters: match cluster.dedicated_controllers {
                 0 => cluster.combined_controllers.min(cluster.brokers),
                 dedicated => dedicated,
@@ -168,6 +171,12 @@ impl Contract {
             self.restarting.extend(program.restarts().then_some(node));
         }
         self
+    }
+
+    /// The user of a simulated client.
+    pub(crate) fn user_of(&self, node: NodeId) -> &str {
+        let name = self.authorizer.as_ref().and_then(|_| self.names.get(&node));
+        name.map_or(ANONYMOUS, |name| Authorization::user_of(name))
     }
 
     /// The name of the real program that a node is an instance of.

@@ -23,6 +23,7 @@ macro_rules! scene {
     };
 }
 
+mod authorization;
 mod client;
 mod contract;
 mod deadline;

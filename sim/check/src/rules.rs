@@ -2,8 +2,8 @@
 
 use crate::rule::*;
 use crate::{
-    client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, share, throttling,
-    transactions, wire,
+    authorization, client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, share,
+    throttling, transactions, wire,
 };
 
 /// What callers select a rule by.
@@ -239,4 +239,5 @@ rules! {
     share_consumers: share::consumers::ShareConsumers,
     share_processing: share::processing::ShareProcessing,
     share_outcomes: share::outcomes::ShareOutcomes,
+    access_decisions: authorization::AccessDecisions,
 }

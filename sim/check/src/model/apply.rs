@@ -48,6 +48,7 @@ impl Model {
             Event::BrokerConfigured(fact) => quorum
                 .repeated(fact.offset, fact)
                 .unwrap_or_else(|| self.configure_broker(fact)),
+            Event::AclChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
             Event::QuotaChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
             Event::GroupConfigured(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
                 let default = self.config.group_consumer_session_timeout_ms;

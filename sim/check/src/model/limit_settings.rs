@@ -14,6 +14,8 @@ pub(crate) struct Quota {
     pub rate: u64,
     /// Whether the other client ids of its user count against the same measurement.
     pub is_per_user: bool,
+    /// Whether the other users of its client id do.
+    pub is_per_client_id: bool,
 }
 
 impl Quotas {
@@ -27,7 +29,11 @@ impl Quotas {
                     client_id,
                 };
                 if let Some(rate) = self.0.get(&entity).and_then(|rates| rates.get(kind)) {
-                    return Some(Quota { rate, is_per_user });
+                    return Some(Quota {
+                        rate,
+                        is_per_user,
+                        is_per_client_id: user.is_none(),
+                    });
                 }
             }
         }

@@ -20,7 +20,7 @@ pub(crate) mod groups;
 pub(crate) mod keys;
 mod late_expansion;
 pub(crate) mod ledger;
-mod limit_settings;
+pub(crate) mod limit_settings;
 mod limits;
 mod losses;
 pub(crate) mod mirror;

@@ -49,6 +49,8 @@ impl Rule for ShareConsumers {
             ShareStep::AcknowledgeEnded(acknowledgements, ErrorCode::None) => {
                 check_success(scene, model, &event.group, acknowledgements);
             }
+            // Its program may start again. If it never gets the ACL, the group does not finish.
+            ShareStep::Failed(error) if error.is_denial() && model.contract.authorizer.is_some() => {}
             ShareStep::Failed(error) => {
                 let ruling = match error {
                     ErrorCode::GroupIdNotFound => model.after_share_group_loss(&event.group, consumer.opened),

@@ -2,6 +2,7 @@
 
 mod allowed;
 mod altered;
+mod authorization;
 mod broken;
 mod clauses;
 mod cluster;

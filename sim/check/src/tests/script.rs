@@ -384,6 +384,7 @@ pub fn scenario(contract: Contract) -> Scenario {
     Scenario {
         security: None,
         groups: Vec::new(),
+        authorizer: None,
         time: None,
         origin: None,
         directory: None,

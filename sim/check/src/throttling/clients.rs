@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{ANONYMOUS, ClientIdentity, QuotaKind, millis};
+use broker_core::config::{ClientIdentity, QuotaKind, millis};
 use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
@@ -11,6 +11,7 @@ use broker_core::types::NodeId;
 use super::{Counted, ROUNDING, Usage, Windows, time_for};
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::Link;
+use crate::model::limit_settings::Quota;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Append, Model, ReplicaRef, Scene, sizes};
 use crate::rule::{Rule, Tier, violation};
@@ -46,16 +47,16 @@ pub(crate) struct ThrottleTimes {
     /// The clients that have connected. Their requests may outlive their processes, whose settings the model forgets.
     clients: SortedMap<NodeId, Client>,
     /// By broker, kind and client id.
-    usage: SortedMap<(NodeId, QuotaKind, String), Usage>,
+    usage: SortedMap<(NodeId, QuotaKind, ClientIdentity), Usage>,
     /// The last response of each since the last tick. They are checked then, since the checks may see a response before
     /// the change of a quota that preceded it.
-    latest: SortedMap<(NodeId, QuotaKind, String), Sample>,
+    latest: SortedMap<(NodeId, QuotaKind, ClientIdentity), Sample>,
     /// The brokers that got requests with acks=0. Nothing shows when they read those.
     has_unanswered: SortedSet<NodeId>,
     /// By number, the connections whose broker has read a request under a quota and not responded yet.
     serving: SortedMap<usize, Link>,
     /// The sizes or byte limits of those requests whose connections have closed, while a measurement may have them.
-    abandoned: SortedMap<(NodeId, QuotaKind, String), Vec<u64>>,
+    abandoned: SortedMap<(NodeId, QuotaKind, ClientIdentity), Vec<u64>>,
     /// A throttled fetch may have read any batch, even one that only a deposed leader has.
     largest_batch: u64,
 }
@@ -72,7 +73,7 @@ struct Sample {
 const PARTITION_OVERHEAD: u64 = 256;
 
 struct Client {
-    id: String,
+    id: ClientIdentity,
     request_timeout: Duration,
 }
 
@@ -92,7 +93,10 @@ impl Client {
             )
         };
         Some(Client {
-            id: id.to_owned(),
+            id: ClientIdentity {
+                user: model.contract.user_of(node).to_owned(),
+                client_id: id.to_owned(),
+            },
             request_timeout: millis(timeout_ms),
         })
     }
@@ -203,6 +207,11 @@ impl ThrottleTimes {
     fn count(&mut self, scene: &Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (link, now, delay) = (exchange.link, scene.at.time, response.throttle_time());
         let (kind, from, bytes) = match (&exchange.asked, response) {
+            // Only the batches that were allowed count, and their size is not known.
+            (_, Response::Produce(body)) if body.partitions.iter().any(|result| result.error.is_denial()) => {
+                self.has_unanswered.insert(link.server);
+                return;
+            }
             (Asked::Produce { size, .. }, _) => (QuotaKind::Produce, exchange.turn, *size),
             (Asked::Fetch(fetch), Response::Fetch(body)) if fetch.is_of_consumer && body.error.is_ok() => {
                 let batches = body.partitions.iter().flat_map(|answer| &answer.records);
@@ -253,27 +262,29 @@ impl ThrottleTimes {
         scene: &mut Scene<'_>,
         model: &Model,
         windows: Windows,
-        key: &(NodeId, QuotaKind, String),
+        key: &(NodeId, QuotaKind, ClientIdentity),
         sample: &Sample,
     ) -> Option<()> {
-        let (&(broker, kind, ref client_id), &Sample { counted, delay, .. }) = (key, sample);
+        let (&(broker, kind, ref identity), &Sample { counted, delay, .. }) = (key, sample);
         let applied = model
             .limits
             .of(scene, broker)
             .filter(|applied| applied.quotas_since < counted.from)?;
-        let quota_of = |client_id: &str| {
-            let (user, client_id) = (ANONYMOUS.to_owned(), client_id.to_owned());
-            applied.quotas.of(&ClientIdentity { user, client_id }, kind)
-        };
-        let quota = quota_of(client_id)?;
+        let quota_of = |identity: &ClientIdentity| applied.quotas.of(identity, kind);
+        let quota = quota_of(identity)?;
         // Before the last change, another client may have shared the measurement.
-        let may_share = |other: &str| other == client_id || quota.is_per_user;
+        let may_share = |other: &ClientIdentity| {
+            (other.client_id == identity.client_id || quota.is_per_user)
+                && (other.user == identity.user || quota.is_per_client_id)
+        };
+        let is_alike =
+            |other: Quota| (other.is_per_user, other.is_per_client_id) == (quota.is_per_user, quota.is_per_client_id);
         // A Fetch response may have been charged by an estimate, before the disk was read.
         let mut least = if kind == QuotaKind::Produce { counted.bytes } else { 0 };
         let mut most = 0;
         let mut span = windows.shortest();
         for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
-            if other == client_id || quota.is_per_user && quota_of(other).is_some_and(|other| other.is_per_user) {
+            if may_share(other) && quota_of(other).is_some_and(is_alike) {
                 let certain = usage.at_least(scene, broker, windows, applied.quotas_since, counted);
                 least += certain.bytes;
                 span = span.max(certain.span);

@@ -101,6 +101,8 @@ impl Producer {
         let has_cause = match error {
             _ if is_fencing(error) => id.is_some_and(is_fenced),
             E::UnknownServerError => id.is_some_and(|id| model.has_reached_last_epoch(id, since.time)),
+            // The authorizer's decisions have a rule of their own.
+            _ if error.is_denial() => model.contract.authorizer.is_some(),
             // Its group has said so.
             E::FencedInstanceId => true,
             _ => false,

@@ -151,9 +151,13 @@ fn allowed_wait(
             | A::AlterPartitionReassignments
             | A::ListPartitionReassignments
             | A::UnregisterBroker
-            | A::AlterClientQuotas,
+            | A::AlterClientQuotas
+            | A::CreateAcls
+            | A::DeleteAcls
+            | A::Envelope,
             _,
-        ) => (!is_controller && !connections.awaits(server, api)).then_some(FORWARDING_TIMEOUT),
+        ) => (!is_controller && !connections.awaits(server, api) && !connections.awaits(server, A::Envelope))
+            .then_some(FORWARDING_TIMEOUT),
         (A::InitProducerId, _) if connections.awaits(server, A::AllocateProducerIds) => Some(ALLOCATION_TIMEOUT),
         _ => Some(Duration::ZERO),
     }

@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 65] = [
+pub const CAUGHT: [Caught; 68] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -86,6 +86,9 @@ pub const CAUGHT: [Caught; 65] = [
     caught("reassignment-shrinks-isr", Check::R16),
     caught("cancel-keeps-log", Check::StrayReplica),
     caught("reassignment-hides-epoch", Check::WrongAnswer),
+    caught("acl-prefix-hidden", Check::WrongAuthorization),
+    caught("allow-everyone-despite-acls", Check::WrongAuthorization),
+    caught("serves-before-acls", Check::WrongAuthorization),
 ];
 
 const fn caught(quirk: &'static str, by: Check) -> Caught {

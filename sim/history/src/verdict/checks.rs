@@ -227,6 +227,8 @@ checks! {
         is known to have processed it";
     MissingDeadLetter = "missing-dead-letter", Records: "a share group with a dead-letter topic archived a rejected or exhausted \
         record without a dead letter";
+    WrongAuthorization = "wrong-authorization", Times: "a node allowed or denied an operation against its ACLs, or decided \
+        before it had loaded them";
 }
 
 impl Check {

@@ -79,6 +79,7 @@ pub fn way_out_of(error: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::InvalidTimestamp => "correct the producer's clock, or widen the topic's timestamp limits",
         ErrorCode::UnknownTopicOrPartition => "create the topic, or send to one that exists",
+        _ if error.is_denial() => "give its user the ACL; `trial acls` prints those that the run needed",
         _ => return None,
     })
 }
@@ -125,6 +126,7 @@ pub fn cause_of(error: ErrorCode) -> Option<&'static str> {
         E::UnreleasedInstanceId => "another member still holds its group.instance.id",
         E::GroupMaxSizeReached => "the group has reached group.max.size",
         E::InconsistentGroupProtocol => "it has no assignor in common with the other members",
+        _ if error.is_denial() => "the ACLs do not allow it",
         _ => return None,
     })
 }

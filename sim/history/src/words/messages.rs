@@ -152,6 +152,7 @@ impl Words<'_> {
                 format!("topic {} to {}", body.topic, counted(body.count.into(), "partition"))
             }
             Request::DescribeConfigs(body) => config_resource(body.resource, &body.topic),
+            Request::Envelope(body) => format!("{:?} of user {}", body.request.api_key(), body.user),
             Request::AlterClientQuotas(body) => format!("quotas of {}", body.entity),
             Request::IncrementalAlterConfigs(body) => {
                 format!(

@@ -217,6 +217,7 @@ impl Model {
                 group.refused.remove(&node);
                 group.work.entry(node).or_default().since = None;
             }
+            ShareStep::Failed(error) if error.is_denial() => {}
             ShareStep::Failed(_) => _ = group.refused.insert(node),
             ShareStep::Polled(records) => {
                 for polled in records

@@ -223,10 +223,12 @@ fn is_of_operations(kind: &str) -> bool {
     .contains(&kind)
 }
 
-/// These events matter in too few trials of a swarm, so `throttling` and `omissions` alter them instead. Only real admin
-/// clients configure groups.
+/// These events matter in too few trials of a swarm, so `throttling`, `authorization` and `omissions` alter them
+/// instead. Only real admin clients configure groups.
 fn is_of_settings(kind: &str) -> bool {
-    kind.ends_with("Configured") || kind.ends_with("Throttled") || kind == "QuotaChanged"
+    kind.ends_with("Configured")
+        || kind.ends_with("Throttled")
+        || ["QuotaChanged", "AclChanged", "AccessDecided"].contains(&kind)
 }
 
 /// Trying every kind of event takes minutes, so only CI does.

@@ -1,0 +1,56 @@
+//! A trial whose authorizer is right, seen as if it had other ACLs or had decided otherwise.
+
+use broker_core::trace::Event;
+use broker_core::types::acl::{Acl, Operation, PatternType, Permission};
+
+use super::altered::Altered;
+use super::omissions::assert_found;
+use crate::verdict::Check;
+
+/// The checks that these tests see violated.
+pub(super) const BROKEN: [Check; 1] = [Check::WrongAuthorization];
+
+const SCENARIO: &str = r#"duration = "4s"
+cluster.brokers = 1
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }]
+consumers = [{ name = "audit", topic = "orders" }]
+faults = [{ at = "2s", for = "1s", revoke_acl = { user = "shop", allow = ["Write"], topic = "ord", prefixed = true } }]
+authorizer.super_users = ["audit"]
+authorizer.acls = [{ user = "shop", allow = ["Write"], topic = "ord", prefixed = true }]"#;
+
+fn change(event: &mut Event, alter: fn(&mut Acl)) {
+    if let Event::AclChanged(fact) = event {
+        alter(&mut fact.acl);
+    }
+}
+
+#[test]
+fn each_decision_follows_from_the_acls_of_its_node() {
+    let too_lax: [fn(&mut Event); 5] = [
+        |event| change(event, |acl| acl.permission = Permission::Deny),
+        |event| change(event, |acl| acl.pattern_type = PatternType::Literal),
+        |event| change(event, |acl| acl.operation = Operation::Read),
+        |event| change(event, |acl| acl.principal = "Team:shop".into()),
+        |event| {
+            if let Event::AccessDecided(decision) = event {
+                decision.is_allowed |= decision.operation == Operation::Write;
+            }
+        },
+    ];
+    let too_strict: [fn(&mut Event); 2] = [
+        |event| {
+            if let Event::AclChanged(fact) = event {
+                fact.exists = true;
+            }
+        },
+        |event| {
+            if let Event::AccessDecided(decision) = event {
+                decision.is_allowed &= decision.user != "audit";
+            }
+        },
+    ];
+    let mut rows = Vec::from(too_lax.map(|alter| (Altered::Facts(alter), "allowed against the ACLs")));
+    rows.extend(too_strict.map(|alter| (Altered::Facts(alter), "denied against the ACLs")));
+    assert_found(SCENARIO, &rows);
+}
