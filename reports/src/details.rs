@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::numbers::{counted, decimal, short, size, thousands};
+use crate::permissions::Permissions;
 
 /// Said of a trial in which no client could have been wronged.
 pub const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
@@ -33,6 +34,9 @@ pub struct Details {
     /// The known weaknesses of Kafka that explain findings, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub weaknesses: BTreeMap<String, WeaknessCount>,
+    /// What users asked an authorizer for.
+    #[serde(skip_serializing_if = "Permissions::is_empty")]
+    pub permissions: Permissions,
 }
 
 /// How often a known weakness of Kafka showed.
@@ -111,6 +115,7 @@ impl Details {
         add_errors(&mut self.failed_sends, other.failed_sends);
         add_errors(&mut self.unknown_sends, other.unknown_sends);
         add_errors(&mut self.failed_commits, other.failed_commits);
+        self.permissions.merge(other.permissions);
         for (topic, batches) in other.compression {
             self.compression.entry(topic).or_default().merge(batches);
         }
@@ -134,7 +139,7 @@ impl Details {
         })
     }
 
-    /// One line for each weakness of Kafka, each error with its cause, and each compressed topic.
+    /// One line for each weakness of Kafka, each error with its cause, each refused permission, and each compressed topic.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let kinds = [
@@ -153,7 +158,11 @@ impl Details {
             })
         });
         let compression = self.compression.iter().map(|(topic, batches)| batches.line(topic));
-        self.weakness_lines().chain(errors).chain(compression).collect()
+        self.weakness_lines()
+            .chain(errors)
+            .chain(self.permissions.refusal_lines())
+            .chain(compression)
+            .collect()
     }
 }
 

@@ -30,6 +30,7 @@ pub mod escape;
 pub mod faults;
 pub mod latency;
 pub mod numbers;
+pub mod permissions;
 #[cfg(feature = "plots")]
 pub mod plot;
 pub mod record;

@@ -4,6 +4,7 @@
 //! the sweep engine of `sim-engine`. `search` chooses the cases of a hunt.
 #![forbid(unsafe_code)]
 
+mod acls;
 mod args;
 mod backend;
 mod capacity;
@@ -128,6 +129,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
             filters,
         } => catalogue::list(&args::places(paths, *shipped), filters),
         Verb::Report(args) => report::report(args),
+        Verb::Acls { folder } => acls::acls(folder),
         Verb::Merge(args) => merge::merge(args, &host),
         Verb::Completions { shell } => {
             clap_complete::generate(*shell, &mut CommandLine::command(), "trial", &mut std::io::stdout());

@@ -32,11 +32,13 @@ fn install(place: &Place, tool: &str, script: &str) {
 
 fn what_cannot_carry_over_is_named(place: &Place) {
     let faults = r#"faults = [{ at = "5s", for = "1s", power_loss = "broker 1" }]
+        authorizer.acls = [{ user = "*", allow = ["All"], topic = "*" }]
         nemesis.weights = { slow_disk = 1 }"#;
     place.scenario("shop", "passes", faults);
     refused(place, "--kafka 4.4.0 --quirk truncate-to-high-watermark")
         .prints("the fault `power_loss`")
         .prints("the fault `slow_disk`")
+        .prints("`[authorizer]` needs")
         .prints("the quirk `truncate-to-high-watermark`");
 }
 

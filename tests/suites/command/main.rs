@@ -11,6 +11,7 @@ macro_rules! tests {
     };
 }
 
+mod acls;
 mod capacity;
 mod catalogue;
 mod ci;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
         traces::TESTS,
         endings::TESTS,
         catalogue::TESTS,
+        acls::TESTS,
         capacity::TESTS,
         selection::TESTS,
         ci::TESTS,

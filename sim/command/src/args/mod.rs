@@ -131,6 +131,12 @@ pub enum Verb {
     Merge(MergeArgs),
     /// Regenerate the HTML reports of a stored run, and export its metrics and events
     Report(ReportArgs),
+    /// Print the least ACLs that the programs of a stored run needed
+    Acls {
+        /// The folder of a run whose scenario has an `authorizer`
+        #[arg(default_value = "trial-runs/latest")]
+        folder: PathBuf,
+    },
     /// Check whether this machine can run real programs in virtual time, and say how to fix what is missing
     Doctor {
         /// Print one JSON object to stdout; all else goes to stderr

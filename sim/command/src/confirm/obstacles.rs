@@ -29,6 +29,7 @@ pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
     let config = &case.cluster.config;
     let settings = [
         (case.security.is_some(), "[security]", NEEDS_LOGINS),
+        (case.authorizer.is_some(), "[authorizer]", NEEDS_LOGINS),
         (case.cluster.hardware.disk_size.is_some(), "disk_size", NEEDS_DISK),
         (
             config.kraft_version > 0,
@@ -65,7 +66,7 @@ fn fault_obstacle(name: &str) -> Option<&'static str> {
     match name {
         "power_loss" | "slow_disk" | "stuck_disk" | "disk_full" | "disk_error" | "bit_rot" => Some(NEEDS_DISK),
         "omit_topic" => Some("changes a broker's responses"),
-        "revoke" => Some(NEEDS_LOGINS),
+        "revoke" | "revoke_acl" => Some(NEEDS_LOGINS),
         _ => None,
     }
 }

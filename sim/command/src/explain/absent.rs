@@ -66,10 +66,6 @@ pub const ABSENT: &[Absent] = &[
         consequence: "a trial has one cluster and no connectors",
     },
     Absent {
-        names: &["authorization", "acls"],
-        consequence: "every request of an authenticated client is authorized",
-    },
-    Absent {
         names: &["SCRAM credential management", "AlterUserScramCredentials"],
         consequence: "users come from `[security]`; admin clients cannot list or change their credentials",
     },

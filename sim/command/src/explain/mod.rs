@@ -69,6 +69,12 @@ fn explanation(name: &str) -> Result<String, String> {
     if SECURITY_TERMS.iter().any(|term| term.eq_ignore_ascii_case(name)) {
         texts.extend(keys::named("security"));
     }
+    if ["authorization", "acl"]
+        .iter()
+        .any(|term| term.eq_ignore_ascii_case(name))
+    {
+        texts.extend(keys::named("authorizer"));
+    }
     texts.extend(settings::named(name));
     texts.extend(meanings::of(name));
     if matches!(name, "absent" | "limits") {

@@ -28,7 +28,7 @@ const AMOUNTS: [&str; 9] = [
 const MOMENTS: [&str; 4] = ["at", "start", "stop", "warm_up"];
 
 /// The keys that say what is tested, and what counts as a failure. Changing them would make one up.
-const JUDGING: [&str; 12] = [
+const JUDGING: [&str; 13] = [
     "settle",
     "expect",
     "forbid",
@@ -41,6 +41,7 @@ const JUDGING: [&str; 12] = [
     "command",
     "wall_clock",
     "security",
+    "authorizer",
 ];
 
 /// Shorter pauses between two moments are left as they are.

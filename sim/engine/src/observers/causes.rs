@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::protocol::{ErrorCode, RecordBatch};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, ReplicaRole};
+use broker_core::types::acl::Need;
 use broker_core::types::{Compression, NodeId, TopicId, TopicName};
 use bytes::Bytes;
 use reports::details::{Batches, Details, ErrorCount, Errors};
+use reports::permissions::Permissions;
 
 use crate::history::{At, Entry, Observer, SendFailed, SendUnknown, Uid, What};
 use crate::scenario::Scenario;
@@ -23,6 +25,7 @@ pub(crate) struct Causes {
     /// The sends that were open when their producer's process ended.
     abandoned_sends: u64,
     failed_commits: BTreeMap<ErrorCode, u64>,
+    permissions: Permissions,
     topics: SortedMap<TopicId, TopicName>,
     sent: SortedMap<TopicName, Volume>,
     appended: SortedMap<TopicId, Appended>,
@@ -51,6 +54,15 @@ impl Observer for Causes {
     fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
         match event {
             Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),
+            Event::AccessDecided(decision) if decision.need != Need::Optional => {
+                let resource = (decision.resource_type.name(), &*decision.name);
+                self.permissions.add(
+                    &decision.user,
+                    decision.operation.name(),
+                    resource,
+                    decision.is_refusal(),
+                );
+            }
             // The probe does not compress, and writes when the load is over.
             Event::Appended(appended) if !self.probes.is_empty() && appended.batch.compression() == 0 => {}
             Event::Appended(appended) if appended.role == ReplicaRole::Leader => {
@@ -113,6 +125,7 @@ impl Causes {
             unknown_sends,
             failed_commits: errors(&self.failed_commits),
             compression: self.compression(),
+            permissions: self.permissions.clone(),
             ..Details::default()
         }
     }

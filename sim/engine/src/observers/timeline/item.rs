@@ -69,6 +69,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::IsrProposalRejected(_)
         | Event::HeartbeatRefused(_)
         | Event::CommitRefused(_) => Kind::Error,
+        Event::AccessDecided(fact) if fact.is_refusal() => Kind::Record,
         Event::BecameLeader(_) | Event::BecameFollower(_) | Event::QuorumRoleChanged(_) | Event::VoteGranted(_) => {
             Kind::Election
         }
@@ -109,6 +110,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::GroupConfigured(_)
         | Event::GroupOverridesChanged(_)
         | Event::QuotaChanged(_)
+        | Event::AclChanged(_)
         | Event::TopicDeleted(_)
         | Event::PartitionChanged(_)
         | Event::PartitionReassigning(_)
@@ -133,6 +135,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::LastStableOffsetChanged(_)
         | Event::VoteStored(_)
         | Event::ReplicaThrottled(_)
+        | Event::AccessDecided(_)
         | Event::Branch(_) => Kind::Replication,
     })
 }
@@ -180,6 +183,7 @@ pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
         Event::BrokerConfigured(fact) => Some(fact.offset),
         Event::GroupConfigured(fact) => Some(fact.offset),
         Event::GroupOverridesChanged(fact) => Some(fact.offset),
+        Event::AclChanged(fact) => Some(fact.offset),
         Event::QuotaChanged(fact) => Some(fact.offset),
         Event::TopicDeleted(fact) => Some(fact.offset),
         Event::PartitionChanged(fact) => Some(fact.offset),

@@ -1,0 +1,59 @@
+//! `trial acls`, and what a run says of refused requests.
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    the_printed_acls_suffice_and_each_is_needed,
+    a_run_without_an_authorizer_has_no_acls,
+];
+
+const SHOP: &str = r#"duration = "4s"
+settle = "8s"
+seeds = "0..1"
+topics = [{ name = "orders" }, { name = "invoices" }, { name = "unused" }]
+producers = [{ name = "checkout", topic = "orders", rate = 5 }]
+cluster.config = { "group.initial.rebalance.delay.ms" = 0, "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+
+[[workers]]
+name = "billing"
+topics = ["orders"]
+program = "transform"
+output_topic = "invoices"
+producer = { "transactional.id" = "billing" }
+commit = "transaction"
+transactions = { duration = "500ms" }
+"#;
+
+const LEAST: &str = r#"[authorizer]
+acls = [
+    { user = "billing", allow = ["Write"], topic = "invoices" },
+    { user = "billing", allow = ["Read"], topic = "orders" },
+    { user = "billing", allow = ["Read"], group = "billing" },
+    { user = "billing", allow = ["Write"], transactional_id = "billing-1" },
+    { user = "checkout", allow = ["Write"], topic = "orders" },
+]
+"#;
+
+fn the_printed_acls_suffice_and_each_is_needed(place: &Place) {
+    let run = |authorizer: &str| {
+        place.write("shop.toml", &format!("{SHOP}{authorizer}"));
+        place.real("run shop.toml")
+    };
+    run("[authorizer]\nallow_everyone_if_no_acl_found = true").ended(0);
+    assert_eq!(place.real("acls").ended(0).out, LEAST);
+
+    let sufficient = run(LEAST).ended(0);
+    assert!(!sufficient.out.contains("was refused"), "{}", sufficient.out);
+    for entry in LEAST.lines().filter(|line| line.contains("user")) {
+        let lacking = run(&LEAST.replace(entry, ""));
+        assert_ne!(lacking.prints("was refused").exit, 0, "{entry} is not needed");
+    }
+}
+
+fn a_run_without_an_authorizer_has_no_acls(place: &Place) {
+    place.real("acls").ended(64).prints("name the folder of a run");
+    place.write("shop.toml", SHOP);
+    place.real("run shop.toml").ended(0);
+    place.real("acls").ended(4).prints("allow_everyone_if_no_acl_found");
+}
