@@ -9,14 +9,14 @@ use proptest::prelude::*;
 
 use super::consumer::ConsumerGroupMetadata;
 use super::producer::ProducerRecord;
-use super::share::ShareConsumer;
+use super::share::{ShareConsumer, ShareNotice};
 use super::{Consumer, Producer};
 use crate::config::{AcksSetting, AutoOffsetReset, ConsumerConfig, GroupProtocol, ProducerConfig};
 use crate::machine::{CloseReason, ConnectionId, Input, Instant, Machine, Now, Output, ReplyTo, RequestId};
 use crate::protocol::arbitrary::Arbitrary;
-use crate::protocol::{OffsetAndMetadata, Request};
+use crate::protocol::{ErrorCode, MetadataPartition, MetadataTopic, OffsetAndMetadata, Request, Response};
 use crate::random::Random;
-use crate::types::{NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 const STEPS: usize = 400;
 /// The topics that answers know.
@@ -123,10 +123,43 @@ impl<M: Machine> Client<M> {
     }
 }
 
+/// The response that lets a share consumer get as far as fetching, which arbitrary ones hardly ever do.
+fn helpful_response(request: &Request) -> Option<Response> {
+    let mut response = request.error_response(ErrorCode::None);
+    match &mut response {
+        Response::ApiVersions(_) => {}
+        Response::FindCoordinator(body) => body.coordinator = super::two_brokers().pop(),
+        Response::ShareGroupHeartbeat(body) => {
+            body.heartbeat_interval = Duration::from_secs(60);
+            body.assignment = Some(vec![TopicPartition::new(TOPICS[0], 0)]);
+        }
+        Response::Metadata(body) => {
+            body.brokers = super::two_brokers();
+            body.topics = vec![MetadataTopic {
+                name: "orders".into(),
+                id: Some(TOPICS[0]),
+                error: ErrorCode::None,
+                partitions: vec![MetadataPartition {
+                    index: PartitionIndex(0),
+                    error: ErrorCode::None,
+                    leader: Some(NodeId(1)),
+                    leader_epoch: LeaderEpoch(0),
+                    replicas: Vec::new(),
+                    isr: Vec::new(),
+                    elr: Vec::new(),
+                    last_known_leader: None,
+                }],
+            }];
+        }
+        _ => return None,
+    }
+    Some(response)
+}
+
 #[test]
-fn a_share_consumer_takes_any_response_and_closes() {
-    let mut fetches = 0;
-    for seed in 0..40 {
+fn a_share_consumer_ends_every_acknowledgement_whatever_the_responses() {
+    let mut acknowledged = 0;
+    for seed in 0..100 {
         let mut random = Random::new(seed, "answers");
         let config = ConsumerConfig::default();
         let consumer = ShareConsumer::new(
@@ -139,22 +172,40 @@ fn a_share_consumer_takes_any_response_and_closes() {
         client.machine.subscribe(client.now(), vec!["orders".into()]);
         for _ in 0..STEPS {
             match random.below(10) {
-                0 => _ = client.machine.begin_poll(client.now()),
-                1 => client.machine.commit_sync(client.now()),
-                _ => client.step(&mut random),
+                0..=1 => _ = client.machine.begin_poll(client.now()),
+                2 => client.machine.commit_sync(client.now()),
+                3 => client.step(&mut random),
+                _ => client.now = client.now + Duration::from_millis(50),
+            }
+            client.handle(Input::Wake);
+            if let Some(connection) = client.opened.pop() {
+                client.handle(Input::Connected { connection });
+            } else if let Some((connection, id, request)) = client.asked.pop() {
+                let body =
+                    helpful_response(&request).unwrap_or_else(|| Arbitrary(&mut random, &TOPICS).response(&request));
+                client.handle(Input::Response { connection, id, body });
             }
         }
         client.machine.close(client.now());
         client.now = client.now + Duration::from_secs(30);
         client.handle(Input::Wake);
-        assert!(client.machine.is_closed() && client.machine.commit_result().is_some());
-        fetches += client
-            .asked
-            .iter()
-            .filter(|(.., request)| matches!(request, Request::ShareFetch(_)))
-            .count();
+        assert!(client.machine.is_closed());
+        let mut open = Vec::new();
+        while let Some(notice) = client.machine.next_notice() {
+            match notice {
+                ShareNotice::Acknowledged(partition, offsets) => {
+                    acknowledged += offsets.len();
+                    open.extend(offsets.into_iter().map(|offset| (partition, offset)));
+                }
+                ShareNotice::Completed(partition, offsets, _) => {
+                    open.retain(|(known, offset)| *known != partition || !offsets.contains(offset));
+                }
+                ShareNotice::GroupFailed(_) => {}
+            }
+        }
+        assert_eq!(open, [], "seed {seed}");
     }
-    assert!(fetches > 0);
+    assert!(acknowledged > 100, "{acknowledged}");
 }
 
 fn produce(seed: u64, transactional_id: Option<&str>) {

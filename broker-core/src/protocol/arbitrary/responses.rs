@@ -202,6 +202,52 @@ impl Arbitrary<'_> {
                 assignment: self.some(|draw| draw.list(Self::partition)),
             }
             .into(),
+            Request::ShareFetch(body) => {
+                let mut asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
+                asked.push(self.partition());
+                let partitions = self.about(&asked, |draw, partition| {
+                    let records = draw.list(Self::batch);
+                    let mut ranges: Vec<_> = records
+                        .iter()
+                        .map(|batch| (batch.base_offset(), batch.last_offset()))
+                        .collect();
+                    ranges.extend(draw.list(|draw| (draw.offset(), draw.offset())));
+                    let acquired = ranges.into_iter().map(|(first_offset, last_offset)| AcquiredRecords {
+                        first_offset,
+                        last_offset,
+                        delivery_count: 1,
+                    });
+                    ShareFetchPartitionResponse {
+                        partition,
+                        error: draw.error(),
+                        acknowledge_error: draw.error(),
+                        current_leader: draw.some(Self::leader),
+                        records,
+                        acquired: acquired.collect(),
+                    }
+                });
+                ShareFetchResponse {
+                    throttle_time_ms: 0,
+                    error: self.error(),
+                    acquisition_lock_timeout_ms: 0,
+                    partitions,
+                }
+                .into()
+            }
+            Request::ShareAcknowledge(body) => {
+                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
+                let partitions = self.about(&asked, |draw, partition| ShareAcknowledgePartitionResponse {
+                    partition,
+                    error: draw.error(),
+                    current_leader: draw.some(Self::leader),
+                });
+                ShareAcknowledgeResponse {
+                    error: self.error(),
+                    acquisition_lock_timeout_ms: 0,
+                    partitions,
+                }
+                .into()
+            }
             Request::EndTxn(_) => EndTxnResponse {
                 error: self.error(),
                 producer_id: self.producer_id(),
