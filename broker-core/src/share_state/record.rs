@@ -163,3 +163,64 @@ fn decode_value(mut bytes: &[u8], is_snapshot: bool) -> Option<StateRecord> {
         None => StateRecord::Update(epoch, state),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+
+    use super::*;
+
+    fn from_base64(text: &str) -> Bytes {
+        let mut buffer = [0; 128];
+        let length = STANDARD.decode_slice(text, &mut buffer).unwrap();
+        Bytes::copy_from_slice(&buffer[..length])
+    }
+
+    /// The bytes are from `ShareCoordinatorRecordSerde` of Kafka 4.4.0.
+    #[test]
+    fn records_have_kafkas_bytes() {
+        let key = (GroupId::from("g"), TopicPartition::new(TopicId(100), 1));
+        let batch = StateBatch {
+            first_offset: Offset(8),
+            last_offset: Offset(12),
+            state: RecordState::Archived,
+            delivery_count: 9,
+        };
+        let state = |state_epoch| ShareState {
+            state_epoch: StateEpoch(state_epoch),
+            leader_epoch: LeaderEpoch(3),
+            start_offset: Some(Offset(4)),
+            delivery_complete_count: Some(5),
+            batches: [batch].into(),
+        };
+        let stamp = Stamp {
+            epoch: 1,
+            created: Timestamp(6),
+            written: Timestamp(7),
+        };
+        for (record, key_text, value_text) in [
+            (
+                StateRecord::Snapshot(stamp, state(2)),
+                "AAAAAWcAAAAAAAAAAAAAAAAAAABkAAAAAQ==",
+                "AAAAAAABAAAAAgAAAAMAAAAAAAAABAAAAAAAAAAGAAAAAAAAAAcCAAAAAAAAAAgAAAAAAAAADAQACQABAAQAAAAF",
+            ),
+            (
+                StateRecord::Update(1, state(0)),
+                "AAEAAWcAAAAAAAAAAAAAAAAAAABkAAAAAQ==",
+                "AAAAAAABAAAAAwAAAAAAAAAEAgAAAAAAAAAIAAAAAAAAAAwEAAkAAQAEAAAABQ==",
+            ),
+        ] {
+            let key_bytes = from_base64(key_text);
+            let value = from_base64(value_text);
+            assert_eq!(record.encode(&key), Some((key_bytes.clone(), Some(value.clone()))));
+            assert_eq!(
+                StateRecord::decode(&key_bytes, Some(&value)),
+                Some((key.clone(), record))
+            );
+            for length in 0..value.len() {
+                assert_eq!(StateRecord::decode(&key_bytes, Some(&value[..length])), None);
+            }
+        }
+    }
+}
