@@ -191,9 +191,11 @@ impl Subject {
 fn topics<'a>(scenario: &'a Scenario, plan: &'a FaultPlan) -> Vec<(&'a str, u32)> {
     let offsets = scenario.cluster.config.offsets_topic_num_partitions;
     let transactions = scenario.cluster.config.transaction_state_log_num_partitions;
+    let share_state = scenario.cluster.config.share_coordinator_state_topic_num_partitions;
     let internal = [
         (TopicName::CONSUMER_OFFSETS, offsets),
         (TopicName::TRANSACTION_STATE, transactions),
+        (TopicName::SHARE_GROUP_STATE, share_state),
         (CLUSTER_METADATA, 1),
     ];
     let declared = scenario

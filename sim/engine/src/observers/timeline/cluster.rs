@@ -142,6 +142,8 @@ impl Cluster<'_> {
             Event::GroupChanged(fact) => &fact.group,
             Event::MemberChanged(fact) => &fact.group,
             Event::MemberRemoved(fact) => &fact.group,
+            Event::ShareMemberChanged(fact) => &fact.group,
+            Event::ShareMemberRemoved(fact) => &fact.group,
             _ => return,
         };
         let group = self.groups.entry(id.clone()).or_default();
@@ -155,6 +157,21 @@ impl Cluster<'_> {
                 group.members.insert(fact.member.clone(), partitions.collect());
             }
             Event::MemberRemoved(fact) => drop(group.members.remove(&fact.member)),
+            Event::ShareMemberChanged(fact) => {
+                let partitions = fact
+                    .assigned
+                    .iter()
+                    .filter_map(|partition| names.partition_index(*partition));
+                group.members.insert(fact.member.clone(), partitions.collect());
+                group.state = "Stable";
+                group.epoch = fact.epoch.0;
+            }
+            Event::ShareMemberRemoved(fact) => {
+                group.members.remove(&fact.member);
+                if group.members.is_empty() {
+                    group.state = "Empty";
+                }
+            }
             _ => {}
         }
         let members = group.members.iter().map(|(member, partitions)| Member {
