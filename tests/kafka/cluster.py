@@ -204,11 +204,13 @@ class Kafka(Cluster):
             self._proxies = Proxies()
             self._cleanup.callback(self._proxies.close)
         self._configure()
-        storage = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(self.folder / "1.properties")]
+        # Only a controller's storage has the features with which the cluster starts.
+        properties = self.folder / f"{self.controllers[0]}.properties"
+        storage = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(properties)]
         formatted = subprocess.run(["java", *LIGHT_JVM, "-cp", CLASS_PATH, *storage], capture_output=True, text=True)
         if formatted.returncode != 0:
             raise RuntimeError(f"failed to format Kafka's storage:\n{formatted.stdout}{formatted.stderr}")
-        self.data(1).rename(self.folder / "data/formatted")
+        self.data(self.controllers[0]).rename(self.folder / "data/formatted")
         self.started = time.monotonic()
         for node in self.nodes:
             self._format(node)
@@ -260,12 +262,12 @@ class Kafka(Cluster):
         return int(reservation.getsockname()[1])
 
     def _format(self, node: int) -> None:
-        """Copies what the storage tool wrote for node 1, which saves starting a JVM."""
+        """Copies what the storage tool wrote for one node, which saves starting a JVM."""
         shutil.rmtree(self.data(node), ignore_errors=True)
         shutil.copytree(self.folder / "data/formatted", self.data(node))
         directory_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         meta = self.data(node) / "meta.properties"
-        text = meta.read_text().replace("node.id=1", f"node.id={node}")
+        text = meta.read_text().replace(f"node.id={self.controllers[0]}", f"node.id={node}")
         meta.write_text(re.sub(r"directory\.id=.*", f"directory.id={directory_id}", text))
 
     def _is_ready(self, admin: AdminClient) -> bool:

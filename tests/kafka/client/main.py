@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import differences
-from cluster import KAFKA_HOME, LIGHT_JVM, OUTPUT, rust_program
+from cluster import KAFKA_HOME, KAFKA_VERSION, KAFKA_VERSIONS, LIGHT_JVM, OUTPUT, rust_program
 from differences import Difference
 from harness import TRIAL
 
@@ -19,6 +19,9 @@ def main() -> int:
     parser.add_argument("--only", action="append", default=[], help="run the situations whose names contain this")
     parser.add_argument("--seed", default="0", help="decides the order of Java's threads, and its jitter")
     flags = parser.parse_args()
+    if KAFKA_VERSIONS[0] != KAFKA_VERSION:
+        print(f"skipped: the model follows the client of {KAFKA_VERSIONS[0]}")
+        return 0
 
     # Without a logging binding the clients log nothing.
     jars = [jar for name in ("kafka-clients", "slf4j-api") for jar in (KAFKA_HOME / "libs").glob(f"{name}-*.jar")]

@@ -87,6 +87,9 @@ def main() -> int:
             continue
         selected = [e for e in selected if e.short or not arguments.short]
         suite = replace(whole, experiments=[e.with_seed(arguments.seed) for e in selected])
+        if whole.versions[0] != KAFKA_VERSION:
+            # Scripts that also run on Kafka 4.1 expect each assignment at once.
+            suite = replace(suite, settings={**suite.settings, "group.consumer.assignment.interval.ms": 0})
         if arguments.stored:
             suite = suite.as_stored()
         if not suite.experiments:

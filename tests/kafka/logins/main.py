@@ -16,7 +16,7 @@ from confluent_kafka.admin._scram import ScramCredentialInfo, ScramMechanism, Us
 
 import differences
 from cases import CASES, DIFFERS, TIMED, Step
-from cluster import OUTPUT, Kafka, listener_list
+from cluster import KAFKA_VERSION, KAFKA_VERSIONS, MODEL_VERSION, OUTPUT, Kafka, listener_list
 from harness import PATIENCE, Server, eventually
 from peer import PASSWORD, Peer
 
@@ -128,7 +128,7 @@ def main() -> int:
         servers = {}
         for name, security in LISTENERS.items():
             scenario = Path(folder, f"{name}.toml")
-            scenario.write_text(f"cluster.brokers = 1\n{security}\n")
+            scenario.write_text(f"cluster.brokers = 1\ncluster.version = '{MODEL_VERSION}'\n{security}\n")
             servers[name] = stack.enter_context(Server(Path(folder, name), scenario))
         ca = servers["mutual"].path("ca")
         valid, foreign = (servers[name].path("credentials") / "billing.pem" for name in ("mutual", "foreign"))
@@ -140,7 +140,7 @@ def main() -> int:
         else:
             with SecureKafka(ca) as cluster:
                 kafka = observe(cluster.listeners, cluster.ca, certificates, set())
-    if flags.record:
+    if flags.record and KAFKA_VERSIONS[0] == KAFKA_VERSION:
         OBSERVED.write_text(json.dumps(kafka, indent=1) + "\n")
     print(f"{len(trial)} cases")
     return differences.report(

@@ -27,6 +27,7 @@ pub(crate) const GROUP_RESOURCE: i8 = 32;
 /// The key types of FindCoordinator.
 pub(crate) const GROUP_KEY: i8 = 0;
 pub(crate) const TRANSACTION_KEY: i8 = 1;
+const SHARE_KEY: i8 = 2;
 
 /// The first and last version of each API, by its key.
 pub type Versions = BTreeMap<i16, (i16, i16)>;
@@ -157,6 +158,9 @@ impl Cluster {
         first.call(7, &kafka::CreateTopicsRequest::default().with_topics(vec![topic]));
         coordinator(&mut first, GROUP_KEY, "");
         coordinator(&mut first, TRANSACTION_KEY, "");
+        if cluster.has_share_groups() {
+            share_coordinator(&mut first);
+        }
         cluster.await_metadata();
         for broker in BROKERS {
             let mut connection = cluster.open(broker);
@@ -182,6 +186,18 @@ impl Cluster {
             (key, (min, max))
         };
         items(&response["api_keys"]).iter().map(api).collect()
+    }
+
+    /// Whether share groups are enabled.
+    #[must_use]
+    pub fn has_share_groups(&self) -> bool {
+        let request = kafka::ApiVersionsRequest::default()
+            .with_client_software_name(text(CLIENT_ID))
+            .with_client_software_version(text("1"));
+        let response = self.open(1).call(4, &request);
+        items(&response["finalized_features"])
+            .iter()
+            .any(|feature| feature["name"] == "share.version")
     }
 
     pub(crate) fn open(&self, broker: i32) -> Connection {
@@ -237,6 +253,17 @@ pub(crate) fn coordinator(connection: &mut Connection, key_type: i8, key: &str) 
         .with_key(text(key));
     wait_for("a coordinator", || {
         let found = connection.call(3, &request);
+        (found["error_code"] == 0).then(|| int(&found["node_id"]))
+    })
+}
+
+/// The state topic has one partition, so any key has the same coordinator.
+pub(crate) fn share_coordinator(connection: &mut Connection) -> i32 {
+    let request = kafka::FindCoordinatorRequest::default()
+        .with_key_type(SHARE_KEY)
+        .with_coordinator_keys(vec![text("group:AAAAAAAAAAAAAAAAAAAAAg:0")]);
+    wait_for("the share coordinator", || {
+        let found = &connection.call(6, &request)["coordinators"][0];
         (found["error_code"] == 0).then(|| int(&found["node_id"]))
     })
 }

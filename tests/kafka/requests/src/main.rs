@@ -26,13 +26,19 @@ struct Arguments {
     /// How many sequences to run.
     #[arg(long, default_value_t = 2_000)]
     sequences: u64,
+    /// How many sequences about share groups to add, if the clusters have them.
+    #[arg(long, default_value_t = 300)]
+    share_sequences: usize,
+    /// The release of Kafka, for the header of a recording.
+    #[arg(long)]
+    release: String,
     /// Run these seeds too, such as those of the last recording.
     #[arg(long, value_delimiter = ',')]
     also: Vec<u64>,
     /// Skip the seeds whose sequences are not about transactions.
     #[arg(long)]
     transactions: bool,
-    /// How many differing sequences to shrink.
+    /// How many differing sequences to shrink. With 0, they are printed whole.
     #[arg(long, default_value_t = 5)]
     shrink: usize,
     /// Write Kafka's responses to a representative subset of the sequences to this file.
@@ -103,7 +109,11 @@ fn main() -> ExitCode {
     let pair = Pair { kafka, trial, versions };
     let seeds = (arguments.first..).filter(|seed| !arguments.transactions || Sequence::has_transactions(*seed));
     let seeds = seeds.take(arguments.sequences as usize).chain(arguments.also);
-    let seeds = Vec::from_iter(BTreeSet::from_iter(seeds));
+    let mut seeds = BTreeSet::from_iter(seeds);
+    if pair.trial.has_share_groups() && !arguments.transactions {
+        seeds.extend((Sequence::FIRST_SHARE_SEED + arguments.first..).take(arguments.share_sequences));
+    }
+    let seeds = Vec::from_iter(seeds);
     let outcomes = in_parallel(&seeds, |seed| (*seed, pair.run(&Sequence::new(*seed))));
 
     let mut tally = Tally::default();
@@ -118,7 +128,7 @@ fn main() -> ExitCode {
         let (seed, outcome, difference) = all[0];
         println!("sequence {seed} (and {} more) differs in {difference}", all.len() - 1);
         // Each attempt to shrink it would wait for the response in vain.
-        if outcome.kafka.iter().any(|exchange| exchange.response == "silent") {
+        if outcome.kafka.iter().any(|exchange| exchange.response == "silent") || arguments.shrink == 0 {
             outcome.print();
         } else if index < arguments.shrink {
             pair.print_shrunk(seed, outcome, field);
@@ -143,7 +153,10 @@ fn main() -> ExitCode {
     );
     if let Some(path) = &arguments.record {
         let all: Vec<_> = outcomes.iter().map(|(seed, of)| (*seed, &of.kafka[..])).collect();
-        if let Err(error) = std::fs::write(path, recording::write(&recording::representatives(&all))) {
+        if let Err(error) = std::fs::write(
+            path,
+            recording::write(&arguments.release, &recording::representatives(&all)),
+        ) {
             eprintln!("failed to write {}: {error}", path.display());
             return ExitCode::FAILURE;
         }

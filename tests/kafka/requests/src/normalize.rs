@@ -11,7 +11,12 @@ use crate::tree::{int, items, string};
 pub(crate) const PLACED: [&str; 3] = ["placed", "placed.x", "placed_x"];
 
 /// Text for people.
-const PROSE: [&str; 3] = ["error_message", "batch_index_error_message", "documentation"];
+const PROSE: [&str; 4] = [
+    "error_message",
+    "acknowledge_error_message",
+    "batch_index_error_message",
+    "documentation",
+];
 /// Lists whose order has a meaning.
 const ORDERED: [&str; 3] = ["replica_nodes", "records", "synonyms"];
 const HOUR: i64 = DAY / 24;

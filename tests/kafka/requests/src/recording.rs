@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::{Exchange, Sequence, Tally};
 
-const HEADER: &str = "# Responses of Apache Kafka 4.1.2, format 1. Written by `tests/kafka/compare --record requests`.";
+/// The end of the first line.
+const HEADER: &str = "format 1. Written by `tests/kafka/compare --record requests`.";
 
 /// What Kafka answered to a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,8 +47,8 @@ pub(crate) fn digest(exchange: &Exchange) -> u32 {
 
 /// The text of a recording. Each sequence is given by its seed, and may end early.
 #[must_use]
-pub fn write(sequences: &[(u64, &[Exchange])]) -> String {
-    let mut text = format!("{HEADER}\n");
+pub fn write(release: &str, sequences: &[(u64, &[Exchange])]) -> String {
+    let mut text = format!("# Responses of Apache Kafka {release}, {HEADER}\n");
     for (seed, exchanges) in sequences {
         let _ = writeln!(
             text,
@@ -67,8 +68,8 @@ pub fn write(sequences: &[(u64, &[Exchange])]) -> String {
 /// The line that is not of this format.
 pub fn read(text: &str) -> Result<Vec<(Sequence, Vec<Observed>)>, String> {
     let mut lines = text.lines().zip(1..);
-    if lines.next() != Some((HEADER, 1)) {
-        return Err(format!("line 1 is not `{HEADER}`"));
+    if !lines.next().is_some_and(|(line, _)| line.ends_with(HEADER)) {
+        return Err(format!("line 1 does not end with `{HEADER}`"));
     }
     let mut sequences: Vec<(Sequence, Vec<Observed>)> = Vec::new();
     for (line, number) in lines {

@@ -23,6 +23,9 @@ pub(crate) const NEIGHBOUR: &str = "group-C#";
 /// Transactional ids with one coordinator. The last is never initialized.
 pub(crate) const TRANSACTIONS: [&str; 3] = ["txn-Aa", "txn-BB", "txn-C#"];
 
+/// Topic configs of Kafka 4.4 that any response with a topic's configs lists.
+const TIERED_CONFIGS: [&str; 2] = ["remote.copy.lag.bytes", "remote.copy.lag.ms"];
+
 /// A request and its response.
 #[derive(Clone, Debug)]
 pub struct Exchange {
@@ -54,6 +57,8 @@ pub(crate) enum To {
     CoordinatorOfEmptyId,
     TransactionCoordinator,
     NotTransactionCoordinator,
+    ShareCoordinator,
+    NotShareCoordinator,
 }
 
 pub(crate) struct Topic {
@@ -71,6 +76,15 @@ pub(crate) struct Member {
     pub assigned: Value,
     /// A JoinGroup that waits for other members, with the index of its exchange.
     pub joining: Option<(Connection, usize)>,
+}
+
+/// A member's share session.
+#[derive(Default)]
+pub(crate) struct ShareSession {
+    /// The epoch of its next request.
+    pub epoch: i32,
+    /// The first and last offset of the ranges that it has yet to acknowledge.
+    pub acquired: Vec<(i64, i64)>,
 }
 
 /// An idempotent producer.
@@ -116,6 +130,9 @@ pub(crate) struct Run<'a> {
     /// The leader and protocol of the last generation.
     pub generation: (String, String),
     pub consumers: Vec<Member>,
+    /// The epoch of the share group's member.
+    pub share_epoch: i32,
+    pub share_sessions: [ShareSession; 2],
 }
 
 impl<'a> Run<'a> {
@@ -144,6 +161,8 @@ impl<'a> Run<'a> {
             classic: Vec::new(),
             generation: Default::default(),
             consumers: Vec::new(),
+            share_epoch: 0,
+            share_sessions: Default::default(),
         }
     }
 
@@ -181,6 +200,8 @@ impl<'a> Run<'a> {
             To::Coordinator => self.coordinator,
             To::NotCoordinator => self.coordinator % BROKERS.len() as i32 + 1,
             To::CoordinatorOfEmptyId => cluster::coordinator(self.connection(To::Broker(1)), GROUP_KEY, ""),
+            To::ShareCoordinator => cluster::share_coordinator(self.connection(To::Broker(1))),
+            To::NotShareCoordinator => self.broker(To::ShareCoordinator) % BROKERS.len() as i32 + 1,
             To::TransactionCoordinator => self.transaction_coordinator,
             To::NotTransactionCoordinator => self.transaction_coordinator % BROKERS.len() as i32 + 1,
         }
@@ -213,7 +234,7 @@ impl<'a> Run<'a> {
             step: self.step,
             request: json!({ "to": format!("{to:?}"), "body": tree::of(request) }),
             response,
-            accepted: Vec::new(),
+            accepted: TIERED_CONFIGS.map(|key| ("tiered-configs", key.to_owned())).into(),
             is_last: false,
         });
     }
@@ -225,6 +246,13 @@ impl<'a> Run<'a> {
     /// Lets a field of the last response differ, for the reason in a row of `docs/kafka.md`.
     pub fn accept(&mut self, row: &'static str, field: &str) {
         self.last().accepted.push((row, field.to_owned()));
+    }
+
+    /// The same on Kafka 4.4 only, which is told by its share APIs.
+    pub fn accept_if_newer(&mut self, row: &'static str, field: &str) {
+        if self.versions.contains_key(&(ApiKey::ShareFetch as i16)) {
+            self.accept(row, field);
+        }
     }
 
     /// Lets the last response differ, and ends the sequence.

@@ -6,13 +6,36 @@ use super::Server;
 use crate::Test;
 use crate::place::Place;
 
-pub const TESTS: &[(&str, Test)] = tests![responses_equal_those_recorded_from_kafka,];
+pub const TESTS: &[(&str, Test)] = tests![
+    responses_equal_those_recorded_from_kafka,
+    share_responses_equal_those_recorded_from_kafka,
+];
 
 fn responses_equal_those_recorded_from_kafka(place: &Place) {
-    let server = Server::start(place, Some(include_str!("../../../kafka/requests/cluster.toml")));
+    let missing = compare(
+        place,
+        include_str!("../../../kafka/requests/cluster.toml"),
+        include_str!("../../../kafka/requests/responses.txt"),
+    );
+    assert_eq!(missing, [], "record these with `tests/kafka/compare --record requests`");
+}
+
+fn share_responses_equal_those_recorded_from_kafka(place: &Place) {
+    let mut missing = compare(
+        place,
+        include_str!("../../../kafka/requests/cluster-4.4.toml"),
+        include_str!("../../../kafka/requests/responses-4.4.txt"),
+    );
+    missing.retain(|(api, _)| api.contains("Share"));
+    assert_eq!(missing, [], "record these with `tests/kafka/compare --record requests`");
+}
+
+/// Returns the advertised versions that the recording lacks.
+fn compare(place: &Place, scenario: &str, responses: &str) -> Vec<(String, i16)> {
+    let server = Server::start(place, Some(scenario));
     let trial = Cluster::connect(&server.brokers[0]);
     let versions = trial.versions();
-    let recorded = recording::read(include_str!("../../../kafka/requests/responses.txt")).unwrap();
+    let recorded = recording::read(responses).unwrap();
     let runs = in_parallel(&recorded, |(sequence, _)| sequence.run(&trial, &versions));
 
     let (mut tally, mut unexpected) = (Tally::default(), Vec::new());
@@ -25,9 +48,5 @@ fn responses_equal_those_recorded_from_kafka(place: &Place) {
         }
     }
     assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
-    assert_eq!(
-        tally.missing(&versions),
-        [],
-        "record these with `tests/kafka/compare --record requests`"
-    );
+    tally.missing(&versions)
 }

@@ -142,6 +142,7 @@ pub(super) fn alter(run: &mut Run<'_>, dice: &Dice) {
     });
     let describe = kafka::DescribeConfigsRequest::default().with_resources(resources.collect());
     run.call(to, run.version(dice, ApiKey::DescribeConfigs), &describe);
+    run.accept_if_newer("config-flags", "throttled.rate/read_only");
     for name in changed {
         run.call(to, 1, &request(name, vec![change(key, None, DELETE)]));
     }

@@ -120,12 +120,6 @@ pub(super) fn any(dice: &Dice) -> Config {
     (key, dice.percent(96).then(|| dice.pick(values)))
 }
 
-pub(super) fn accept_empty_policy(run: &mut Run<'_>) {
-    if run.last().response.to_string().contains("needs at least one policy") {
-        run.diverge("empty-cleanup-policy");
-    }
-}
-
 /// Mostly a topic.
 fn resource(run: &Run<'_>, dice: &Dice) -> (i8, StrBytes) {
     let name = run.name(dice.mostly(run.any_topic(dice), 3, &[""]));
@@ -176,6 +170,7 @@ pub(super) fn describe(run: &mut Run<'_>, dice: &Dice) {
         .with_include_documentation(version >= 3 && dice.percent(15));
     run.call(To::Broker(1), version, &request);
     run.accept("config-synonyms", "synonyms");
+    run.accept_if_newer("config-flags", "consumer.session.timeout.ms/config_source");
     if request.resources.iter().any(|of| of.resource_type == BROKER_RESOURCE) {
         run.accept("broker-configs", "read_only");
         run.accept("broker-configs", "config_type");
@@ -241,6 +236,7 @@ pub(super) fn alter_group(run: &mut Run<'_>, dice: &Dice) {
         .with_configuration_keys(Some(KEYS.map(text).into()));
     let request = kafka::DescribeConfigsRequest::default().with_resources(vec![resource]);
     run.call(any_broker(dice), 4, &request);
+    run.accept_if_newer("config-flags", "consumer.session.timeout.ms/config_source");
 }
 
 /// A resource's type and name, and its configs with their operations.
@@ -260,7 +256,6 @@ fn send_changes(run: &mut Run<'_>, dice: &Dice, resources: Vec<Changes>) {
         .with_validate_only(dice.percent(15));
     let version = run.version(dice, ApiKey::IncrementalAlterConfigs);
     run.call(any_broker(dice), version, &request);
-    accept_empty_policy(run);
     if let Some(first) = request.resources.into_iter().next() {
         let keys = first.configs.into_iter().map(|config| config.name).collect();
         describe_changed(run, dice, first.resource_name, keys);
@@ -286,6 +281,5 @@ pub(super) fn replace(run: &mut Run<'_>, dice: &Dice) {
         .with_validate_only(dice.percent(15));
     let version = run.version(dice, ApiKey::AlterConfigs);
     run.call(any_broker(dice), version, &request);
-    accept_empty_policy(run);
     describe_changed(run, dice, name, keys);
 }

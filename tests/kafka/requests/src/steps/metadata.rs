@@ -12,6 +12,10 @@ use crate::normalize::PLACED;
 use crate::run::Run;
 use crate::tree::items;
 
+const LAST_API_KEY: i16 = 94;
+/// The APIs of which Kafka 4.4 has a later version than Trial.
+const NEGOTIATED_DOWN: [i16; 8] = [2, 8, 9, 18, 27, 28, 35, 42];
+
 pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
     let (to, version) = (
         any_broker(dice),
@@ -36,9 +40,12 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
         };
         *apis = items(apis).iter().map(field).collect();
     }
+    let has_share_groups = run.versions.contains_key(&(ApiKey::ShareFetch as i16));
     for list in ["supported_features", "finalized_features"] {
         if let Some(Value::Array(features)) = response.get_mut(list) {
-            features.retain(|feature| feature["name"] != "share.version" && feature["name"] != "streams.version");
+            features.retain(|feature| {
+                (has_share_groups || feature["name"] != "share.version") && feature["name"] != "streams.version"
+            });
         }
     }
     // It is an offset in the metadata log.
@@ -46,9 +53,11 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
         response["finalized_features_epoch"] = "<offset>".into();
     }
     run.note(to, version, &request, response);
-    for key in ApiKey::iter().map(|api| api as i16) {
+    for key in 0..=LAST_API_KEY {
         if !run.versions.contains_key(&key) {
             run.accept("other-apis", &format!("key {key}"));
+        } else if has_share_groups && NEGOTIATED_DOWN.contains(&key) {
+            run.accept("older-api-versions", &format!("key {key}"));
         }
     }
 }

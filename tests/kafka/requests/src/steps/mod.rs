@@ -11,6 +11,9 @@ mod metadata;
 mod moves;
 mod produce;
 mod quotas;
+mod share_fetch;
+mod share_groups;
+mod share_state;
 mod tools;
 mod topics;
 mod transaction_admin;
@@ -171,6 +174,39 @@ const TOOLS: &[Step] = &[
 ];
 const TOOL_STEPS: usize = 4;
 
+const SHARE_GROUP: Weights = &[
+    (20, share_groups::heartbeat),
+    (4, share_groups::describe),
+    (5, share_groups::describe_offsets),
+    (4, share_groups::alter_offsets),
+    (3, share_groups::delete_offsets),
+    (2, groups::list),
+    (2, groups::delete),
+    (1, groups::describe),
+    (1, share_groups::commit),
+    (1, topics::create_assigned),
+    (1, topics::create_partitions),
+];
+const SHARE_FETCH: Weights = &[
+    (5, share_fetch::append),
+    (12, share_fetch::fetch),
+    (10, share_fetch::acknowledge),
+    (2, share_groups::describe_offsets),
+];
+const SHARE_STATE: Weights = &[
+    (2, share_state::initialize),
+    (10, share_state::write),
+    (10, share_state::read),
+    (1, share_state::delete),
+];
+
+/// The first step, the choices and the last step of the sequences about share groups.
+const SHARE_THEMES: &[(Step, Weights, Step)] = &[
+    (share_groups::heartbeat, SHARE_GROUP, share_groups::describe_offsets),
+    (share_fetch::begin, SHARE_FETCH, share_fetch::end),
+    (share_state::initialize, SHARE_STATE, share_state::read),
+];
+
 /// Steps with their seeds.
 #[derive(Clone)]
 pub struct Sequence {
@@ -180,10 +216,24 @@ pub struct Sequence {
 }
 
 impl Sequence {
+    /// The sequences from this seed on are about share groups, which not every version has.
+    pub const FIRST_SHARE_SEED: u64 = 1_000_000_000;
+
     /// The sequence of a seed. It begins by creating a topic.
     #[must_use]
     pub fn new(seed: u64) -> Sequence {
         let dice = Dice::new(seed);
+        if seed >= Sequence::FIRST_SHARE_SEED {
+            let (first, weights, last) = SHARE_THEMES[seed as usize % SHARE_THEMES.len()];
+            let choices = weighted(&[weights]);
+            let rest = (0..STEPS).map(|_| dice.pick(&choices));
+            let steps = [topics::create_assigned, first].into_iter().chain(rest).chain([last]);
+            return Sequence {
+                classic_members: 0,
+                consumer_members: 0,
+                steps: steps.map(|step| (step, dice.roll())).collect(),
+            };
+        }
         let theme = seed as usize % THEMES.len();
         let (weights, classic_members, consumer_members) = THEMES[theme];
         let (choices, operations) = (weighted(weights), weighted(&[OPERATIONS]));

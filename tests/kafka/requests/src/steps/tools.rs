@@ -148,6 +148,8 @@ pub(super) fn stored_offset(run: &mut Run<'_>, dice: &Dice) {
     let fetched = connection.receive_frame().expect("a fetch is answered");
     let found = fetched.windows(key.len()).rposition(|bytes| bytes == key);
     run.last().response["stored"] = found.map(|at| offset_value(&fetched[at + key.len()..])).into();
+    // Kafka 4.4 stores the topic id there.
+    run.accept_if_newer("offsets-topic-format", "stored/tagged_fields");
 }
 
 /// A request for what the coordinator appends to the offsets topic from now on.

@@ -54,7 +54,6 @@ fn send(run: &mut Run<'_>, dice: &Dice, topics: Vec<CreatableTopic>, validate_on
         .with_timeout_ms(TIMEOUT_MS);
     let version = run.version(dice, ApiKey::CreateTopics);
     let mut response = run.call(any_broker(dice), version, &request.with_validate_only(validate_only));
-    configs::accept_empty_policy(run);
     // Topics that are only validated get ids too.
     if let Some(topics) = response["topics"].as_array_mut().filter(|_| validate_only) {
         topics.sort_by_key(|topic| topic["name"].to_string());
