@@ -6,6 +6,7 @@
 //! the [`Primitives`] of a world, and know of a scenario only its [`Surroundings`].
 
 pub(crate) mod acl_keys;
+pub(crate) mod acl_objections;
 pub(crate) mod api;
 mod draw;
 mod ends;

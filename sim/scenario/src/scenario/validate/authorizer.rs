@@ -1,7 +1,7 @@
 //! Validates `[authorizer]`.
 
 use super::Judge;
-use crate::faults::acl_keys::user_objection;
+use crate::faults::acl_objections::user_objection;
 
 /// The administrator creates them with one request.
 const MOST_ACLS: usize = 1_000;
