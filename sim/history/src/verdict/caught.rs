@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 68] = [
+pub const CAUGHT: [Caught; 74] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -86,6 +86,12 @@ pub const CAUGHT: [Caught; 68] = [
     caught("reassignment-shrinks-isr", Check::R16),
     caught("cancel-keeps-log", Check::StrayReplica),
     caught("reassignment-hides-epoch", Check::WrongAnswer),
+    caught("added-partition-starts-at-end", Check::WrongStartOffset),
+    caught("late-write-lowers-start", Check::WrongStartOffset),
+    caught("deleted-topic-blocks-pruning", Check::L10),
+    caught("share-batches-overlap", Check::OverlappingHolders),
+    caught("share-release-stops-early", Check::WrongLock),
+    caught("share-gaps-skipped", Check::WrongStartOffset),
     caught("acl-prefix-hidden", Check::WrongAuthorization),
     caught("allow-everyone-despite-acls", Check::WrongAuthorization),
     caught("serves-before-acls", Check::WrongAuthorization),
