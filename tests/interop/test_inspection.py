@@ -3,15 +3,16 @@
 import json
 import re
 import subprocess
+from pathlib import Path
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from harness import HERE, INSTALLED, PATIENCE, Server, eventually
 
 
-def java(*args, stdin=""):
-    command = [INSTALLED / "kafka-4.1.2/bin/kafka-run-class.sh", *args]
+def java(*args, stdin="", release="4.1.2"):
+    command = [INSTALLED / f"kafka-{release}/bin/kafka-run-class.sh", *args]
     done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=PATIENCE)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -47,6 +48,22 @@ def test_cluster_id_follows_from_the_seed(tmp_path_factory):
     assert cluster_id("1") == cluster_id("1") != cluster_id("2")
 
 
+def decode_offsets_topic(server, release):
+    config = {"bootstrap.servers": server.bootstrap, "group.id": "monitor", "enable.auto.commit": False}
+    monitor = Consumer({**config, "enable.partition.eof": True})
+    unread = set(monitor.list_topics(timeout=PATIENCE).topics["__consumer_offsets"].partitions)
+    monitor.assign([TopicPartition("__consumer_offsets", index, 0) for index in unread])
+    lines = []
+    while unread:
+        record = monitor.poll(PATIENCE)
+        if record.error():
+            unread.discard(record.partition())
+        else:
+            lines.append(f"{record.key().hex()}:{(record.value() or b'').hex()}")
+    monitor.close()
+    return java(HERE / "apache-kafka/GroupRecords.java", stdin="\n".join(lines), release=release)
+
+
 def test_kafka_decodes_the_offsets_topic(server):
     produce(server)
     config = {"bootstrap.servers": server.bootstrap, "group.id": "billing", "enable.auto.commit": False}
@@ -60,19 +77,7 @@ def test_kafka_decodes_the_offsets_topic(server):
     classic.close()
     modern.close()
 
-    monitor = Consumer({**config, "group.id": "monitor", "enable.partition.eof": True})
-    unread = set(monitor.list_topics(timeout=PATIENCE).topics["__consumer_offsets"].partitions)
-    monitor.assign([TopicPartition("__consumer_offsets", index, 0) for index in unread])
-    lines = []
-    while unread:
-        record = monitor.poll(PATIENCE)
-        if record.error():
-            unread.discard(record.partition())
-        else:
-            lines.append(f"{record.key().hex()}:{(record.value() or b'').hex()}")
-    monitor.close()
-
-    decoded = java(HERE / "apache-kafka/GroupRecords.java", stdin="\n".join(lines))
+    decoded = decode_offsets_topic(server, "4.1.2")
     for expected in [
         r"OffsetCommitKey\(group='billing', topic='orders', partition=0\).*\(offset=1, leaderEpoch=0,",
         r"protocolType='consumer', generation=1, protocol='range'.*rebalanceTimeout=300000, sessionTimeout=45000",
@@ -84,5 +89,24 @@ def test_kafka_decodes_the_offsets_topic(server):
         r"TargetAssignmentMetadataValue\(assignmentEpoch=2",
         r"TargetAssignmentMemberValue.*partitions=\[0, 1",
         r"memberEpoch=1, previousMemberEpoch=1, state=0, assignedPartitions=.*partitions=\[0, 1",
+    ]:
+        assert re.search(expected, decoded), decoded
+
+
+def test_kafka_decodes_the_records_of_a_share_group(tmp_path: Path) -> None:
+    with Server(tmp_path, HERE / "share/cluster.toml") as server:
+        member = ShareConsumer({"bootstrap.servers": server.bootstrap, "group.id": "billing"})
+        member.subscribe(["orders"])
+        eventually(lambda: produce(server) or len(member.poll(0.5)))
+        member.close()
+        decoded = decode_offsets_topic(server, "4.4.0")
+    for expected in [
+        r"ShareGroupMetadataValue\(epoch=2",
+        r"ShareGroupMemberMetadataValue.*clientId='rdkafka'.*subscribedTopicNames=\[orders\]",
+        r"ShareGroupTargetAssignmentMetadataValue\(assignmentEpoch=3, assignmentTimestamp=[1-9]",
+        r"ShareGroupTargetAssignmentMemberValue.*partitions=\[0",
+        r"memberEpoch=3, previousMemberEpoch=2, state=0, assignedPartitions=.*partitions=\[0",
+        r"initializingTopics=\[\], initializedTopics=.*topicName='orders', partitions=\[0",
+        r"ShareGroupMemberMetadataKey.*value=null",
     ]:
         assert re.search(expected, decoded), decoded
