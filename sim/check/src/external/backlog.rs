@@ -126,7 +126,8 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
             });
         }
     }
-    if is_any_working(model, nodes) {
+    // The members may be workers of the scenario, which go on when no real client runs.
+    if !model.are_programs_stopping() {
         tasks.extend(
             model
                 .shares
@@ -134,6 +135,8 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
                 .iter()
                 .filter_map(|(id, group)| unfinished(model, nodes, id, group)),
         );
+    }
+    if is_any_working(model, nodes) {
         tasks.extend(
             external
                 .pipelines
