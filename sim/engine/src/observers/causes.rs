@@ -106,6 +106,11 @@ impl Observer for Causes {
 }
 
 impl Causes {
+    /// A share consumer has acquired records. The history that is derived from the wire has no polls for it.
+    pub(crate) fn acquired(&mut self, client: NodeId) {
+        self.served.insert(client);
+    }
+
     /// Errors and compression.
     pub(crate) fn details(&self) -> Details {
         let mut unknown_sends = errors(&self.unknown_sends);

@@ -2,6 +2,7 @@
 
 use core::ops::Range;
 
+use broker_core::protocol::Response;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
@@ -90,6 +91,11 @@ impl Observer for FromWire {
         }
         if let (Some(observation), Traffic::Asked(_, request)) = (&mut self.observation, traffic) {
             observation.asked(at, link.client, request);
+        }
+        if let Traffic::Returned(_, Response::ShareFetch(body)) = traffic
+            && body.partitions.iter().any(|result| !result.acquired.is_empty())
+        {
+            self.observers.causes.acquired(link.client);
         }
         self.observers.checks.client_traffic(at, link, traffic);
         self.pass_on_derived();
