@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, io};
 
+use broker_core::config::KafkaVersion;
 use broker_core::digest::digest_of;
 use reports::escape::terminal;
 
@@ -100,6 +101,12 @@ impl Installation {
             cache,
             new_archive: None,
         })
+    }
+
+    /// Whether it is at least the version that the model calls `version`.
+    #[must_use]
+    pub fn is_at_least(&self, version: KafkaVersion) -> bool {
+        numbers(&self.version).ge(numbers(&version.to_string()))
     }
 
     /// Such as `4.4.0`.

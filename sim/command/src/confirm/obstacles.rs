@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use broker_core::config::{Difference, ShareGroupConfig};
+use sim_kafka::Installation;
 use sim_scenario::faults::trigger::Counted;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::notes::{Level, notes};
@@ -60,6 +62,20 @@ pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
         .filter(|note| note.level == Level::Refused);
     found.extend(refused.map(|note| note.problem.message));
     found
+}
+
+/// Why this release cannot run the scenario's share groups, if it cannot.
+pub(super) fn too_old(scenario: &Scenario, kafka: &Installation) -> Option<String> {
+    let needed = Difference::ShareGroups.since();
+    let groups = scenario.group_configs();
+    let mut configs = groups.iter().flat_map(|group| &group.config);
+    let has_share_groups = configs.any(|(key, _)| ShareGroupConfig::KEYS.contains(&key.as_str()));
+    (has_share_groups && !kafka.is_at_least(needed)).then(|| {
+        format!(
+            "the scenario's share groups need Kafka {needed} or later\n  hint: use `--kafka {}`",
+            needed.release()
+        )
+    })
 }
 
 fn fault_obstacle(name: &str) -> Option<&'static str> {

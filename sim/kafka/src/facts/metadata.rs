@@ -8,7 +8,7 @@ use broker_core::config::{ConfigChange, Properties, TopicConfig, TopicSettings};
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::{self, Event, PartitionChanged, QuorumRole};
 use broker_core::types::{
-    BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Reassignment, TopicId, TopicPartition,
+    BrokerEpoch, GroupId, LeaderEpoch, NodeId, Offset, PartitionEpoch, Reassignment, TopicId, TopicPartition,
 };
 
 use super::Derived;
@@ -30,6 +30,7 @@ const LEADER_CHANGE: &[u8] = &[0, 0, 0, 2];
 /// The types of config resources.
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
+const GROUP_RESOURCE: i8 = 32;
 const MIN_ISR: &str = "min.insync.replicas";
 
 pub(super) struct Metadata {
@@ -40,6 +41,7 @@ pub(super) struct Metadata {
     topics: BTreeMap<String, (TopicId, TopicSettings)>,
     partitions: BTreeMap<TopicPartition, (PartitionChanged, Reassignment)>,
     broker_configs: BTreeMap<Option<NodeId>, Properties>,
+    group_configs: BTreeMap<GroupId, Properties>,
     out: Derived,
 }
 
@@ -53,6 +55,7 @@ impl Metadata {
             topics: BTreeMap::new(),
             partitions: BTreeMap::new(),
             broker_configs: BTreeMap::new(),
+            group_configs: BTreeMap::new(),
             out: Vec::new(),
         }
     }
@@ -224,6 +227,17 @@ impl Metadata {
                 clears_elr,
             };
             return self.emit(Event::BrokerConfigured(fact));
+        }
+        if resource == GROUP_RESOURCE {
+            let configs = self.group_configs.entry(name.into()).or_default();
+            configs.retain(|(known, _)| *known != key);
+            configs.extend(value.map(|value| (key, value)));
+            let fact = trace::GroupOverridesChanged {
+                offset,
+                group: name.into(),
+                overrides: configs.clone(),
+            };
+            return self.emit(Event::GroupOverridesChanged(fact));
         }
         let Some((topic, settings)) = self.topics.get_mut(name).filter(|_| resource == TOPIC_RESOURCE) else {
             return Some(());

@@ -1,13 +1,15 @@
 //! Derives the facts of a real cluster: who leads, what each replica has, and what is committed.
 //!
 //! `watcher` says which logs have changed, and `segments` reads them. `metadata` replays the metadata log, `partition`
-//! follows the replicas of one partition, and `groups` the members and commits of consumer groups.
+//! follows the replicas of one partition, `groups` the members and commits of consumer groups, and `share_groups` the
+//! members and stored state of share groups.
 
 mod fields;
 mod groups;
 mod metadata;
 mod partition;
 mod segments;
+mod share_groups;
 #[cfg(test)]
 mod tests;
 mod watcher;
@@ -26,6 +28,7 @@ use crate::cluster::{Cluster, METADATA_FOLDER};
 use groups::Groups;
 use metadata::Metadata;
 use partition::Partition;
+use share_groups::ShareGroups;
 use watcher::{Folder, Watcher};
 
 /// Facts in causal order, each with its node.
@@ -42,6 +45,7 @@ pub struct Facts {
     /// The partition in each folder. Its name may belong to another topic by now.
     folders: BTreeMap<Folder, TopicPartition>,
     groups: Groups,
+    share_groups: ShareGroups,
     derived: Derived,
 }
 
@@ -62,6 +66,7 @@ impl Facts {
             partitions: BTreeMap::new(),
             folders: BTreeMap::new(),
             groups: Groups::default(),
+            share_groups: ShareGroups::default(),
             derived: Vec::new(),
         })
     }
@@ -142,13 +147,22 @@ impl Facts {
             return Ok(());
         };
         let is_offsets_topic = self.metadata.topic(TopicName::CONSUMER_OFFSETS) == Some(id.topic);
+        let is_share_state = self.metadata.topic(TopicName::SHARE_GROUP_STATE) == Some(id.topic);
         for (node, event) in partition.read(node, path)? {
             self.derived.push((node, event.clone()));
             if let Event::Appended(append) = event
                 && append.role == ReplicaRole::Leader
-                && is_offsets_topic
             {
-                self.groups.appended(node, &append, &mut self.derived);
+                let out = &mut self.derived;
+                if is_offsets_topic {
+                    self.groups.appended(node, &append, out);
+                    self.share_groups.offsets_appended(node, &append, out);
+                } else if is_share_state {
+                    let unknown = || io::Error::other("__share_group_state has a record of an unknown format");
+                    self.share_groups
+                        .state_appended(node, &append, out)
+                        .ok_or_else(unknown)?;
+                }
             }
         }
         Ok(())
@@ -162,7 +176,10 @@ impl Facts {
 
     /// A client's request has reached a node.
     pub fn request(&mut self, node: NodeId, request: &Request) {
-        self.groups.request(node, request, &mut self.derived);
+        match request {
+            Request::ShareGroupHeartbeat(heartbeat) => self.share_groups.request(heartbeat),
+            _ => self.groups.request(node, request, &mut self.derived),
+        }
     }
 
     /// A node has responded to a client.
@@ -184,6 +201,19 @@ impl Facts {
                         partition.raise_start(node, result.log_start_offset, out);
                     }
                 }
+            }
+            (_, Response::ShareFetch(response)) => {
+                // It has no high watermark, but only committed records are acquired.
+                for result in &response.partitions {
+                    if let Some((partition, last)) =
+                        self.partitions.get_mut(&result.partition).zip(result.records.last())
+                    {
+                        partition.commit(node, last.next_offset(), out);
+                    }
+                }
+            }
+            (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) => {
+                self.share_groups.response(node, request, response, out);
             }
             (_, Response::DeleteRecords(response)) => {
                 for (id, result) in &response.partitions {

@@ -1,12 +1,14 @@
 //! The client's side of Kafka's protocol: from the core's requests to frames, and from frames to the core's responses.
 //!
-//! A simulated client's request is encoded in the version that the Java client of Kafka 4.1 would choose. A real client
-//! has its own bytes forwarded, and the core's messages only describe them to faults and checks.
+//! A simulated client's request is encoded in the version that the Java client of Kafka 4.1 would choose, or that of
+//! 4.4 for share groups. A real client has its own bytes forwarded, and the core's messages only describe them to faults
+//! and checks.
 
 mod admin;
 mod convert;
 mod groups;
 mod records;
+mod share;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -66,8 +68,9 @@ macro_rules! with_body {
             FindCoordinator SyncGroup Heartbeat LeaveGroup OffsetCommit OffsetFetch
             InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn
             CreateTopics CreatePartitions DeleteTopics DeleteRecords IncrementalAlterConfigs AlterClientQuotas
-            AlterPartitionReassignments ListPartitionReassignments ElectLeaders UnregisterBroker;
-            JoinGroup ConsumerGroupHeartbeat TxnOffsetCommit)
+            AlterPartitionReassignments ListPartitionReassignments ElectLeaders UnregisterBroker
+            ShareGroupHeartbeat ShareAcknowledge AlterShareGroupOffsets DeleteShareGroupOffsets;
+            JoinGroup ConsumerGroupHeartbeat TxnOffsetCommit ShareFetch)
     };
     ($request:expr, $body:ident => $translated:expr, $other:expr; $($api:ident)*; $($boxed:ident)*) => {
         match $request {

@@ -59,7 +59,26 @@ fn an_encoded_request_is_read_back() {
         partitions: vec![(TopicPartition::new(ORDERS, 0), batch.build())],
         transaction: None,
     });
-    for request in [produce, list_offsets()] {
+    let renewal = core::AcknowledgementBatch {
+        first_offset: Offset(4),
+        last_offset: Offset(5),
+        types: vec![core::AcknowledgeType::Renew, core::AcknowledgeType::Reject],
+    };
+    let share_fetch = Request::from(core::ShareFetchRequest {
+        group: "billing".into(),
+        member: "worker".into(),
+        session_epoch: core::ShareSessionEpoch(1),
+        max_wait_ms: 2,
+        min_bytes: 3,
+        max_bytes: 4,
+        max_records: 5,
+        batch_size: 6,
+        acquire_mode: broker_core::config::AcquireMode::RecordLimit,
+        is_renew_ack: true,
+        partitions: vec![(TopicPartition::new(ORDERS, 0), vec![renewal])],
+        forgotten: vec![TopicPartition::new(ORDERS, 1)],
+    });
+    for request in [produce, list_offsets(), share_fetch] {
         let frame = codec().encode(&request, None).unwrap();
         assert_eq!(api_of(&frame), Some(request.api_key()));
         let described = codec().describe(NodeId(1), frame.slice(SIZE..));
