@@ -140,11 +140,13 @@ pub(super) fn bursts(document: &Document, _: Duration) -> Vec<Edit> {
     in_chunks(&Vec::from_iter(document.bursts().into_iter().map(|burst| burst.path)))
 }
 
-/// Each group of clients, service and topic.
+/// Each group of clients, service and topic, and the configs of each group.
 pub(super) fn named(document: &Document, _: Duration) -> Vec<Edit> {
     let items = NAMED.iter().flat_map(|list| document.items(list));
     let remove = |(path, item): (Path, &Value)| Some(Edit::RemoveNamed(path, item.get("name")?.as_str()?.to_owned()));
-    items.filter_map(remove).collect()
+    // A group and its faults exist without configs, so what mentions it stays.
+    let configs = document.items("groups").map(|(path, _)| Edit::Remove(vec![path]));
+    items.filter_map(remove).chain(configs).collect()
 }
 
 /// Kafka's settings, in chunks.
@@ -397,6 +399,26 @@ mod tests {
             .expect("it has one setting");
         let left = edit.apply(&transactional).read("test", &[]).expect("it is valid");
         assert!(!left.has_transactions());
+    }
+
+    #[test]
+    fn a_groups_configs_go_without_its_workers() {
+        let queue = document(
+            "cluster = { version = '4.4' }\ntopics = [{ name = 'a' }]\n\
+             groups = [{ name = 'w', config = { 'share.delivery.count.limit' = 2 } }]\n\
+             workers = [{ name = 'w', topics = ['a'], share = {} }]",
+        );
+        assert!(
+            queue
+                .parts()
+                .iter()
+                .any(|part| part.id == "groups.w: share.delivery.count.limit")
+        );
+        let edit = named(&queue, Duration::ZERO)
+            .pop()
+            .expect("the last removes the configs");
+        let left = edit.apply(&queue).read("test", &[]).expect("it is valid");
+        assert!(left.groups.is_empty() && left.workers[0].is_share());
     }
 
     #[test]
