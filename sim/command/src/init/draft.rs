@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use broker_core::protocol::ApiKey;
 use sim_scenario::scenario::Match;
 use sim_scenario::toml_file::writer::{quoted, text, texts};
 
@@ -21,6 +22,7 @@ pub(super) struct Draft {
     pub topics: BTreeSet<String>,
     pub inputs: BTreeSet<String>,
     pub outputs: BTreeSet<String>,
+    pub share_groups: BTreeSet<String>,
     pub values: Values,
     /// Where inputs and outputs have their ids.
     pub matches: Option<(Match, Match)>,
@@ -71,6 +73,16 @@ pub(super) fn is_for_dead_letters(topic: &str) -> bool {
         .any(|word| ["dlq", "dlt", "dead", "deadletter"].contains(&word))
 }
 
+/// A share consumer cannot state its group's configs, so they cannot be inferred.
+fn share_group(name: &str) -> String {
+    format!(
+        "# Use the configs that your group has. Kafka's default is \"latest\", which may skip the first records.\n\
+         # Without `errors.deadletterqueue.topic.name`, a record that uses up its deliveries is lost.\n\
+         [[groups]]\nname = {}\nconfig = {{ \"share.auto.offset.reset\" = \"earliest\" }}\n",
+        text(name)
+    )
+}
+
 impl Draft {
     /// At least `seconds`, and long enough for as many records.
     pub fn duration(&self, seconds: u32) -> Duration {
@@ -92,8 +104,17 @@ impl Draft {
                 .zip(1..)
                 .map(|(topic, number)| self.producer(topic, number)),
         );
+        parts.extend(self.share_groups.iter().map(|name| share_group(name)));
+        let fetch = if self.share_groups.is_empty() {
+            ApiKey::Fetch
+        } else {
+            ApiKey::ShareFetch
+        };
         for (index, program) in self.hosts.programs.iter().enumerate() {
-            parts.push(self.hosts.table(program, index == 0 && !self.inputs.is_empty()));
+            parts.push(
+                self.hosts
+                    .table(program, (index == 0 && !self.inputs.is_empty()).then_some(fetch)),
+            );
         }
         parts.push(self.pipeline());
         parts.join("\n")
@@ -104,16 +125,22 @@ impl Draft {
             .directory
             .as_ref()
             .map(|directory| format!("directory = {}\n", text(directory)));
+        let share_state = if self.share_groups.is_empty() {
+            ""
+        } else {
+            "\"share.coordinator.state.topic.num.partitions\" = 3\n"
+        };
         let time = if self.is_real_time { "real" } else { "virtual" };
         format!(
             "#:schema ./trial.schema.json\n\
              # It has no faults: `trial hunt --exec` derives them from what the service does.\n\
              duration = \"{seconds}s\"\nsettle = \"{settle}\"\ntime = \"{time}\"\n{}\n\
-             [cluster]\nbrokers = 3\n{}\n\
+             [cluster]\nversion = \"4.4\"\nbrokers = 3\n{}\n\
              # Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.\n\
              [cluster.config]\n\
              \"offsets.topic.num.partitions\" = 3\n\
              \"transaction.state.log.num.partitions\" = 3\n\
+             {share_state}\
              \"broker.heartbeat.interval.ms\" = 1000\n\
              \"broker.session.timeout.ms\" = 4000\n\
              \"group.initial.rebalance.delay.ms\" = 0\n",

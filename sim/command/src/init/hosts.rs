@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::protocol::ApiKey;
 use sim_import::{Program, is_host_name};
 use sim_scenario::scenario::{Command, Database, DatabaseKind};
 use sim_scenario::toml_file::writer::{inline, list, quoted};
@@ -133,8 +134,8 @@ impl Hosts {
         (aliases.len() > USUAL_BROKERS.len()).then(|| format!("aliases = {}\n", strings(&aliases)))
     }
 
-    /// The `[[programs]]` table of a program. `is_consumer` says that it is ready once it fetches.
-    pub fn table(&self, program: &Program, is_consumer: bool) -> String {
+    /// The `[[programs]]` table of a program. A consumer is ready once it sends a `fetch` request.
+    pub fn table(&self, program: &Program, fetch: Option<ApiKey>) -> String {
         let mut lines = vec!["[[programs]]".to_owned(), format!("name = {}", quoted(&program.name))];
         let mut env = program.env.clone();
         if let Some(mut database) = program.database.clone() {
@@ -154,11 +155,11 @@ impl Hosts {
                 None => "command = \"COMMAND\"".to_owned(),
             });
             lines.push("restart = \"on-failure\"".to_owned());
-            lines.push(match program.port {
-                _ if is_consumer => "ready = { request = \"Fetch\" }".to_owned(),
+            lines.push(match (fetch, program.port) {
+                (Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
                 _ if program.is_job => "ready = { exit = 0 }".to_owned(),
-                Some(port) => format!("ready = {{ port = {port} }}"),
-                None => "# ready = { output = \"Started\" }".to_owned(),
+                (_, Some(port)) => format!("ready = {{ port = {port} }}"),
+                (_, None) => "# ready = { output = \"Started\" }".to_owned(),
             });
         }
         for (key, names) in [
@@ -239,13 +240,13 @@ mod tests {
         hosts.serve("service/1", "db", 3306);
         assert!(
             hosts
-                .table(&hosts.programs[1], false)
+                .table(&hosts.programs[1], None)
                 .contains(r#"MYSQL_DATABASE = "test""#)
         );
         hosts.admit_clients(|_| "ERROR 1049: Unknown database 'sales'".to_owned());
         assert!(
             hosts
-                .table(&hosts.programs[1], false)
+                .table(&hosts.programs[1], None)
                 .contains(r#"MYSQL_DATABASE = "sales""#)
         );
     }
@@ -280,7 +281,7 @@ mod tests {
             // The second refusal must not add a second server.
             hosts.serve("service/1", host, port);
             hosts.serve("service/1", host, port);
-            let tables = hosts.programs.iter().map(|program| hosts.table(program, false));
+            let tables = hosts.programs.iter().map(|program| hosts.table(program, None));
             let text: String = tables.chain(hosts.broker_aliases()).collect();
             assert_eq!(
                 text.trim_start_matches("[[programs]]").trim().replace('\n', "; "),

@@ -57,6 +57,7 @@ pub(super) fn refined(draft: &Draft, run: &Run) -> Draft {
             .filter(|topic| !is_internal(topic))
             .cloned(),
     );
+    next.share_groups.extend(client.share_groups.iter().cloned());
     next.is_transactional |= !client.transactional_ids.is_empty();
 
     let records = |topic: &String| observation.records.get(topic).into_iter().flatten();

@@ -21,7 +21,8 @@ pub(super) fn throughput(draft: &Draft, run: &Run) -> Option<f64> {
         .committed
         .iter()
         .filter(|((topic, _), _)| draft.inputs.contains(topic));
-    let committed: f64 = committed.map(|(_, offset)| *offset as f64).sum();
+    let acknowledged = client.acknowledged.values().map(|count| *count as f64);
+    let committed: f64 = committed.map(|(_, offset)| *offset as f64).chain(acknowledged).sum();
     let written = run.records(&draft.outputs).len() as f64;
     let handled = if committed > 0.0 { committed } else { written };
     let start = Duration::from_nanos(observation.healed?.0).saturating_sub(run.duration);

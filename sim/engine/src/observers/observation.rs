@@ -4,7 +4,9 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker_core::protocol::{ApiKey, CoordinatorType, Record, RecordBatch, Request};
+use broker_core::protocol::{
+    AcknowledgeType, AcknowledgementBatch, ApiKey, CoordinatorType, Record, RecordBatch, Request,
+};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicId, TopicPartition};
 use codecs::CODECS;
@@ -63,8 +65,12 @@ impl Refused {
 pub struct Client {
     /// Its requests by API.
     pub steps: BTreeMap<ApiKey, Step>,
-    /// Its consumer groups.
+    /// Its consumer groups and share groups.
     pub groups: BTreeSet<String>,
+    /// Those of them that are share groups.
+    pub share_groups: BTreeSet<String>,
+    /// How many records it has accepted or rejected, by the API that carried the acknowledgements.
+    pub acknowledged: BTreeMap<ApiKey, u64>,
     /// Its transactional ids.
     pub transactional_ids: BTreeSet<String>,
     /// The topics that it has asked about or subscribed to.
@@ -73,7 +79,7 @@ pub struct Client {
     pub lists_topics: bool,
     /// The highest offset that it has committed for each partition, outside of transactions.
     pub committed: BTreeMap<(String, i32), i64>,
-    /// When one of those offsets last rose.
+    /// When one of those offsets last rose, or it last accepted or rejected a record.
     pub last_commit: Option<SimTime>,
     /// When it last sent a Produce request.
     pub last_write: Option<SimTime>,
@@ -95,6 +101,23 @@ pub struct Client {
     pub calls: BTreeMap<Call, Step>,
     /// The starts of the seconds in which it wrote to a file. Only virtual time shows them.
     pub file_writes: BTreeSet<SimTime>,
+}
+
+impl Client {
+    fn acknowledge(&mut self, at: At, api: ApiKey, partitions: &[(TopicPartition, Vec<AcknowledgementBatch>)]) {
+        let is_final = |kind: &&AcknowledgeType| matches!(kind, AcknowledgeType::Accept | AcknowledgeType::Reject);
+        for batch in partitions.iter().flat_map(|(_, batches)| batches) {
+            let count = match (batch.types.iter().filter(is_final).count(), batch.types.len()) {
+                (0, _) => continue,
+                // A single type applies to all offsets.
+                (_, 1) => batch.last_offset.0.abs_diff(batch.first_offset.0).saturating_add(1),
+                (count, _) => count as u64,
+            };
+            let total = self.acknowledged.entry(api).or_default();
+            *total = total.saturating_add(count);
+            self.last_commit = Some(at.time);
+        }
+    }
 }
 
 /// A kind of request to another program.
@@ -256,6 +279,19 @@ impl Observation {
                     .extend(body.subscribed_topics.iter().flatten().map(ToString::to_string));
                 client.timeouts.extend(body.rebalance_timeout);
             }
+            Request::ShareGroupHeartbeat(body) => {
+                client.share_groups.insert(body.group.to_string());
+                client
+                    .named
+                    .extend(body.subscribed_topics.iter().flatten().map(ToString::to_string));
+            }
+            Request::ShareFetch(body) => {
+                client
+                    .reads
+                    .extend(body.partitions.iter().filter_map(|(partition, _)| named(*partition)));
+                client.acknowledge(at, ApiKey::ShareFetch, &body.partitions);
+            }
+            Request::ShareAcknowledge(body) => client.acknowledge(at, ApiKey::ShareAcknowledge, &body.partitions),
             Request::InitProducerId(body) if body.transactional_id.is_some() => {
                 client.timeouts.insert(body.transaction_timeout);
             }

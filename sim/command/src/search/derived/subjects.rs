@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::config::millis;
+use broker_core::config::{ShareGroupConfig, millis};
 use broker_core::protocol::ApiKey;
 use sim_engine::observers::observation::{Client, Observation, Step};
 use sim_history::history::SimTime;
@@ -50,6 +50,8 @@ pub(super) struct Subject {
     pub partitions: BTreeSet<(String, i32)>,
     /// How long its group waits for it once it is silent.
     pub session: Duration,
+    /// How long it may hold a record of a share group, or zero.
+    pub lock: Duration,
     /// From its first request to its first records.
     pub startup: Duration,
     /// Whether another program calls it.
@@ -115,7 +117,7 @@ impl Subjects {
 
     /// The longest that the cluster waits for a program that is gone.
     pub fn patience(&self) -> Duration {
-        self.all.iter().map(|subject| subject.session).max().unwrap_or_default()
+        self.all.iter().map(Subject::takeover).max().unwrap_or_default()
     }
 
     /// The time between the requests of a step, unless it only belongs to the start or the shutdown.
@@ -144,15 +146,20 @@ impl Subject {
         }
         let healed = observation.healed?;
         let first = client.steps.values().map(|step| step.first).min().unwrap_or_default();
-        let data_steps = [ApiKey::Fetch, ApiKey::Produce]
+        let data_steps = [ApiKey::Fetch, ApiKey::ShareFetch, ApiKey::Produce]
             .into_iter()
             .filter_map(|api| client.steps.get(&api));
         let working = data_steps.map(|step| step.first).min().unwrap_or(first);
         let has_brokers_session = client.steps.contains_key(&ApiKey::ConsumerGroupHeartbeat);
         let brokers_session = millis(scenario.cluster.config.group_consumer_session_timeout_ms);
+        let share_groups = || client.share_groups.iter().map(|name| share_config(scenario, name));
+        let lock = share_groups()
+            .map(|config| millis(config.record_lock_duration_ms))
+            .max();
         let session = client
             .session_timeout
-            .max(has_brokers_session.then_some(brokers_session));
+            .max(has_brokers_session.then_some(brokers_session))
+            .max(share_groups().map(|config| millis(config.session_timeout_ms)).max());
         let mut calls = observation.clients.values().flat_map(|client| client.calls.keys());
         let mut subject = Subject {
             name: group.map_or(EXTERNAL, |group| &group.name).to_owned(),
@@ -163,6 +170,7 @@ impl Subject {
                 .cloned()
                 .collect(),
             session: session.unwrap_or_default(),
+            lock: lock.unwrap_or_default(),
             startup: seconds(working.since(first).as_secs()),
             is_server: calls.any(|call| instances.contains(&call.server)),
             database: group.and_then(|group| Some(group.database.as_ref()?.kind)),
@@ -212,7 +220,7 @@ impl Subject {
         !self.client.steps.is_empty()
     }
 
-    /// Whether its instances share partitions as a consumer group.
+    /// Whether its instances divide the work as a consumer group or a share group.
     pub fn is_member(&self) -> bool {
         !self.session.is_zero() && !self.is_command()
     }
@@ -231,10 +239,20 @@ impl Subject {
         Target::Client(other.cloned().unwrap_or_else(|| format!("{}/2", self.name)))
     }
 
+    /// How long it may be silent before its work goes to other instances.
+    pub fn takeover(&self) -> Duration {
+        self.session.max(self.lock)
+    }
+
     /// Long enough for its group to rebalance, and for the new owners to do some work.
     pub fn handover(&self) -> Duration {
         self.startup + seconds(7)
     }
+}
+
+fn share_config(scenario: &Scenario, name: &str) -> ShareGroupConfig {
+    let group = scenario.groups.iter().find(|group| group.name == name);
+    ShareGroupConfig::of(&scenario.cluster.config, group.map_or(&[], |group| &group.config))
 }
 
 pub(super) fn instances(group: &ProgramGroup) -> Vec<String> {

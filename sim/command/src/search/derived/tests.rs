@@ -127,6 +127,36 @@ fn names_are_unique_and_reach_every_partition_and_call() {
 }
 
 #[test]
+fn a_share_consumer_is_hit_at_its_acknowledgements_and_beyond_its_lock() {
+    let text = SCENARIO.replace("cluster = {", "cluster = { version = '4.4',")
+        + "groups = [{ name = 'billing', config = { 'share.record.lock.duration.ms' = 60000 } }]";
+    let search = |acknowledging: ApiKey| {
+        let mut observation = observation();
+        let billing = Client {
+            steps: [ApiKey::ShareFetch, acknowledging]
+                .map(|api| (api, step(20, 40)))
+                .into(),
+            share_groups: ["billing".to_owned()].into(),
+            acknowledged: [(acknowledging, 200)].into(),
+            ..Client::default()
+        };
+        observation.clients.insert("billing/1".to_owned(), billing);
+        Search::new(&scenario(&text), &observation, &Options::default()).unwrap()
+    };
+    for api in [ApiKey::ShareFetch, ApiKey::ShareAcknowledge] {
+        let search = search(api);
+        let of_kind = |kind| search.attempts.iter().filter(move |attempt| attempt.kind == kind);
+        assert_eq!(
+            Vec::from_iter(of_kind(Kind::KillBeforeCommit).map(Attempt::name)),
+            [format!("kill-before-commit at billing: {api:?} request")]
+        );
+        assert_eq!(of_kind(Kind::CoordinatorCrashes).count(), 3);
+        let zombie = of_kind(Kind::Zombie).next().unwrap();
+        assert!(zombie.doubled.is_some() && zombie.faults[0].until > Some(seconds(60)));
+    }
+}
+
+#[test]
 fn the_manual_lists_every_kind() {
     let manual = include_str!("../../../../../docs/services.md");
     for kind in Kind::ALL {

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::QuotaKind;
+use broker_core::types::TopicName;
 use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::alter_config::AlterConfig;
 use sim_scenario::faults::cancel_reassignment::CancelReassignment;
@@ -65,7 +66,24 @@ impl Catalog<'_> {
         for coordinator in coordinators.chain(ids.into_iter().cloned().map(Target::TransactionCoordinatorOf)) {
             self.add_failovers(&coordinator, &coordinator.to_string(), Kind::CoordinatorCrashes);
         }
+        if subjects.iter().any(|subject| !subject.client.share_groups.is_empty()) {
+            self.add_share_coordinators();
+        }
         self.add_operations();
+    }
+
+    /// The topic's id decides which partition stores a group's state, and differs by seed. Consecutive partitions have
+    /// different leaders, so the first few reach every coordinator.
+    fn add_share_coordinators(&mut self) {
+        let cluster = &self.scenario.cluster;
+        for partition in 0..cluster
+            .config
+            .share_coordinator_state_topic_num_partitions
+            .min(cluster.brokers)
+        {
+            let leader = Target::LeaderOf(TopicName::SHARE_GROUP_STATE.to_owned(), partition.cast_signed());
+            self.add_failovers(&leader, "the share coordinators", Kind::CoordinatorCrashes);
+        }
     }
 
     /// A leader or a coordinator moves to another broker.

@@ -147,7 +147,7 @@ impl Catalog<'_> {
 
     fn works_in_batches(&self, subject: &Subject) -> bool {
         let client = &subject.client;
-        let requests = [ApiKey::Produce, ApiKey::OffsetCommit]
+        let requests = [ApiKey::Produce, ApiKey::OffsetCommit, ApiKey::ShareAcknowledge]
             .into_iter()
             .filter_map(|api| client.steps.get(&api));
         let most = requests.chain(client.calls.values()).map(|step| step.count).max();

@@ -106,10 +106,11 @@ impl Catalog<'_> {
     fn kafka_point(&self, subject: &Subject, api: ApiKey, step: &Step, is_response: bool) -> Point {
         let (role, importance) = match api {
             ApiKey::Produce => (Role::Output, Importance::Primary),
-            ApiKey::OffsetCommit | ApiKey::EndTxn => (Role::Commit, Importance::Primary),
+            ApiKey::OffsetCommit | ApiKey::EndTxn | ApiKey::ShareAcknowledge => (Role::Commit, Importance::Primary),
             ApiKey::TxnOffsetCommit => (Role::Commit, Importance::Secondary),
-            ApiKey::Fetch if is_response => (Role::Fetch, Importance::Primary),
-            ApiKey::Fetch => (Role::Fetch, Importance::Minor),
+            ApiKey::Fetch | ApiKey::ShareFetch if is_response => (Role::Fetch, Importance::Primary),
+            ApiKey::ShareFetch if subject.client.acknowledged.contains_key(&api) => (Role::Commit, Importance::Primary),
+            ApiKey::Fetch | ApiKey::ShareFetch => (Role::Fetch, Importance::Minor),
             ApiKey::ApiVersions | ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::ListOffsets => {
                 (Role::Other, Importance::Incidental)
             }

@@ -163,7 +163,7 @@ impl Catalog<'_> {
         }
 
         // Another instance takes over, and this one wakes up and acts on what it had read.
-        let pause = lasting(NOW, subject.session + subject.handover(), Pause(subject.target()));
+        let pause = lasting(NOW, subject.takeover() + subject.handover(), Pause(subject.target()));
         let mut zombie = triggered(Kind::Zombie, pause).recovering(subject.startup);
         if !matches!(step, (Role::Fetch | Role::Call, true)) {
             zombie = zombie.at_most(Importance::Secondary);
@@ -192,9 +192,10 @@ impl Catalog<'_> {
             return;
         }
         // The program goes on for longer than a commit interval without the request having arrived.
-        let commits = subject.client.steps.get(&ApiKey::OffsetCommit);
-        let commit_period = commits
-            .and_then(|step| self.subjects.period(subject, step))
+        let commit_period = [ApiKey::OffsetCommit, ApiKey::ShareAcknowledge]
+            .iter()
+            .filter_map(|api| self.subjects.period(subject, subject.client.steps.get(api)?))
+            .max()
             .unwrap_or_default();
         let beyond_commit = seconds(commit_period.as_secs_f64().round() as u64 + 1);
         let (kind, delay) = match point.role {
@@ -256,7 +257,7 @@ fn kafka_lengths(subject: &Subject) -> Vec<Duration> {
         .client
         .timeouts
         .iter()
-        .chain([&subject.session])
+        .chain([&subject.session, &subject.lock])
         .filter(|timeout| **timeout < LONGEST);
     let beyond_stated = stated.map(|timeout| seconds(timeout.as_secs() + 3));
     let beyond: BTreeSet<Duration> = beyond_stated
