@@ -80,6 +80,12 @@ install_deployments() {
     javac -Xlint:all,-classfile -Werror -proc:none -cp "$spring/*" -d "$spring" "$sources/Service.java"
 }
 
+# Builds the share consumer of share/, with the client that install_kafka 4.4.0 has installed.
+install_share_consumer() {
+    javac -Xlint:all,-classfile -Werror -proc:none -cp "$installed/kafka-4.4.0/libs/kafka-clients-4.4.0.jar" \
+        -d "$installed/share" "$interop/share/ShareBilling.java"
+}
+
 # Installs the servers that only test_databases.py needs.
 install_databases() {
     if [[ ! -x /usr/sbin/mariadbd ]]; then

@@ -11,6 +11,7 @@ from harness import HERE, INSTALLED, PATIENCE, ROOT, TRIAL, eventually
 
 KAFKA = INSTALLED / "kafka-4.4.0"
 CUT_OFF = HERE / "confirm/cut-off-leader.toml"
+POISON = HERE / "confirm/poison.toml"
 ENVIRONMENT = {**os.environ, "XDG_CACHE_HOME": str(INSTALLED / "cache"), "KAFKA_HOME": str(KAFKA)}
 
 
@@ -68,6 +69,19 @@ def test_a_finding_in_a_service_is_confirmed(tmp_path):
     result, _ = trial(tmp_path / "kafka", 1, "confirm", finding, "--exec", "--fail-fast", "--jobs=1")
     assert result["confirmed"]
     assert result["signature"].startswith("duplicate-output")
+
+
+def test_a_share_group_gives_up_a_poison_record(tmp_path):
+    result, _ = trial(tmp_path, 1, "confirm", POISON, "--seed=0")
+    assert [finding["check"] for finding in result["findings"]] == ["deliveries-exhausted"]
+    assert [note for note in result["untested"] if "nothing was consumed" in note] == []
+
+
+def test_share_groups_are_refused_on_an_older_kafka(tmp_path):
+    command = [TRIAL, "confirm", POISON, "--kafka", INSTALLED / "kafka-4.1.2"]
+    done = subprocess.run(command, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True)
+    assert done.returncode == 64
+    assert "share groups need Kafka 4.4" in done.stderr
 
 
 def test_an_interrupt_gives_no_verdict_and_leaves_no_node(tmp_path):

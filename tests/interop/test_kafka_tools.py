@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 from confluent_kafka import Producer
 
-from harness import INSTALLED, PATIENCE, eventually
+from harness import HERE, INSTALLED, PATIENCE, Server, eventually
 
 PROTOCOLS = ["classic", "consumer"]
 
@@ -182,3 +182,21 @@ def test_cluster_description(kafka):
     assert sorted(re.findall(r"\(id: (\d+)", versions)) == ["1", "2", "3"]
     assert re.search(r"Produce\(0\): 0 to 13", versions)
     assert re.search(r"Cluster ID: [\w-]{22}$", kafka("cluster cluster-id"), re.MULTILINE)
+
+
+def test_share_groups(tmp_path):
+    with Server(tmp_path, HERE / "share/cluster.toml") as server:
+        kafka = Tools("4.4.0", server, tmp_path)
+        producer = Producer({"bootstrap.servers": server.bootstrap})
+        for value in "abc":
+            producer.produce("orders", value, partition=0)
+        assert producer.flush(PATIENCE) == 0
+
+        groups = "share-groups --group billing"
+        kafka(f"{groups} --reset-offsets --topic orders --to-earliest --execute")
+        assert kafka("console-share-consumer --group billing --topic orders --max-messages 2").split() == ["a", "b"]
+        # The third record was not accepted, and is the lag in the last column.
+        assert re.search(r"^billing +orders +0 .* 1 *$", kafka(f"{groups} --describe"), re.MULTILINE)
+        assert "successful" in kafka(f"{groups} --delete")
+        outcome = server.stop()
+    assert (outcome.exit_code, outcome.violations) == (0, ()), outcome.output

@@ -46,6 +46,8 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
         ("intake-ok-before-ack", "which the service accepted, has no output"),
         ("sales-separate-marker", "wrong-aggregate"),
         ("archiver-stale-buffer", "duplicate-output"),
+        ("dispatcher-implicit-accept", "it was accepted"),
+        ("courier-no-release", "it was accepted"),
     ],
 )
 def test_a_bug_of_the_collection_is_found(bug, finding, tmp_path):
