@@ -51,6 +51,8 @@ differences! {
     RejoinWithEpochZero since V4_4;
     /// A change of the assignor that most members ask for starts a new group epoch.
     RebalanceOnAssignorChange since V4_4;
+    /// The description of a member includes the partitions that it has still to revoke.
+    RevokingDescribed since V4_4;
     /// A static member can return to a consumer group that is full.
     StaticReturnToFullGroup since V4_4;
     /// With migration disabled, a classic member cannot join a consumer group.

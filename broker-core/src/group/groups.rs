@@ -379,7 +379,7 @@ impl Groups {
     pub(super) fn describe(&self, id: &GroupId) -> Option<GroupDescription> {
         Some(match self.groups.get(id)? {
             Group::Classic(group) => group.describe(id),
-            Group::Consumer(group) => group.describe(id),
+            Group::Consumer(group) => group.describe(id, self.config.version),
         })
     }
 

@@ -1,11 +1,20 @@
 //! A group of the consumer protocol as administrators see it.
 
-use super::ConsumerGroup;
+use super::{ConsumerGroup, Member};
+use crate::config::{Difference, KafkaVersion};
 use crate::protocol::{GroupDescription, MemberDescription, MemberDetails};
 use crate::types::{GroupId, MemberId, TopicName};
 
 impl ConsumerGroup {
-    pub(in crate::group) fn describe(&self, id: &GroupId) -> GroupDescription {
+    pub(in crate::group) fn describe(&self, id: &GroupId, version: KafkaVersion) -> GroupDescription {
+        let assigned = |member: &Member| {
+            let mut partitions = member.current.assigned.clone();
+            if version.has(Difference::RevokingDescribed) {
+                partitions.extend(&member.current.revoking);
+                partitions.sort();
+            }
+            partitions
+        };
         let members = self.members.iter().map(|(id, member)| MemberDescription {
             id: id.clone(),
             instance: member.wishes.instance.clone(),
@@ -14,7 +23,7 @@ impl ConsumerGroup {
                 epoch: member.current.epoch,
                 topics: member.wishes.subscribed_topics.clone(),
                 regex: member.wishes.subscribed_topic_regex.clone(),
-                assigned: member.current.assigned.clone(),
+                assigned: assigned(member),
                 target: self.targets.get(id).cloned().unwrap_or_default(),
                 is_classic: member.wishes.classic.is_some(),
             },
