@@ -740,6 +740,7 @@ pub enum GroupProtocol {
 /// How strictly a share consumer's `max.poll.records` limits what it acquires (`share.acquire.mode`, KIP-1206).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum AcquireMode {
     /// The limit may be exceeded to reach the end of a batch.
     #[default]

@@ -15,6 +15,7 @@
 
 extern crate alloc;
 
+#[doc(hidden)]
 pub mod authorizer;
 mod backoff;
 pub mod broker;

@@ -229,6 +229,7 @@ impl fmt::Debug for Sequence {
     }
 }
 
+#[doc(hidden)]
 pub mod acl;
 mod endpoint;
 mod reassignment;

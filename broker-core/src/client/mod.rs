@@ -21,6 +21,7 @@ pub mod consumer;
 mod metadata;
 mod network;
 pub mod producer;
+#[doc(hidden)]
 pub mod share;
 
 pub use consumer::Consumer;

@@ -39,5 +39,6 @@ pub use records::{
     GroupRecord, MemberState, StoredClassicGroup, StoredClassicMember, StoredClassicProtocol, StoredConsumerGroup,
     StoredConsumerMember, StoredCurrentAssignment, StoredResolvedPattern,
 };
+#[doc(hidden)]
 pub use share_records::{ShareGroupRecord, StoredShareAssignment, StoredShareMember, StoredSharePartitions};
 pub use turn::Decision;

@@ -29,6 +29,7 @@ mod transactions;
 mod varint;
 mod wire_size;
 
+#[doc(hidden)]
 pub use acls::*;
 pub use admin::*;
 pub use api::{ApiKey, EnvelopeRequest, EnvelopeResponse, Request, Response};
@@ -43,7 +44,10 @@ pub use reassignments::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,
 };
+#[doc(hidden)]
 pub use share_fetch::*;
+#[doc(hidden)]
 pub use share_groups::*;
+#[doc(hidden)]
 pub use share_state::*;
 pub use transactions::*;

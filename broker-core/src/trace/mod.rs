@@ -56,7 +56,9 @@ pub use replication::{
     BecameFollower, BecameLeader, FetchRedirected, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged,
     IsrProposalRejected, IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
 };
+#[doc(hidden)]
 pub use share_group::{ShareMemberChanged, ShareMemberRemoved, ShareRecordKind, ShareStateWritten};
+#[doc(hidden)]
 pub use share_partition::{
     RecordCause, RecordsChanged, SharePartitionChange, SharePartitionChanged, ShareSessionClosed,
 };
