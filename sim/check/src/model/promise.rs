@@ -43,6 +43,7 @@ impl Promise {
     pub fn least(broker: &BrokerConfig) -> Promise {
         let config = TopicConfig {
             min_insync_replicas: broker.min_insync_replicas,
+            unclean_leader_election_enable: broker.unclean_leader_election_enable,
             retention_ms: Limit::NONE,
             delete_retention_ms: 0,
             min_cleanable_dirty_ratio: Ratio::of(0, 1),
@@ -63,6 +64,7 @@ impl Promise {
     pub fn least_under(config: &TopicConfig, broker: &BrokerConfig) -> Promise {
         let broker = BrokerConfig {
             min_insync_replicas: config.min_insync_replicas,
+            unclean_leader_election_enable: config.unclean_leader_election_enable,
             log_flush_interval_messages: config.flush_messages,
             ..broker.clone()
         };

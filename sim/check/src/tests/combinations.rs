@@ -143,3 +143,15 @@ faults = [
 ]"#;
     assert_found(scenario, &[(OTHER_BROKER, "a consumer makes no progress")]);
 }
+
+#[test]
+fn the_brokers_default_allows_an_unclean_election_in_the_offsets_topic() {
+    let scenario = r#"duration = "16s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "unclean.leader.election.enable" = true, "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 2 } }
+topics = [{ name = "jobs", replication_factor = 1 }]
+producers = [{ name = "web", topic = "jobs", rate = 10, stop = "2s" }]
+workers = [{ name = "crew", topics = ["jobs"] }]
+faults = [{ at = "5s", for = "5s", stop = "broker 2" }, { at = "9s", stop = "broker 1" }]"#;
+    let forbidden = Altered::Scenario("enable\" = true", "enable\" = false");
+    assert_found(scenario, &[(forbidden, "elected from outside the ISR")]);
+}
