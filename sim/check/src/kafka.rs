@@ -10,6 +10,8 @@ pub(crate) enum Change {
     KnownMemberRejoins,
     /// Target assignments are an interval apart.
     AssignmentsSpaced,
+    /// A classic member is told to rejoin only once there is a new target assignment.
+    RejoinsAwaitAssignment,
     /// A member can commit in an older epoch for a partition that it has held since then.
     OlderEpochCommits,
     /// A marker of transaction version 2 cannot end a transaction of its own epoch.
@@ -25,6 +27,7 @@ impl Change {
         match self {
             Change::KnownMemberRejoins
             | Change::AssignmentsSpaced
+            | Change::RejoinsAwaitAssignment
             | Change::OlderEpochCommits
             | Change::LateMarkersRefused
             | Change::LastEpochFenced

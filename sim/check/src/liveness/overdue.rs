@@ -41,7 +41,7 @@ impl<'a> Settling<'a> {
         {
             self.report(wait, &Weakness::DroppedReplicaEligible.into(), findings);
         }
-        let standstill = |wait: &Wait| super::share::standstill(self.model, self.nodes, wait).filter(|_| timed_out);
+        let standstill = |wait: &Wait| self.standstill(wait).filter(|_| timed_out);
         let stalled: Vec<Wait> = waits.extract_if(.., |wait| standstill(wait).is_some()).collect();
         for wait in &stalled {
             self.report(wait, &Ruling::any(standstill(wait)), findings);
@@ -80,6 +80,21 @@ impl<'a> Settling<'a> {
         let ruling = unknown.map_or(Ruling::Violation, Ruling::Unknown);
         waits.iter().for_each(|wait| self.report(wait, &ruling, findings));
         is_explained && waits.is_empty()
+    }
+
+    /// The ruling on a wait for a group that can never go on, for a known cause.
+    fn standstill(self, wait: &Wait) -> Option<Ruling> {
+        let On::Group(id, partition) = &wait.on else {
+            return None;
+        };
+        if let Some(group) = self.model.groups.named(&id.0)
+            && group.is_left_to_classic_members(self.model, self.nodes)
+            && partition.is_none_or(|partition| group.owners.live(self.nodes, partition).next().is_none())
+        {
+            return Some(Weakness::ClassicMembersStall.into());
+        }
+        let share = self.model.shares.find(id, (*partition)?)?;
+        Some(share.standstill(self.model, self.nodes)).filter(|ruling| *ruling != Ruling::Violation)
     }
 
     /// Removes the waits that clients are to blame for, and reports why. Returns false if some client was only slow.

@@ -11,7 +11,7 @@ use crate::model::clients::BUSY;
 use crate::model::share::offsets;
 use crate::model::witness::Line;
 use crate::model::{Model, Nodes};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::Check;
 
 pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
     let all = &model.groups.workers;
@@ -42,15 +42,6 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
             waits.push(Wait::new(Check::L8, On::Group(id.clone(), None), text));
         }
     }
-}
-
-/// The ruling on a wait for a share partition that can never go on, for a known cause.
-pub(super) fn standstill(model: &Model, nodes: &Nodes, wait: &Wait) -> Option<Ruling> {
-    let On::Group(id, Some(partition)) = &wait.on else {
-        return None;
-    };
-    let ruling = model.shares.find(id, *partition)?.standstill(model, nodes);
-    (ruling != Ruling::Violation).then_some(ruling)
 }
 
 /// What has happened to the first record that a group has not finished.

@@ -1,5 +1,6 @@
 //! Each weakness of Kafka has a case that it explains, and a near miss that stays a violation.
 
+use broker_core::config::GroupProtocol;
 use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::{GroupEpoch, NodeId, TransactionResult};
@@ -187,4 +188,18 @@ fn only_aborted_records_explain_a_stalled_share_partition() {
     let with_room = Altered::Scenario("locks\" = 100", "locks\" = 2000");
     let scenario = scenario.replace("allow =", "# allow =");
     assert_explains(Weakness::AbortedRecordsStall, Check::L8, &scenario, with_room);
+}
+
+#[test]
+fn classic_members_explain_a_stall_only_without_a_downgrade_or_another_member() {
+    let scenario = include_str!("../../../../scenarios/regressions/only-classic-members-left.toml");
+    let scenario = scenario.replace("allow =", "# allow =");
+    let near_misses = [
+        Altered::Scenario("\"upgrade\"", "\"bidirectional\""),
+        Altered::Scenario("\"4.4\"", "\"4.1\""),
+        Altered::Consumer(|config| config.group_protocol = GroupProtocol::Consumer),
+    ];
+    for near_miss in near_misses {
+        assert_explains(Weakness::ClassicMembersStall, Check::L7, &scenario, near_miss);
+    }
 }

@@ -78,6 +78,11 @@ weaknesses! {
          erases its state",
         "the records of that share partition that were finished before, if the request is from a group epoch up to \
          that of the first fetch";
+    ClassicMembersStall = "classic-members-stall", "classic-members-wait-for-an-assignment", "only-classic-members-left":
+        "Kafka 4.4 asks the classic members of a consumer group to rejoin only after a new target assignment, which \
+         their heartbeats never compute",
+        "that group's rebalance and its partitions without an owner, while it waits for an assignment, has only \
+         classic members and may not be downgraded";
 }
 
 impl Weakness {

@@ -9,7 +9,7 @@ use crate::history::SimTime;
 use crate::kafka::Change;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling, Weakness};
 
 #[derive(Default)]
 pub(crate) struct GroupStalls(Obligations<Owed>);
@@ -49,6 +49,17 @@ impl Stall for Owed {
             awaited,
             notes: Some(&group.notes),
             reads: None,
+        }
+    }
+
+    fn ruling(&self, model: &Model, scene: &Scene<'_>) -> Ruling {
+        match self {
+            Owed::Rebalance(index, ..)
+                if model.groups.list()[*index].is_left_to_classic_members(model, scene.nodes) =>
+            {
+                Weakness::ClassicMembersStall.into()
+            }
+            _ => Ruling::Violation,
         }
     }
 }

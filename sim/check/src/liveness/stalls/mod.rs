@@ -19,11 +19,16 @@ use crate::model::groups::Group;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Partition, Scene};
 use crate::settings::Setting;
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling};
 
 /// Something that is owed. It includes how far its owner is, so that any progress makes it another one.
 trait Stall: Ord + Clone {
     fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a>;
+
+    /// The ruling if it is overdue.
+    fn ruling(&self, _: &Model, _: &Scene<'_>) -> Ruling {
+        Ruling::Violation
+    }
 }
 
 /// A stall in words.
@@ -98,7 +103,8 @@ fn survey<S: Stall>(
         let evidence = evidence
             .because(scene.at, format!("{waiter} was still waiting for {awaited}"))
             .and(error);
-        scene.violation(check, shape, notes.unwrap_or(&Notes::default()), || evidence);
+        let ruling = stall.ruling(model, scene);
+        scene.rule(check, ruling, shape, notes.unwrap_or(&Notes::default()), || evidence);
     }
 }
 

@@ -17,13 +17,15 @@ pub(crate) mod workers;
 
 use core::time::Duration;
 
+use broker_core::config::{GroupProtocol, MigrationPolicy};
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::OffsetCommitted;
+use broker_core::trace::{GroupState, OffsetCommitted};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
 use reports::record::GroupTotals;
 
 use crate::contract::Contract;
 use crate::history::{At, SimTime};
+use crate::kafka::Change;
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
 use crate::model::{Model, Partition};
@@ -191,6 +193,21 @@ impl Group {
             .flat_map(|of| self.offsets.of(of));
         let same = earlier.filter(|commit| commit.offset == Some(fact.offset));
         same.map(|commit| commit.inherited.unwrap_or(commit.at)).min()
+    }
+
+    /// Whether it waits for a target assignment that none of its members will cause (`classic-members-stall`).
+    pub fn is_left_to_classic_members(&self, model: &Model, nodes: &Nodes) -> bool {
+        let may_downgrade = matches!(
+            model.config.group_consumer_migration_policy,
+            MigrationPolicy::Bidirectional | MigrationPolicy::Downgrade
+        );
+        let members = model.wire.clients.members(nodes, &self.id);
+        let mut consumers = members.filter_map(|(_, client)| client.consumer()).peekable();
+        Change::RejoinsAwaitAssignment.applies(&model.config)
+            && !may_downgrade
+            && self.members.last_state == Some(GroupState::Assigning)
+            && consumers.peek().is_some()
+            && consumers.all(|consumer| consumer.config.group_protocol == GroupProtocol::Classic)
     }
 
     /// Its epoch, while it is rebalancing.
