@@ -17,10 +17,6 @@ pub const ABSENT: &[Absent] = &[
         consequence: "a transaction cannot be prepared for an external coordinator",
     },
     Absent {
-        names: &["group configuration"],
-        consequence: "real admin clients can set a group's session timeout and heartbeat interval; scenario files cannot",
-    },
-    Absent {
         names: &["admin client in Rust programs", "admin client", "admin"],
         consequence: "`sim::program` has no admin API. Faults can add partitions, change topic settings, and delete records and topics. Real \
             admin clients work",

@@ -75,6 +75,9 @@ fn explanation(name: &str) -> Result<String, String> {
     {
         texts.extend(keys::named("authorizer"));
     }
+    if name.eq_ignore_ascii_case("group configuration") {
+        texts.extend(keys::named("groups"));
+    }
     texts.extend(settings::named(name));
     texts.extend(meanings::of(name));
     if matches!(name, "absent" | "limits") {
