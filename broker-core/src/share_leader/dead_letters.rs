@@ -331,7 +331,7 @@ fn fill_request(queue: &mut VecDeque<(Job, Destination)>, timestamp: Timestamp) 
     let mut sent = Vec::new();
     while let Some((job, destination)) = queue.pop_front() {
         let partition = destination.partition;
-        let batch = batches.entry(partition).or_insert_with(BatchBuilder::new);
+        let batch = batches.entry(partition).or_default();
         let end = job.append_to(batch, destination.max_batch_bytes, timestamp);
         if end == job.next {
             queue.push_front((job, destination));
