@@ -1,0 +1,225 @@
+//! The settings of producers and consumers.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::setting::{self, Setting, Typed};
+use super::{AutoOffsetReset, Limit, config};
+use crate::types::Compression;
+
+/// The producer's `acks` setting, by Kafka's words.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum AcksSetting {
+    /// Fire and forget.
+    #[serde(rename = "0")]
+    None,
+    /// The leader only.
+    #[serde(rename = "1")]
+    Leader,
+    /// All in-sync replicas.
+    #[serde(rename = "all", alias = "-1")]
+    All,
+}
+
+/// How a producer finds the partition of a key ([`Partitioner::partition`]).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Partitioner {
+    /// As Kafka's Java client does.
+    Murmur2,
+    /// As librdkafka does by default.
+    Crc32,
+    /// As Sarama does.
+    Fnv1a,
+}
+
+config! {
+    /// Settings of a producer.
+    #[derive(Eq)]
+    ProducerConfig {
+        /// When a send counts as done.
+        acks: AcksSetting = AcksSetting::All, "acks";
+        /// A batch of this size is sent at once.
+        batch_size: u32 = 16_384, "batch.size";
+        /// How the records of a batch are compressed.
+        compression_type: Compression = Compression::None, "compression.type";
+        /// How the partition of a key is found: clients of other languages do it in other ways.
+        partitioner_class: Partitioner = Partitioner::Murmur2, "partitioner.class";
+        /// How long a batch waits for more records.
+        linger_ms: u64 = 5, "linger.ms";
+        /// A send that has no answer after this long has failed.
+        delivery_timeout_ms: u64 = 120_000, "delivery.timeout.ms";
+        /// How long a request waits for its answer.
+        request_timeout_ms: u64 = 30_000, "request.timeout.ms";
+        /// How often a batch is sent again.
+        retries: u32 = i32::MAX as u32, "retries";
+        /// The first pause before a retry; it doubles.
+        retry_backoff_ms: u64 = 100, "retry.backoff.ms";
+        /// The longest pause before a retry.
+        retry_backoff_max_ms: u64 = 1_000, "retry.backoff.max.ms";
+        /// Whether the broker drops duplicates of retries (KIP-98).
+        enable_idempotence: bool = true, "enable.idempotence";
+        /// Makes it transactional. A producer that starts with the same id fences it, and its open transaction is aborted.
+        transactional_id: Option<String> = None, "transactional.id";
+        /// The coordinator aborts a transaction that has been open for longer.
+        transaction_timeout_ms: u64 = 60_000, "transaction.timeout.ms";
+        /// Not in Kafka: the newest `transaction.version` that the client supports. It is 1 for librdkafka, and for
+        /// Java before 4.0.
+        trial_transaction_version: u16 = 2, "trial.transaction.version";
+        /// How many requests to one broker may be unanswered.
+        max_in_flight_requests_per_connection: u32 = 5, "max.in.flight.requests.per.connection";
+        /// Whether records without a key go less often to partitions for which more batches wait (KIP-794).
+        partitioner_adaptive_partitioning_enable: bool = true, "partitioner.adaptive.partitioning.enable";
+        /// With batches waiting for this long for a broker that takes none, its partitions are left out for records without a
+        /// key (KIP-794, with adaptive partitioning); 0: never.
+        partitioner_availability_timeout_ms: u64 = 0, "partitioner.availability.timeout.ms";
+        /// Whether records with a key are spread as those without one are (KIP-794).
+        partitioner_ignore_keys: bool = false, "partitioner.ignore.keys";
+        /// The largest request.
+        max_request_size: u32 = 1_048_576, "max.request.size";
+        /// The send buffer of each socket, which bounds the bytes in flight; -1 lets the operating system tune it.
+        send_buffer_bytes: Limit = Limit::at(131_072), "send.buffer.bytes";
+        /// The receive buffer of each socket, which bounds the bytes in flight; -1 lets the operating system tune it.
+        receive_buffer_bytes: Limit = Limit::at(32_768), "receive.buffer.bytes";
+        /// The most bytes of records that wait to be sent.
+        buffer_memory: u64 = 33_554_432, "buffer.memory";
+        /// How long a send waits for metadata or for room in the buffer.
+        max_block_ms: u64 = 60_000, "max.block.ms";
+        /// Metadata older than this is asked for again.
+        metadata_max_age_ms: u64 = 300_000, "metadata.max.age.ms";
+        /// The first pause before a connection is tried again; it doubles.
+        reconnect_backoff_ms: u64 = 50, "reconnect.backoff.ms";
+        /// The longest pause before a connection is tried again.
+        reconnect_backoff_max_ms: u64 = 1_000, "reconnect.backoff.max.ms";
+        /// What it calls itself in its requests: `producer`, unless it is set.
+        client_id: Option<String> = None, "client.id";
+        /// How long a connection may take to be established; twice as long after each failure (KIP-601).
+        socket_connection_setup_timeout_ms: u64 = 10_000, "socket.connection.setup.timeout.ms";
+        /// The longest that becomes.
+        socket_connection_setup_timeout_max_ms: u64 = 30_000, "socket.connection.setup.timeout.max.ms";
+        /// A connection without use for so long is closed.
+        connections_max_idle_ms: u64 = 540_000, "connections.max.idle.ms";
+    }
+}
+
+/// Which protocol a consumer in a group speaks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GroupProtocol {
+    /// Members join, and one of them assigns.
+    Classic,
+    /// Members send heartbeats, and the coordinator assigns (KIP-848).
+    Consumer,
+}
+
+/// How strictly a share consumer's `max.poll.records` limits what it acquires (`share.acquire.mode`, KIP-1206).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AcquireMode {
+    /// The limit may be exceeded to reach the end of a batch.
+    #[default]
+    BatchOptimized,
+    /// The limit is exact.
+    RecordLimit,
+}
+
+/// Which records a reader may see.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum IsolationLevel {
+    /// All below the high watermark.
+    #[default]
+    ReadUncommitted,
+    /// Those below the last stable offset. The client drops the records of aborted transactions.
+    ReadCommitted,
+}
+
+/// How the application of a share consumer acknowledges records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AcknowledgementMode {
+    /// The next poll or commit accepts all records of the last poll.
+    Implicit,
+    /// The application acknowledges each record before it polls again.
+    Explicit,
+}
+
+config! {
+    /// Settings of a consumer.
+    #[derive(Eq)]
+    ConsumerConfig {
+        /// Where a consumer without a valid position begins.
+        auto_offset_reset: AutoOffsetReset = AutoOffsetReset::Latest, "auto.offset.reset";
+        /// Whether it reads the records of open and aborted transactions.
+        isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, "isolation.level";
+        /// Whether its Metadata requests create the topics that it names, if `auto.create.topics.enable` permits it.
+        allow_auto_create_topics: bool = true, "allow.auto.create.topics";
+        /// Its rack. Brokers with a `replica.selector.class` send it to a replica in the same one (KIP-392).
+        client_rack: Option<String> = None, "client.rack";
+        /// The group that it subscribes in.
+        group_id: Option<String> = None, "group.id";
+        /// Makes it a static member: a restart within the session timeout moves no partitions (KIP-345).
+        group_instance_id: Option<String> = None, "group.instance.id";
+        /// Which protocol it speaks with the coordinator.
+        group_protocol: GroupProtocol = GroupProtocol::Classic, "group.protocol";
+        /// The server-side assignor that it asks for (consumer protocol): `uniform` or `range`.
+        group_remote_assignor: Option<String> = None, "group.remote.assignor";
+        /// The assignors that it supports, best first (classic protocol).
+        partition_assignment_strategy: Vec<String> =
+            alloc::vec!["range".into(), "cooperative-sticky".into()], "partition.assignment.strategy";
+        /// A member that is silent for longer is dropped (classic protocol).
+        session_timeout_ms: u64 = 45_000, "session.timeout.ms";
+        /// How often it reports to the coordinator that it is alive (classic protocol).
+        heartbeat_interval_ms: u64 = 3_000, "heartbeat.interval.ms";
+        /// A member whose application does not poll for so long leaves the group.
+        max_poll_interval_ms: u64 = 300_000, "max.poll.interval.ms";
+        /// Whether polls commit, from time to time, the positions that earlier polls led to.
+        enable_auto_commit: bool = true, "enable.auto.commit";
+        /// How often positions are committed with `enable.auto.commit`.
+        auto_commit_interval_ms: u64 = 5_000, "auto.commit.interval.ms";
+        /// How long a call that waits for brokers, such as a commit, tries before it fails.
+        default_api_timeout_ms: u64 = 60_000, "default.api.timeout.ms";
+        /// The most records that one poll returns.
+        max_poll_records: u32 = 500, "max.poll.records";
+        /// In a share group: whether the next poll or commit accepts all records, or the application acknowledges each.
+        share_acknowledgement_mode: AcknowledgementMode = AcknowledgementMode::Implicit, "share.acknowledgement.mode";
+        /// In a share group: whether a fetch acquires whole batches, or at most `max.poll.records`.
+        share_acquire_mode: AcquireMode = AcquireMode::BatchOptimized, "share.acquire.mode";
+        /// The bytes that end a broker's wait for more in a fetch.
+        fetch_min_bytes: u32 = 1, "fetch.min.bytes";
+        /// The most bytes of one fetch.
+        fetch_max_bytes: u32 = 52_428_800, "fetch.max.bytes";
+        /// How long a broker waits for `fetch.min.bytes`.
+        fetch_max_wait_ms: u64 = 500, "fetch.max.wait.ms";
+        /// The send buffer of each socket, which bounds the bytes in flight; -1 lets the operating system tune it.
+        send_buffer_bytes: Limit = Limit::at(131_072), "send.buffer.bytes";
+        /// The receive buffer of each socket, which bounds the bytes in flight; -1 lets the operating system tune it.
+        receive_buffer_bytes: Limit = Limit::at(65_536), "receive.buffer.bytes";
+        /// The most bytes of one partition in one fetch.
+        max_partition_fetch_bytes: u32 = 1_048_576, "max.partition.fetch.bytes";
+        /// How long a request waits for its answer.
+        request_timeout_ms: u64 = 30_000, "request.timeout.ms";
+        /// The first pause before a retry; it doubles.
+        retry_backoff_ms: u64 = 100, "retry.backoff.ms";
+        /// The longest pause before a retry.
+        retry_backoff_max_ms: u64 = 1_000, "retry.backoff.max.ms";
+        /// Metadata older than this is asked for again.
+        metadata_max_age_ms: u64 = 300_000, "metadata.max.age.ms";
+        /// The first pause before a connection is tried again; it doubles.
+        reconnect_backoff_ms: u64 = 50, "reconnect.backoff.ms";
+        /// The longest pause before a connection is tried again.
+        reconnect_backoff_max_ms: u64 = 1_000, "reconnect.backoff.max.ms";
+        /// What it calls itself in its requests: `consumer`, unless it is set. A member of a classic group is named after it.
+        client_id: Option<String> = None, "client.id";
+        /// How long a connection may take to be established; twice as long after each failure (KIP-601).
+        socket_connection_setup_timeout_ms: u64 = 10_000, "socket.connection.setup.timeout.ms";
+        /// The longest that becomes.
+        socket_connection_setup_timeout_max_ms: u64 = 30_000, "socket.connection.setup.timeout.max.ms";
+        /// A connection without use for so long is closed.
+        connections_max_idle_ms: u64 = 540_000, "connections.max.idle.ms";
+    }
+}
