@@ -334,10 +334,10 @@ mod tests {
     }
 
     #[test]
-    fn every_topic_config_has_a_broker_default() {
-        for key in TopicConfig::KEYS {
-            assert!(TOPIC_SYNONYMS.iter().any(|(known, _)| known == key), "{key}");
-        }
+    fn only_the_dead_letter_switch_has_no_broker_default() {
+        let mut keys = TopicConfig::KEYS.to_vec();
+        keys.retain(|key| TOPIC_SYNONYMS.iter().all(|(known, _)| known != key));
+        assert_eq!(keys, ["errors.deadletterqueue.group.enable"]);
     }
 
     #[test]
