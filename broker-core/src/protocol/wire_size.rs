@@ -62,7 +62,7 @@ impl Request {
             }
             Request::AddPartitionsToTxn(body) => body.transactions.iter().map(|of| 1 + of.partitions.len()).sum(),
             Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
-                body.markers.iter().map(|of| 1 + of.partitions.len()).sum()
+                body.markers.iter().map(|marker| 1 + marker.partitions.len()).sum()
             }
             Request::TxnOffsetCommit(body) => 1 + body.partitions.len(),
             _ => 1,

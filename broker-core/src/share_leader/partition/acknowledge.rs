@@ -27,7 +27,7 @@ pub fn is_well_formed(batches: &[AcknowledgementBatch], may_renew: bool) -> bool
 
 impl SharePartition {
     /// Applies all of a member's well-formed acknowledgements, or none. Those below the start offset are ignored, so
-    /// they succeed whoever finished the records.
+    /// they succeed even if another member finished the records.
     pub fn acknowledge(
         &mut self,
         now: Instant,

@@ -230,9 +230,13 @@ impl Words<'_> {
                 format!("{} for {id} (producer epoch {epoch})", ending(body.result))
             }
             Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
-                listed(body.markers.iter().map(|of| {
-                    let (id, partitions) = (of.producer_id, self.partitions(&of.partitions));
-                    format!("{} for producer id {id} in {partitions}", ending(of.result))
+                listed(body.markers.iter().map(|marker| {
+                    let partitions = self.partitions(&marker.partitions);
+                    format!(
+                        "{} for producer id {} in {partitions}",
+                        ending(marker.result),
+                        marker.producer_id
+                    )
                 }))
             }
             Request::TxnOffsetCommit(body) => {
