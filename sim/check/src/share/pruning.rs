@@ -1,5 +1,7 @@
 //! C1, L10: a share coordinator prunes its log up to the oldest snapshot that is still needed, and no further.
 
+use core::time::Duration;
+
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ShareRecordKind, ShareStateWritten};
@@ -12,10 +14,15 @@ use crate::model::{Harm, Model, NO_END, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
+/// A write that is uncommitted for this long waits for a replica that is slow or gone.
+const SLOW_COMMIT: Duration = Duration::from_millis(500);
+
 #[derive(Default)]
 pub(crate) struct Pruning {
     /// For each log, the offsets below which it has become redundant and is not pruned yet, and since when.
     redundant: SortedMap<TopicPartition, Vec<(SimTime, Offset)>>,
+    /// When each log last had a slow commit. Pruning waits for all earlier writes, as in Kafka.
+    blocked: SortedMap<TopicPartition, SimTime>,
 }
 
 impl Rule for Pruning {
@@ -60,8 +67,13 @@ impl Rule for Pruning {
             redundant.retain(|(since, offset)| {
                 *offset > log.deleted_below && !log.is_damaged(Harm::LostRecords.since(*since))
             });
+            let blocked = self.blocked.entry(*id).or_default();
+            let uncommitted = log.append_of(log.ledger.end(), scene.at);
+            if uncommitted.is_some_and(|append| append.at.time < scene.ago(SLOW_COMMIT)) {
+                *blocked = scene.at.time;
+            }
             if let Some(&(since, offset)) = redundant.first()
-                && scene.is_overdue(Deadline::of_servers(since, budget).needing(scene, log))
+                && scene.is_overdue(Deadline::of_servers(since.max(*blocked), budget).needing(scene, log))
             {
                 violation!(scene, log, Check::L10 => "the share state log is not pruned",
                     "it starts at offset {}, although the records below {offset} have been redundant since {since}",

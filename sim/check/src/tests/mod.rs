@@ -28,6 +28,7 @@ mod retention;
 mod rules;
 mod script;
 mod share;
+mod share_faults;
 mod stage;
 mod stage_disk;
 mod stage_groups;
