@@ -30,3 +30,29 @@ faults = [{ at = "6s", for = "200ms", kill = "follower of __share_group_state/0"
     });
     assert_found(&[scenario, CLUSTER].concat(), &[(never_pruned, "is not pruned")]);
 }
+
+#[test]
+fn a_former_leader_stores_the_start_offset_that_its_last_writes_reach() {
+    let scenario = r#"duration = "14s"
+topics = [{ name = "jobs" }, { name = "dlq.jobs", config = { "errors.deadletterqueue.group.enable" = true } }]
+groups = [{ name = "crew", config = { "errors.deadletterqueue.topic.name" = "dlq.jobs" } }]
+producers = [{ name = "web", topic = "jobs", rate = 40, stop = "2s" }]
+workers = [{ name = "crew", topics = ["jobs"], start = "4s", share = { on_failure = "reject" }, failure = 0.05 }]
+faults = [
+    { at = "3s", reassign = { partitions = [{ topic = "jobs", partition = 0, replicas = [1] }] } },
+    { at = "4s", for = "6s", hold = { from = "all", to = "all", api = "WriteShareGroupState" } },
+    { at = "8s", reassign = { partitions = [{ topic = "jobs", partition = 0, replicas = [2] }] } },
+    { at = "7s", for = "5s", pause = "client crew/1" },
+]"#;
+    let beyond_its_records = Altered::Facts(|event| {
+        if let Event::ShareStateWritten(write) = event
+            && let Some(start) = write.state.start_offset.as_mut().filter(|start| start.0 > 0)
+        {
+            *start = start.plus(200);
+        }
+    });
+    assert_found(
+        &[scenario, CLUSTER].concat(),
+        &[(beyond_its_records, "ahead of every leader's")],
+    );
+}

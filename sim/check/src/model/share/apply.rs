@@ -53,7 +53,12 @@ impl Model {
                 share.highest_start = share.highest_start.max(*start_offset);
                 share.resets.extend(was_reset.then_some((scene.at, *start_offset)));
             }
-            SharePartitionChange::Unloaded => _ = share.leaders.remove(&scene.node),
+            SharePartitionChange::Unloaded => {
+                // Its writes and dead letters still complete, and move its start offset without a fact.
+                if let Some(leader) = share.leaders.remove(&scene.node) {
+                    share.highest_start = share.highest_start.max(leader.first_open());
+                }
+            }
             SharePartitionChange::StartMoved { to } => {
                 share.highest_start = share.highest_start.max(*to);
                 let Some(leader) = share.leaders.get_mut(&scene.node) else {

@@ -67,6 +67,17 @@ impl Leader {
             .map_or(self.start, |(last, _)| last.next())
     }
 
+    /// The first record that is available or acquired.
+    pub(super) fn first_open(&self) -> Offset {
+        let is_open = |offset: &Offset| {
+            matches!(
+                self.record(*offset).state,
+                RecordState::Available | RecordState::Acquired
+            )
+        };
+        offsets(self.start, self.end()).find(is_open).unwrap_or(self.end())
+    }
+
     pub(super) fn change(&mut self, at: At, change: &RecordsChanged) {
         for offset in offsets(change.first_offset.max(self.start), change.last_offset) {
             let record = self.records.entry(offset).or_insert(InFlight::UNDELIVERED);
