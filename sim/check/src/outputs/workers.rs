@@ -10,11 +10,11 @@ use crate::history::{At, Transformed};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::names::record_name;
-use crate::model::share::{Ending, SharePartition};
+use crate::model::share::{Action, Ending, SharePartition};
 use crate::model::transactions::calls::Transaction;
 use crate::model::witness::Line;
 use crate::model::{Evidence, Model, Nodes, Notes, Scene};
-use crate::scenario::Guarantee;
+use crate::scenario::{Guarantee, WorkerProgram};
 use crate::verdict::{Check, Count, Ruling};
 
 /// A group's work on one input.
@@ -113,7 +113,18 @@ impl<'a> Worker<'a> {
 
     /// Other rules report a record that was accepted unprocessed, or was never accepted.
     fn duty_by_share_state(&self, share: &SharePartition, step: &Transformed) -> Duty {
-        let is_processed = share.record(step.offset).is_some_and(|record| record.successes > 0);
+        // The group may also have plain workers, which process a record without an output.
+        let is_plain = |node| {
+            let workers = self.model.groups.workers.of(node);
+            workers.is_some_and(|workers| matches!(workers.program, WorkerProgram::Plain))
+        };
+        let is_processed = share.record(step.offset).is_some_and(|record| {
+            let by_plain = record
+                .steps
+                .iter()
+                .filter(|step| step.action == Action::Processed && is_plain(step.node));
+            usize::from(record.successes) > by_plain.count()
+        });
         match share.ending(self.model, step.offset) {
             Some((_, Ending::Accepted)) if is_processed && !share.is_reused(self.model, step.offset) => Duty::Owed,
             Some(_) => Duty::Optional,

@@ -56,3 +56,23 @@ faults = [
         &[(beyond_its_records, "ahead of every leader's")],
     );
 }
+
+#[test]
+fn a_plain_worker_owes_no_output_for_a_record_that_a_transformer_began() {
+    let scenario = r#"duration = "10s"
+topics = [{ name = "jobs" }, { name = "results" }]
+producers = [{ name = "web", topic = "jobs", rate = 5, stop = "2s" }]
+workers = [
+    { name = "crew", topics = ["jobs"], share = {}, program = "transform", output_topic = "results", producer = { "linger.ms" = 9000 } },
+    { name = "relief", group = "crew", topics = ["jobs"], share = {}, start = "7s" },
+]
+faults = [{ at = "6s", kill = "client crew/1" }]"#;
+    let relief_transforms = Altered::Scenario(
+        r#"start = "7s""#,
+        r#"start = "7s", program = "transform", output_topic = "results""#,
+    );
+    assert_found(
+        &[scenario, CLUSTER].concat(),
+        &[(relief_transforms, "without an output")],
+    );
+}
