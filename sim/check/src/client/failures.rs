@@ -1,11 +1,14 @@
 //! Clients that fail for good: thrown-out, dead-worker and failed-sends.
 
 use broker_core::protocol::{ErrorCode, Request, Response};
-use broker_core::sorted::SortedSet;
-use broker_core::types::{GroupEpoch, NodeId};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::{AclChanged, Event};
+use broker_core::types::acl::{Operation, Permission};
+use broker_core::types::{GroupEpoch, NodeId, Offset};
 
 use crate::Finish;
-use crate::history::{At, ConsumerFailure, Decision};
+use crate::deadline::slack;
+use crate::history::{At, ConsumerFailure, Decision, SimTime};
 use crate::model::names::error_text;
 use crate::model::send_counts::Bad;
 use crate::model::witness::{Evidence, Notes};
@@ -84,10 +87,44 @@ impl Rule for FailedConsumers {
 
 /// Some send of every producer succeeds, also after the faults have ended.
 #[derive(Default)]
-pub(crate) struct FailedSends;
+pub(crate) struct FailedSends {
+    /// The changes of ACLs by their offsets, each with the time when the first node applied it.
+    acl_changes: SortedMap<Offset, (SimTime, AclChanged)>,
+}
+
+impl FailedSends {
+    /// Whether a broker may have lacked a deleted permission of this client's user at that time.
+    fn was_revoked(&self, client: &str, time: SimTime) -> bool {
+        let user = client.rsplit_once('/').map_or(client, |(name, _)| name);
+        let mut revoked = SortedSet::new();
+        for (applied, change) in self.acl_changes.values().filter(|(applied, _)| *applied <= time) {
+            if !change.exists {
+                revoked.insert(&change.acl);
+            } else if time.since(*applied) > slack::PROGRESS {
+                revoked.remove(&&change.acl);
+            }
+        }
+        revoked.iter().any(|acl| {
+            acl.permission == Permission::Allow
+                && matches!(acl.operation, Operation::Write | Operation::All)
+                && acl
+                    .principal
+                    .strip_prefix("User:")
+                    .is_some_and(|name| name == user || name == "*")
+        })
+    }
+}
 
 impl Rule for FailedSends {
     const EVIDENCE: Tier = Tier::Clients;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        if let Event::AclChanged(change) = event {
+            self.acl_changes
+                .entry(change.offset)
+                .or_insert_with(|| (scene.at.time, AclChanged::clone(change)));
+        }
+    }
 
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
         /// Fewer sends with an unknown outcome, or after the faults, may be chance.
@@ -102,6 +139,12 @@ impl Rule for FailedSends {
             bad.error == ErrorCode::RequestTimedOut
                 && (bad.topic.is_some_and(has_lost_partition)
                     || was_down(bad.first_sent, bad.first) && was_down(bad.last_sent, bad.last))
+        };
+        let is_revocation = |node, bad: Bad| {
+            let client = nodes.named(node).to_string();
+            bad.error.is_denial()
+                && self.was_revoked(&client, bad.first.time)
+                && self.was_revoked(&client, bad.last.time)
         };
         for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
             // One transaction that fails may keep its producer busy for as long as the faults last. An abort also fails the
@@ -122,7 +165,9 @@ impl Rule for FailedSends {
             };
             let (counts, when) = if ever.ok == 0
                 && (ever.failed > 0 || ever.unknown >= MANY)
-                && !ever.bad.is_some_and(|bad| is_outage(scene, *node, bad))
+                && !ever
+                    .bad
+                    .is_some_and(|bad| is_outage(scene, *node, bad) || is_revocation(*node, bad))
                 && !has_committed()
             {
                 (ever, "")

@@ -54,3 +54,16 @@ fn each_decision_follows_from_the_acls_of_its_node() {
     rows.extend(too_strict.map(|alter| (Altered::Facts(alter), "denied against the ACLs")));
     assert_found(SCENARIO, &rows);
 }
+
+#[test]
+fn all_sends_may_fail_while_their_permission_is_revoked() {
+    let scenario = SCENARIO
+        .replace("rate = 5", r#"rate = 20, start = "3s", stop = "3500ms""#)
+        .replace(r#"for = "1s""#, r#"for = "1900ms""#);
+    let of_another_user = Altered::Facts(|event| change(event, |acl| acl.principal = "User:other".into()));
+    let for_reading = Altered::Facts(|event| change(event, |acl| acl.operation = Operation::Read));
+    assert_found(
+        &scenario,
+        &[of_another_user, for_reading].map(|altered| (altered, "no send of a producer succeeds")),
+    );
+}
