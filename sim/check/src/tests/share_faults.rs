@@ -23,12 +23,15 @@ topics = [{ name = "jobs", partitions = 3 }]
 producers = [{ name = "web", topic = "jobs", rate = 20, stop = "7s", keys = { distribution = "uniform", count = 100 }, config = { acks = "1" } }]
 workers = [{ name = "crew", topics = ["jobs"], share = {}, processing = "50ms", consumer = { "max.poll.records" = 1 } }]
 faults = [{ at = "6s", for = "200ms", kill = "follower of __share_group_state/0" }]"#;
-    let never_pruned = Altered::Facts(|event| {
-        if let Event::LogStartRaised(fact) = event {
-            fact.to = fact.from;
-        }
-    });
-    assert_found(&[scenario, CLUSTER].concat(), &[(never_pruned, "is not pruned")]);
+    let scenario = [scenario, CLUSTER].concat();
+    assert_found(&scenario, &[]);
+
+    // Pruning is due again once the writes have committed.
+    let never_pruned = scenario.replace("14s", "30s").replace("= 1000", "= 300000");
+    assert_found(
+        &never_pruned,
+        &[(Altered::Scenario("= 300000", "= 1000"), "is not pruned")],
+    );
 }
 
 #[test]
