@@ -191,7 +191,7 @@ fn swarm(name: &str) -> Scenario {
 fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
     match is_full() {
         true => hunt(&SWARMS, 450, |kind| {
-            !is_of_transactions(kind) && !is_of_operations(kind) && !is_of_settings(kind)
+            !is_of_transactions(kind) && !is_of_operations(kind) && !is_of_settings(kind) && !is_of_share_groups(kind)
         }),
         false => hunt(&["replication"], 8, |kind| kind == "Polled"),
     }
@@ -210,6 +210,19 @@ fn the_same_holds_for_transactions() {
 #[ignore = "long"]
 fn the_same_holds_for_operations() {
     hunt(&["moves", "moves-zones", "moves-drain"], 45, is_of_operations);
+}
+
+#[test]
+fn the_same_holds_for_share_groups() {
+    if is_full() {
+        hunt(&["share-calm", "share", "share-state"], 45, is_of_share_groups);
+    } else {
+        hunt(&["share-calm"], 4, |kind| kind == "SharePartitionChanged");
+    }
+}
+
+fn is_of_share_groups(kind: &str) -> bool {
+    kind.starts_with("Share") || kind == "GroupOverridesChanged"
 }
 
 fn is_of_operations(kind: &str) -> bool {
