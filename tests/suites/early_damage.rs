@@ -96,9 +96,9 @@ fn damaged(caught: Caught, faults: &str) -> Option<String> {
     postpone(&mut scenario, &["duration"]);
     // Otherwise a client recreates the topic, with other settings.
     let cluster = scenario
-        .get_mut("cluster")
-        .and_then(Value::as_table_mut)
-        .expect("it has a cluster");
+        .entry("cluster")
+        .or_insert(Value::Table(Table::new()))
+        .as_table_mut()?;
     let config = cluster.entry("config").or_insert(Value::Table(Table::new()));
     config
         .as_table_mut()?
