@@ -2,6 +2,7 @@
 
 use broker_core::config::{BrokerConfig, CleanupPolicy, KafkaVersion, TopicCompression};
 use broker_core::protocol::ErrorCode;
+use broker_core::types::ProducerEpoch;
 
 /// What the rules expect differently of each release.
 #[derive(Clone, Copy)]
@@ -34,6 +35,11 @@ impl Change {
             | Change::MovesAwaitAddedReplicas => config.version != KafkaVersion::V4_1,
         }
     }
+}
+
+/// Whether a coordinator that aborts a transaction of this epoch may have to allocate a producer id.
+pub(crate) fn abort_may_need_producer_id(epoch: ProducerEpoch, config: &BrokerConfig) -> bool {
+    Change::LastEpochFenced.applies(config) && epoch.0 >= i16::MAX - 1
 }
 
 pub(crate) fn compacts(policy: CleanupPolicy) -> bool {

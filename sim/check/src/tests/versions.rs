@@ -3,7 +3,9 @@
 use broker_core::config::KafkaVersion;
 
 use super::BEGIN;
+use super::altered::Altered;
 use super::groups::{AFTER, ONE};
+use super::omissions::assert_found;
 use super::script::{Contract, PLAIN, judge};
 use crate::verdict::Check;
 
@@ -62,4 +64,21 @@ fn the_replica_that_completes_a_move_may_become_its_leader() {
         let steps = format!("{MOVING}; {end} replicas 4,2,3");
         assert_eq!(violations(&steps, PLAIN, Check::R8)[1], is_unclean, "{end}");
     }
+}
+
+#[test]
+fn a_new_coordinator_needs_a_second_scan_to_abort_in_the_last_epoch() {
+    let scenario = r#"duration = "32s"
+cluster = { version = "4.4", config = { "trial.transaction.initial.epoch" = 32766, "transaction.state.log.num.partitions" = 1, "transaction.abort.timed.out.transaction.cleanup.interval.ms" = 10000 } }
+topics = [{ name = "payments" }]
+producers = [{ name = "job", topic = "payments", rate = 10, transactions = { size = 100, duration = "3s" }, config = { "transactional.id" = "job", "transaction.timeout.ms" = 4000 } }]
+faults = [
+    { at = "1s", when = "transactions(Ongoing) >= 1", delay = "200ms", kill = "client job/1" },
+    { at = "5s", for = "1s", stop = "leader of __transaction_state/0" },
+]"#;
+    let near_misses = [
+        (Altered::Scenario("= 10000", "= 500"), "not aborted after its timeout"),
+        (Altered::Scenario("4.4", "4.1"), "transaction.timeout.ms"),
+    ];
+    assert_found(scenario, &near_misses);
 }

@@ -13,7 +13,7 @@ use crate::model::{Evidence, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::{Check, Clause};
-use crate::words;
+use crate::{kafka, words};
 
 /// A coordinator aborts a transaction after its timeout, and completes one that is decided.
 #[derive(Default)]
@@ -110,7 +110,13 @@ fn owed(scene: &Scene<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, 
             let coordinators = log.replicas.iter().map(|replica| replica.node);
             let error = scene.nodes.clocks.error(coordinators, SimTime(0), now).spread();
             let interval = config.transaction_abort_timed_out_transaction_cleanup_interval_ms;
-            millis(entry.timeout_ms) + millis(interval) + millis(error.unsigned_abs())
+            let budget = millis(entry.timeout_ms) + millis(interval) + millis(error.unsigned_abs());
+            if kafka::abort_may_need_producer_id(entry.producer_epoch, config) {
+                // A broker without producer ids asks the controller for them, and leaves the abort to a later scan.
+                budget + millis(interval) + slack::RECOVERY
+            } else {
+                budget
+            }
         }
         // A request with earlier markers may have to time out first.
         _ => millis(config.request_timeout_ms) + slack::RECOVERY,

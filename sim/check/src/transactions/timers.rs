@@ -8,12 +8,11 @@ use broker_core::trace::{Event, TransactionPhase as Phase};
 use broker_core::types::{LeaderEpoch, NodeId, TopicPartition};
 
 use crate::history::SimTime;
-use crate::kafka::Change;
 use crate::model::transactions::ids::{Id, Write};
 use crate::model::transactions::settled::Settled;
 use crate::model::{CLOCKS, Model, Nodes, Scene};
 use crate::rule::{Rule, Tier};
-use crate::{settings, words};
+use crate::{kafka, settings, words};
 
 #[derive(Default)]
 pub(crate) struct TransactionTimers {
@@ -49,8 +48,11 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id, state: &Settled<'_>, loa
     let (config, now) = (&model.config, scene.at.time);
     let (setting, from, limit, interval) = match state.entry.phase {
         Phase::PrepareCommit | Phase::PrepareAbort => return,
-        // No epoch is left to abort it with, which L6 reports.
-        Phase::Ongoing if state.entry.producer_epoch.0 == i16::MAX && !Change::LastEpochFenced.applies(config) => {
+        // No epoch is left to abort it with, or the abort depends on the controller. L6 judges both.
+        Phase::Ongoing
+            if state.entry.producer_epoch.0 == i16::MAX
+                || kafka::abort_may_need_producer_id(state.entry.producer_epoch, config) =>
+        {
             return;
         }
         Phase::Ongoing => (
