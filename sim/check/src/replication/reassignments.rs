@@ -33,11 +33,13 @@ impl Rule for Reassignments {
         let has_ended = has_dropped || before.is_reassigning() && !state.is_reassigning();
         // Kafka looks at the ISR before it elects, so a leader from outside of it does not complete the move.
         let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;
+        // Without an ELR, the last member stays in the recorded ISR when it is fenced, but does not count.
+        let has_lost_last_member = before.leader.is_some() && state.leader.is_none();
         let shape = if has_ended && !is_in_sync && !before.is_cancelled_by(state) {
             "a reassignment completed before its target was in sync"
         } else if has_dropped && state.leader_epoch == before.leader_epoch {
             "a replica was dropped without a new leader epoch"
-        } else if state.is_reassigning() && is_in_sync && !has_new_member {
+        } else if state.is_reassigning() && is_in_sync && !has_new_member && !has_lost_last_member {
             "a reassignment goes on although its target is in sync"
         } else if !before.is_reassigning() && state.adding != state.replicas.without(before.replicas) {
             "a reassignment does not list the replicas that it adds"

@@ -67,6 +67,15 @@ fn the_replica_that_completes_a_move_may_become_its_leader() {
 }
 
 #[test]
+fn fencing_an_uncleanly_elected_replica_does_not_complete_its_move() {
+    const MOVE: &str = "adding 4 removing 3";
+    for (leader, is_due) in [("-", false), ("4", true)] {
+        let steps = format!("isr 1; isr 1 replicas 1,2,4,3 {MOVE}; elect 4 isr 4 {MOVE}; elect {leader} isr 4 {MOVE}");
+        assert_eq!(violations(&steps, PLAIN, Check::R16)[1], is_due, "{leader}");
+    }
+}
+
+#[test]
 fn a_new_coordinator_needs_a_second_scan_to_abort_in_the_last_epoch() {
     let scenario = r#"duration = "32s"
 cluster = { version = "4.4", config = { "trial.transaction.initial.epoch" = 32766, "transaction.state.log.num.partitions" = 1, "transaction.abort.timed.out.transaction.cleanup.interval.ms" = 10000 } }
