@@ -9,6 +9,7 @@ use crate::Finish;
 use crate::deadline::slack;
 use crate::history::At;
 use crate::model::nodes::Nodes;
+use crate::model::reads::Stream;
 use crate::model::transactions::ids::Id;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
@@ -226,4 +227,25 @@ pub(super) fn corrupt_leader(partition: &Partition, nodes: &Nodes) -> Option<Str
         nodes.named(leader.node),
         partition.label
     ))
+}
+
+/// Whether a consumer has read all that a follower exposes after missing a high watermark (`missed-high-watermark`).
+pub(super) fn awaits_missed_watermark(model: &Model, stream: &Stream) -> bool {
+    let partition = &model.partitions[stream.partition];
+    let mut leaders = partition.leaders.values().rev();
+    let Some(leader) = leaders.next().filter(|leader| leaders.next() == Some(leader)) else {
+        return false;
+    };
+    let end = partition.ledger.end();
+    let leading = partition.replicas[*leader].leading.as_ref();
+    let consumer = model.wire.clients.consumer(stream.node);
+    model.config.replica_selector_class.is_some()
+        && consumer.is_some_and(|consumer| consumer.config.client_rack.is_some())
+        && leading.is_some_and(|leading| partition.ledger.end_at(leading.since) == end)
+        && partition.replicas.iter().any(|replica| {
+            replica.leading.is_none()
+                && replica.mirror.end() == end
+                && replica.high_watermark < end
+                && stream.next() == Some(replica.high_watermark)
+        })
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId};
 
-use super::outages::{Unavailable, corrupt_leader, replicas};
+use super::outages::{Unavailable, awaits_missed_watermark, corrupt_leader, replicas};
 use super::settling::Settling;
 use super::wait::{Fate, On, Wait, last_error};
 use crate::Finish;
@@ -82,8 +82,17 @@ impl<'a> Settling<'a> {
         is_explained && waits.is_empty()
     }
 
-    /// The ruling on a wait for a group that can never go on, for a known cause.
+    /// The ruling on a wait for a client that can never go on, for a known cause.
     fn standstill(self, wait: &Wait) -> Option<Ruling> {
+        if matches!(wait.on, On::Reader(_) | On::Group(..)) && wait.check != Check::L7 {
+            let (partitions, clients) = self.involved(wait);
+            let mut streams = self.model.reads.streams().iter().filter(|stream| {
+                clients.contains(&stream.node) && partitions.iter().any(|partition| partition.index == stream.partition)
+            });
+            if streams.any(|stream| awaits_missed_watermark(self.model, stream)) {
+                return Some(Weakness::MissedHighWatermark.into());
+            }
+        }
         let On::Group(id, partition) = &wait.on else {
             return None;
         };

@@ -203,3 +203,16 @@ fn classic_members_explain_a_stall_only_without_a_downgrade_or_another_member() 
         assert_explains(Weakness::ClassicMembersStall, Check::L7, &scenario, near_miss);
     }
 }
+
+#[test]
+fn a_missed_high_watermark_explains_only_the_stall_of_a_consumer_with_a_rack() {
+    let scenario = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
+    let scenario = scenario.replace("allow =", "# allow =");
+    let without_rack = Altered::Consumer(|config| config.client_rack = None);
+    assert_explains(
+        Weakness::MissedHighWatermark,
+        Check::StalledConsumer,
+        &scenario,
+        without_rack,
+    );
+}

@@ -83,6 +83,11 @@ weaknesses! {
          their heartbeats never compute",
         "that group's rebalance and its partitions without an owner, while it waits for an assignment, has only \
          classic members and may not be downgraded";
+    MissedHighWatermark = "missed-high-watermark", "a-follower-misses-the-last-high-watermark", "missed-high-watermark":
+        "A follower discards the fetch response with a high watermark when the leader epoch changes, and its fetch \
+         session does not repeat it",
+        "consumers with a rack that wait at that follower's high watermark, if the leader has stayed the same and has \
+         committed nothing in the new epoch";
 }
 
 impl Weakness {

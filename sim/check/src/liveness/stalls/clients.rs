@@ -15,9 +15,10 @@ use crate::model::reads::Stream;
 use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Partition, Scene};
 
+use crate::liveness::outages::awaits_missed_watermark;
 use crate::rule::{Rule, Tier};
 use crate::settings;
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling, Weakness};
 
 #[derive(Default)]
 pub(crate) struct ClientStalls {
@@ -99,6 +100,16 @@ impl Stall for Owed {
             notes: partition.map(|partition| &partition.notes),
             reads: partition.filter(|_| matches!(self, Owed::Records(..))),
         }
+    }
+
+    fn ruling(&self, model: &Model, _: &Scene<'_>) -> Ruling {
+        if let Owed::Records(node, partition, ..) = *self
+            && let Some(stream) = model.reads.find(node, partition)
+            && awaits_missed_watermark(model, stream)
+        {
+            return Weakness::MissedHighWatermark.into();
+        }
+        Ruling::Violation
     }
 }
 
