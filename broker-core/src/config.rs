@@ -25,10 +25,7 @@ mod version;
 use crate::types::{Compression, TimestampType};
 pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
 pub use cleanup_policy::CleanupPolicy;
-pub use clients::{
-    AcknowledgementMode, AcksSetting, AcquireMode, ConsumerConfig, GroupProtocol, IsolationLevel, Partitioner,
-    ProducerConfig,
-};
+pub use clients::{ConsumerConfig, ProducerConfig};
 pub use dynamic::{BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs};
 pub use group::{GroupConfig, change_group_configs};
 pub use limit::Limit;
@@ -609,6 +606,32 @@ pub enum ReplicaSelector {
     RackAware,
 }
 
+/// The producer's `acks` setting, by Kafka's words.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum AcksSetting {
+    /// Fire and forget.
+    #[serde(rename = "0")]
+    None,
+    /// The leader only.
+    #[serde(rename = "1")]
+    Leader,
+    /// All in-sync replicas.
+    #[serde(rename = "all", alias = "-1")]
+    All,
+}
+
+/// How a producer finds the partition of a key ([`Partitioner::partition`]).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Partitioner {
+    /// As Kafka's Java client does.
+    Murmur2,
+    /// As librdkafka does by default.
+    Crc32,
+    /// As Sarama does.
+    Fnv1a,
+}
+
 /// Which way a group with members in it may change its protocol (KIP-848).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -635,6 +658,50 @@ impl MigrationPolicy {
     pub fn allows_downgrade(self) -> bool {
         matches!(self, MigrationPolicy::Downgrade | MigrationPolicy::Bidirectional)
     }
+}
+
+/// Which protocol a consumer in a group speaks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GroupProtocol {
+    /// Members join, and one of them assigns.
+    Classic,
+    /// Members send heartbeats, and the coordinator assigns (KIP-848).
+    Consumer,
+}
+
+/// How strictly a share consumer's `max.poll.records` limits what it acquires (`share.acquire.mode`, KIP-1206).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AcquireMode {
+    /// The limit may be exceeded to reach the end of a batch.
+    #[default]
+    BatchOptimized,
+    /// The limit is exact.
+    RecordLimit,
+}
+
+/// Which records a reader may see.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum IsolationLevel {
+    /// All below the high watermark.
+    #[default]
+    ReadUncommitted,
+    /// Those below the last stable offset. The client drops the records of aborted transactions.
+    ReadCommitted,
+}
+
+/// How the application of a share consumer acknowledges records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AcknowledgementMode {
+    /// The next poll or commit accepts all records of the last poll.
+    Implicit,
+    /// The application acknowledges each record before it polls again.
+    Explicit,
 }
 
 /// A setting in milliseconds as a duration.

@@ -6,34 +6,11 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::setting::{self, Setting, Typed};
-use super::{AutoOffsetReset, Limit, config};
+use super::{
+    AcknowledgementMode, AcksSetting, AcquireMode, AutoOffsetReset, GroupProtocol, IsolationLevel, Limit, Partitioner,
+    config,
+};
 use crate::types::Compression;
-
-/// The producer's `acks` setting, by Kafka's words.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-pub enum AcksSetting {
-    /// Fire and forget.
-    #[serde(rename = "0")]
-    None,
-    /// The leader only.
-    #[serde(rename = "1")]
-    Leader,
-    /// All in-sync replicas.
-    #[serde(rename = "all", alias = "-1")]
-    All,
-}
-
-/// How a producer finds the partition of a key ([`Partitioner::partition`]).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Partitioner {
-    /// As Kafka's Java client does.
-    Murmur2,
-    /// As librdkafka does by default.
-    Crc32,
-    /// As Sarama does.
-    Fnv1a,
-}
 
 config! {
     /// Settings of a producer.
@@ -102,50 +79,6 @@ config! {
         /// A connection without use for so long is closed.
         connections_max_idle_ms: u64 = 540_000, "connections.max.idle.ms";
     }
-}
-
-/// Which protocol a consumer in a group speaks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum GroupProtocol {
-    /// Members join, and one of them assigns.
-    Classic,
-    /// Members send heartbeats, and the coordinator assigns (KIP-848).
-    Consumer,
-}
-
-/// How strictly a share consumer's `max.poll.records` limits what it acquires (`share.acquire.mode`, KIP-1206).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum AcquireMode {
-    /// The limit may be exceeded to reach the end of a batch.
-    #[default]
-    BatchOptimized,
-    /// The limit is exact.
-    RecordLimit,
-}
-
-/// Which records a reader may see.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum IsolationLevel {
-    /// All below the high watermark.
-    #[default]
-    ReadUncommitted,
-    /// Those below the last stable offset. The client drops the records of aborted transactions.
-    ReadCommitted,
-}
-
-/// How the application of a share consumer acknowledges records.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum AcknowledgementMode {
-    /// The next poll or commit accepts all records of the last poll.
-    Implicit,
-    /// The application acknowledges each record before it polls again.
-    Explicit,
 }
 
 config! {
