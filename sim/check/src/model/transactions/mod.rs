@@ -130,8 +130,11 @@ impl Model {
     /// The decision that a committed marker carries out.
     pub fn decision(&self, partition: &Partition, producer: ProducerId, marker: &Marker) -> Option<&Write> {
         let (id, appended) = (self.transactions.owner(producer)?, partition.appended_at(marker.offset));
-        id.decisions(((producer, marker.epoch), marker.decision), partition.id, appended)
-            .next()
+        let log = &self.partitions[id.log];
+        // No coordinator sends the markers of a decision that was truncated before it was committed or loaded.
+        let is_void = |write: &Write| !write.was_loaded && write.offset < log.ledger.end() && !write.was_committed(log);
+        let decisions = || id.decisions(((producer, marker.epoch), marker.decision), partition.id, appended);
+        decisions().find(|write| !is_void(write)).or_else(|| decisions().next())
     }
 
     /// The decision whose marker precedes a span, if that was about the very transaction that admitted the span.

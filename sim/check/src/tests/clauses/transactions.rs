@@ -66,6 +66,15 @@ pub(super) fn protocol() -> Vec<Pair> {
         .allows(Clause::LateMarker, Check::X4)
         .unless("from 2", "from 0")
         .violating(Check::X7),
+        // A decision that never takes effect does not account for the marker.
+        history(
+            V1,
+            "run 0 commit p:0; begin 0; state Ongoing 0 0,1; send x; write x 0 0; send y; write y 1 0; commit
+            state PrepareCommit 0 0,1 held; marker 0 commit 0; power t 5
+            state PrepareAbort 1 0,1 by timeout; marker 1 abort 1",
+        )
+        .allows(Clause::LateMarker, Check::TornTransaction)
+        .unless("run 0 commit", "run 0 abort"),
         // Kafka 4.4 has fixed these two.
         history(
             V2,
