@@ -109,13 +109,9 @@ fn reason<'a>(settings: &Authorization, acls: &'a BTreeSet<Acl>, asked: &AccessD
     if settings.super_users.contains(&asked.user) {
         return Some(Reason::SuperUser);
     }
-    let of_resource = acls.iter().filter(|acl| {
-        acl.resource_type == asked.resource_type
-            && match acl.pattern_type {
-                PatternType::Literal => [&*asked.name, "*"].contains(&&*acl.name),
-                PatternType::Prefixed => asked.name.starts_with(&acl.name),
-            }
-    });
+    let of_resource = acls
+        .iter()
+        .filter(|acl| acl.resource_type == asked.resource_type && covers(acl, &asked.name));
     if settings.allow_everyone_if_no_acl_found && of_resource.clone().next().is_none() {
         return Some(Reason::Unprotected);
     }
@@ -142,4 +138,12 @@ fn reason<'a>(settings: &Authorization, acls: &'a BTreeSet<Acl>, asked: &AccessD
             .or(permission.map(Reason::Permission))
             .unwrap_or(Reason::NoPermission),
     )
+}
+
+/// Whether the pattern of an ACL matches the name of a resource.
+pub(crate) fn covers(acl: &Acl, name: &str) -> bool {
+    match acl.pattern_type {
+        PatternType::Literal => [name, "*"].contains(&&*acl.name),
+        PatternType::Prefixed => name.starts_with(&acl.name),
+    }
 }

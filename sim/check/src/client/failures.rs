@@ -3,10 +3,11 @@
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{AclChanged, Event};
-use broker_core::types::acl::{Operation, Permission};
+use broker_core::types::acl::{Operation, Permission, ResourceType};
 use broker_core::types::{GroupEpoch, NodeId, Offset};
 
 use crate::Finish;
+use crate::authorization::covers;
 use crate::deadline::slack;
 use crate::history::{At, ConsumerFailure, Decision, SimTime};
 use crate::model::names::error_text;
@@ -90,10 +91,12 @@ impl Rule for FailedConsumers {
 pub(crate) struct FailedSends {
     /// The changes of ACLs by their offsets, each with the time when the first node applied it.
     acl_changes: SortedMap<Offset, (SimTime, AclChanged)>,
+    /// The resources to which each user was denied access.
+    denied: SortedMap<String, SortedSet<(ResourceType, String)>>,
 }
 
 impl FailedSends {
-    /// Whether a broker may have lacked a deleted permission of this client's user at that time.
+    /// Whether a broker may then have lacked a deleted Write ACL for a resource that this client's user was denied.
     fn was_revoked(&self, client: &str, time: SimTime) -> bool {
         let user = client.rsplit_once('/').map_or(client, |(name, _)| name);
         let mut revoked = SortedSet::new();
@@ -105,7 +108,9 @@ impl FailedSends {
             }
         }
         revoked.iter().any(|acl| {
+            let mut denied = self.denied.get(user).into_iter().flatten();
             acl.permission == Permission::Allow
+                && denied.any(|(resource_type, name)| *resource_type == acl.resource_type && covers(acl, name))
                 && matches!(acl.operation, Operation::Write | Operation::All)
                 && acl
                     .principal
@@ -119,10 +124,17 @@ impl Rule for FailedSends {
     const EVIDENCE: Tier = Tier::Clients;
 
     fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if let Event::AclChanged(change) = event {
-            self.acl_changes
-                .entry(change.offset)
-                .or_insert_with(|| (scene.at.time, AclChanged::clone(change)));
+        match event {
+            Event::AclChanged(change) => {
+                self.acl_changes
+                    .entry(change.offset)
+                    .or_insert_with(|| (scene.at.time, AclChanged::clone(change)));
+            }
+            Event::AccessDecided(decision) if !decision.is_allowed => {
+                let denied = self.denied.entry(decision.user.clone()).or_default();
+                denied.insert((decision.resource_type, decision.name.clone()));
+            }
+            _ => {}
         }
     }
 

@@ -61,9 +61,10 @@ fn all_sends_may_fail_while_their_permission_is_revoked() {
         .replace("rate = 5", r#"rate = 20, start = "3s", stop = "3500ms""#)
         .replace(r#"for = "1s""#, r#"for = "1900ms""#);
     let of_another_user = Altered::Facts(|event| change(event, |acl| acl.principal = "User:other".into()));
+    let of_another_topic = Altered::Facts(|event| change(event, |acl| acl.name = "payments".into()));
     let for_reading = Altered::Facts(|event| change(event, |acl| acl.operation = Operation::Read));
     assert_found(
         &scenario,
-        &[of_another_user, for_reading].map(|altered| (altered, "no send of a producer succeeds")),
+        &[of_another_user, of_another_topic, for_reading].map(|altered| (altered, "no send of a producer succeeds")),
     );
 }
