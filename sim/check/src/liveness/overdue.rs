@@ -12,6 +12,7 @@ use crate::Finish;
 use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::Partition;
+use crate::model::reads::Stream;
 use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
 use crate::verdict::{Check, Count, Description, Findings, Ruling, Weakness};
 
@@ -84,14 +85,8 @@ impl<'a> Settling<'a> {
 
     /// The ruling on a wait for a client that can never go on, for a known cause.
     fn standstill(self, wait: &Wait) -> Option<Ruling> {
-        if matches!(wait.on, On::Reader(_) | On::Group(..)) && wait.check != Check::L7 {
-            let (partitions, clients) = self.involved(wait);
-            let mut streams = self.model.reads.streams().iter().filter(|stream| {
-                clients.contains(&stream.node) && partitions.iter().any(|partition| partition.index == stream.partition)
-            });
-            if streams.any(|stream| awaits_missed_watermark(self.model, stream)) {
-                return Some(Weakness::MissedHighWatermark.into());
-            }
+        if self.is_watermark_missed(wait) {
+            return Some(Weakness::MissedHighWatermark.into());
         }
         let On::Group(id, partition) = &wait.on else {
             return None;
@@ -104,6 +99,24 @@ impl<'a> Settling<'a> {
         }
         let share = self.model.shares.find(id, (*partition)?)?;
         Some(share.standstill(self.model, self.nodes)).filter(|ruling| *ruling != Ruling::Violation)
+    }
+
+    /// Whether every consumer that a wait is for is held up by `missed-high-watermark`.
+    fn is_watermark_missed(self, wait: &Wait) -> bool {
+        let Settling { model, nodes, .. } = self;
+        let is_held_up = |stream: &Stream| awaits_missed_watermark(model, stream);
+        match &wait.on {
+            On::Reader(index) => self.consumers(&model.partitions[*index], is_held_up).is_none(),
+            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
+                let owner = model
+                    .groups
+                    .named(&id.0)
+                    .and_then(|group| group.owners.owner(nodes, *partition));
+                let stream = owner.and_then(|owner| model.reads.find(owner, model.place_of(*partition)?));
+                stream.is_some_and(is_held_up)
+            }
+            _ => false,
+        }
     }
 
     /// Removes the waits that clients are to blame for, and reports why. Returns false if some client was only slow.

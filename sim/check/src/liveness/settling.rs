@@ -58,7 +58,7 @@ impl<'a> Settling<'a> {
                 })
                 .map(|(text, send)| Wait::new(Check::L5, On::Send(send), text)),
         );
-        waits.extend(partitions().filter_map(|partition| self.consumers(partition)));
+        waits.extend(partitions().filter_map(|partition| self.consumers(partition, |_| false)));
         model.groups.waits(nodes, model, &mut waits);
         super::share::waits(model, nodes, &mut waits);
         super::transactions::waits(model, nodes, &mut waits);
@@ -133,8 +133,8 @@ impl<'a> Settling<'a> {
             .filter(move |stream| stream.life == self.nodes.life(stream.node))
     }
 
-    /// Those consumers have read a partition to its end, unless it was added after they had started.
-    fn consumers(self, partition: &Partition) -> Option<Wait> {
+    /// Those consumers have read a partition to its end or are excused, unless it was added after they had started.
+    pub(super) fn consumers(self, partition: &Partition, is_excused: impl Fn(&Stream) -> bool) -> Option<Wait> {
         let topic = &self.model.topics[partition.topic?];
         let reads =
             |reader: &&ConsumerGroup| reader.topic == topic.name && finds_position(reader.config.auto_offset_reset);
@@ -148,7 +148,9 @@ impl<'a> Settling<'a> {
         }
         let done = self
             .streams()
-            .filter(|stream| stream.partition == partition.index && is_drained(stream, partition))
+            .filter(|stream| {
+                stream.partition == partition.index && (is_drained(stream, partition) || is_excused(stream))
+            })
             .count();
         (done < wanted).then(|| {
             let text = format!(

@@ -216,3 +216,22 @@ fn a_missed_high_watermark_explains_only_the_stall_of_a_consumer_with_a_rack() {
         without_rack,
     );
 }
+
+#[test]
+fn a_missed_high_watermark_does_not_explain_the_lag_of_another_consumer() {
+    let audit = r#"consumers = [{ name = "audit", topic = "orders", config = { "client.rack" = "b", "max.poll.records" = 7 } }, "#;
+    let scenario = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
+    let scenario = scenario.replace("consumers = [", audit);
+    let both_held_up = findings(&scenario, Altered::Nothing);
+    assert!(
+        both_held_up.is_clean() && both_held_up.allowed(Check::L8) > 0,
+        "{both_held_up:#?}"
+    );
+
+    let audit_without_rack = Altered::Consumer(|config| {
+        if config.max_poll_records == 7 {
+            config.client_rack = None;
+        }
+    });
+    assert!(findings(&scenario, audit_without_rack).violations(Check::L8) > 0);
+}
