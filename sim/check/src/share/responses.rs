@@ -2,7 +2,8 @@
 
 use broker_core::config::{AcquireMode, IsolationLevel};
 use broker_core::protocol::{
-    AcknowledgeType, AcknowledgementBatch, ErrorCode, RecordState, Request, Response, ShareFetchPartitionResponse,
+    AcknowledgeType, AcknowledgementBatch, AcquiredRecords, ErrorCode, RecordState, Request, Response,
+    ShareFetchPartitionResponse,
 };
 use broker_core::trace::RecordCause;
 use broker_core::types::{MemberId, Offset};
@@ -193,6 +194,27 @@ impl Answer<'_> {
                 lock_ms.into(),
                 settings.lock.as_millis(),
                 exchange.link,
+            );
+            self.check_last_delivery(scene, &result.acquired, settings.delivery_limit);
+        }
+    }
+
+    /// The last delivery of a record comes alone, so that a poison record cannot exhaust its neighbours. Kafka never
+    /// splits a second delivery.
+    fn check_last_delivery(&self, scene: &mut Scene<'_>, acquired: &[AcquiredRecords], limit: u16) {
+        if limit > 2
+            && let Some(last) = acquired.iter().find(|range| range.delivery_count == limit)
+            && (acquired.len() > 1 || last.first_offset < last.last_offset)
+        {
+            let flaw = (
+                Check::WrongAnswer,
+                "the last delivery of a record came with other records",
+            );
+            self.report(
+                scene,
+                last.first_offset,
+                flaw,
+                &format!("returned delivery count {limit}"),
             );
         }
     }

@@ -103,7 +103,10 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
                 ranges.for_each(|range| range.first_offset = Offset::ZERO);
             }
         }),
-        &[(Check::FinishedRedelivered, "delivered again")],
+        &[
+            (Check::FinishedRedelivered, "delivered again"),
+            (Check::WrongAnswer, "came with other records"),
+        ],
     ),
     (
         Altered::Facts(|event| hide(event, RecordCause::Released)),
