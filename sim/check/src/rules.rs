@@ -237,6 +237,7 @@ rules! {
     share_sessions: share::sessions::ShareSessions,
     share_members: share::membership::ShareMembers,
     share_consumers: share::consumers::ShareConsumers,
+    share_lifecycles: share::lifecycle::ShareLifecycles,
     share_processing: share::processing::ShareProcessing,
     share_outcomes: share::outcomes::ShareOutcomes,
     access_decisions: authorization::AccessDecisions,

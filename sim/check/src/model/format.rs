@@ -19,6 +19,11 @@ pub(crate) fn content(bytes: &[u8]) -> u32 {
     crc32c::crc32c(&bytes[CONTENT..])
 }
 
+/// Whether the checksum of a batch does not match its content.
+pub(crate) fn is_corrupt(batch: &RecordBatch) -> bool {
+    batch.crc() != content(batch.bytes())
+}
+
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("a batch has a whole header")
 }

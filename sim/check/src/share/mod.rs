@@ -2,10 +2,11 @@
 //!
 //! A leader's facts are judged against Kafka's state machine ([`records`], [`locks`], [`start`]), and tied to the state
 //! log ([`stored`], [`pruning`]) and to the traffic ([`responses`], [`sessions`]). The traffic is tied to what programs
-//! saw and did ([`consumers`], [`processing`]). [`redelivery`] and [`outcomes`] need no facts of leaders, so they also
-//! judge real brokers.
+//! saw and did ([`consumers`], [`lifecycle`], [`processing`]). [`redelivery`] and [`outcomes`] need no facts of
+//! leaders, so they also judge real brokers.
 
 pub(crate) mod consumers;
+pub(crate) mod lifecycle;
 pub(crate) mod locks;
 pub(crate) mod membership;
 pub(crate) mod outcomes;

@@ -1,9 +1,13 @@
 //! Correct share groups under faults that resemble a defect, each with a near miss that is one.
 
+use broker_core::protocol::{ErrorCode, Request, ShareSessionEpoch};
 use broker_core::trace::Event;
+use broker_core::types::GroupEpoch;
 
 use super::altered::Altered;
 use super::omissions::assert_found;
+use super::share::step;
+use crate::history::ShareStep;
 
 const CLUSTER: &str = r#"
 cluster.version = "4.4"
@@ -77,5 +81,44 @@ faults = [{ at = "6s", kill = "client crew/1" }]"#;
     assert_found(
         &[scenario, CLUSTER].concat(),
         &[(relief_transforms, "without an output")],
+    );
+}
+
+#[test]
+fn a_member_ends_its_session_and_its_membership_only_when_it_closes() {
+    // The member sends heartbeats while its last fetch keeps it from closing.
+    let scenario = r#"duration = "14s"
+topics = [{ name = "jobs" }]
+producers = [{ name = "web", topic = "jobs", rate = 5, stop = "5s" }]
+workers = [{ name = "crew", topics = ["jobs"], share = {}, stop = "6s", consumer = { "fetch.max.wait.ms" = 4000 } }]"#;
+    let never_closing = Altered::Entries(|what| {
+        if let Some(step @ ShareStep::Closing) = step(what) {
+            *step = ShareStep::Polled(Vec::new());
+        }
+    });
+    let reopening = Altered::Requests(|request| {
+        if let Request::ShareFetch(fetch) = request {
+            fetch.session_epoch = ShareSessionEpoch::INITIAL;
+        }
+    });
+    let always_leaving = Altered::Requests(|request| {
+        if let Request::ShareGroupHeartbeat(heartbeat) = request {
+            heartbeat.member_epoch = GroupEpoch::NONE;
+        }
+    });
+    let errors_for_results = Altered::Entries(|what| {
+        if let Some(step @ ShareStep::AcknowledgeEnded(..)) = step(what) {
+            *step = ShareStep::PollFailed(ErrorCode::CorruptMessage);
+        }
+    });
+    assert_found(
+        &[scenario, CLUSTER].concat(),
+        &[
+            (never_closing, "gave up a share session"),
+            (reopening, "gave up a share session"),
+            (always_leaving, "does not finish leaving"),
+            (errors_for_results, "never got a result"),
+            (errors_for_results, "poll failed without a cause"),
+        ],
     );
 }

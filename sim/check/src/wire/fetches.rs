@@ -48,7 +48,7 @@ impl Rule for FetchContents {
         };
         if scene.nodes.had_damage {
             let batches = response.partitions.iter().flat_map(|partition| &partition.records);
-            for batch in batches.filter(|batch| batch.crc() != format::content(batch.bytes())) {
+            for batch in batches.filter(|batch| format::is_corrupt(batch)) {
                 let ruling = match model.config.trial_verify_reads {
                     true => Ruling::Violation,
                     false => Clause::UnverifiedRead.into(),

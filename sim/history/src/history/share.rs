@@ -29,7 +29,11 @@ impl ShareEvent {
             ShareStep::ProcessBegun(processing) => What::ProcessBegun(processing.clone()),
             ShareStep::ProcessEnded(ended) => What::ProcessEnded(ended.clone()),
             ShareStep::Failed(error) => What::ConsumerFailed(ConsumerFailure::NoPlace(self.group.clone(), *error)),
-            ShareStep::Acknowledged(_) | ShareStep::AcknowledgeEnded(..) | ShareStep::Closed => return None,
+            ShareStep::Acknowledged(_)
+            | ShareStep::AcknowledgeEnded(..)
+            | ShareStep::PollFailed(_)
+            | ShareStep::Closing
+            | ShareStep::Closed => return None,
         })
     }
 }
@@ -41,6 +45,8 @@ pub enum ShareStep {
     Opened(Arc<ConsumerConfig>),
     /// A poll returned records, in this order.
     Polled(Vec<DeliveredRecord>),
+    /// A poll failed with an error that the consumer attributes to a broker.
+    PollFailed(ErrorCode),
     /// The program began to work on a record. The attempt is the record's delivery count.
     ProcessBegun(Processing),
     /// The program ended that work. Workers report `WillRetry` for a failed record that they release, and `Skipped`
@@ -53,6 +59,8 @@ pub enum ShareStep {
     AcknowledgeEnded(Acknowledgements, ErrorCode),
     /// The group has refused the member for good, as with GROUP_MAX_SIZE_REACHED.
     Failed(ErrorCode),
+    /// The program began to close the consumer.
+    Closing,
     /// The program has closed the consumer.
     Closed,
 }

@@ -108,6 +108,8 @@ impl Words<'_> {
                     self.member_acknowledgements(sent)
                 )
             }
+            ShareStep::PollFailed(error) => format!("polled and got {}", error_name(*error)),
+            ShareStep::Closing => "began to close its share consumer".to_owned(),
             _ => "closed its share consumer".to_owned(),
         }
     }

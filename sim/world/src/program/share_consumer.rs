@@ -54,7 +54,13 @@ impl ShareConsumerClient {
         // A long poll begins anew now and then, to show that the application is alive.
         let longest = (self.max_poll_interval / 2).max(Duration::from_millis(1));
         loop {
-            let acquired = self.acquire(clock.sleep_until(end.min(clock.now() + longest))).await?;
+            let acquired = self.acquire(clock.sleep_until(end.min(clock.now() + longest))).await;
+            if let Err(ShareError::Broker(error)) = acquired {
+                self.shared
+                    .lock()
+                    .write_share(self.client, ShareStep::PollFailed(error));
+            }
+            let acquired = acquired?;
             if !acquired.is_empty() {
                 let records = self.shared.lock().share_polled(self.client, acquired);
                 if !records.is_empty() {
@@ -152,6 +158,7 @@ impl ShareConsumerClient {
     /// Sends the explicit acknowledgements so far, releases all other records, and leaves the group. In implicit mode,
     /// commit first: otherwise the records of the last poll are delivered again.
     pub async fn close(mut self) {
+        self.shared.lock().write_share(self.client, ShareStep::Closing);
         self.call(ShareConsumer::close);
         poll_fn(|context| self.wait(context, ShareConsumer::is_closed)).await;
         self.shared.lock().write_share(self.client, ShareStep::Closed);
