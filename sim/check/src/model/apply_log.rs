@@ -58,9 +58,11 @@ impl<'a> Partition {
         let leader = self.leaders.get(&self.replicas[slot].epoch).copied();
         let source = leader.map(|leader| &self.replicas[leader].mirror);
         let is_copy = role == ReplicaRole::Follower;
-        if is_copy && batch.base_offset() <= source.map_or(Offset::ZERO, |source| source.start) {
-            let mirror = &mut self.replicas[slot].mirror;
-            mirror.go_on_at(batch.base_offset(), &self.ledger.batches);
+        let start = source
+            .map_or(Offset::ZERO, |source| source.start)
+            .max(self.replicas[slot].mirror.start);
+        if is_copy && batch.base_offset() <= start {
+            self.skip_deleted(slot, batch.base_offset());
         }
         let replica = &mut self.replicas[slot];
         let (segment, index) = (replica.active, replica.mirror.batches().len());
@@ -113,6 +115,19 @@ impl<'a> Partition {
         Update::Appended(change)
     }
 
+    /// A follower goes on at `next`, and either it or its leader has deleted all earlier records. Kafka does not compare
+    /// those, so they count as the committed ones, or as the leader's if they are not committed yet.
+    #[cold]
+    fn skip_deleted(&mut self, slot: usize, next: Offset) {
+        if next <= self.ledger.end() {
+            self.replicas[slot].mirror.go_on_at(next, &self.ledger.batches);
+        } else if let Some(&leader) = self.leaders.get(&self.replicas[slot].epoch)
+            && let Ok([follower, leader]) = self.replicas.get_disjoint_mut([slot, leader])
+        {
+            follower.mirror.go_on_at(next, leader.mirror.batches());
+        }
+    }
+
     /// A follower copied a cleaned batch. A marker that is gone from it matters if the follower has records of its
     /// transaction.
     fn note_missed_markers(&mut self, scene: &Scene<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
@@ -161,7 +176,7 @@ impl<'a> Partition {
         let replica = &mut self.replicas[slot];
         let (from, held) = (replica.mirror.end(), replica.mirror.common(&self.ledger.batches));
         replica.mirror.remember_uncut(to);
-        // A follower that shares nothing with its leader starts over at the leader's log start offset.
+        // A follower that shares nothing with its leader starts over at the leader's log start offset or its own.
         if cause == TruncationCause::OutOfRange && (to > from || to <= self.deleted_below) {
             replica.mirror.start_over(to, &self.ledger.batches);
             self.begun_anew.push((scene.at, slot, to));
@@ -171,6 +186,9 @@ impl<'a> Partition {
         replica.high_watermark = replica.high_watermark.min(to);
         replica.history.truncate(to);
         (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
+        if replica.mirror.start == to {
+            self.skip_deleted(slot, to);
+        }
         scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
         for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(scene.node)) {
             stale.offsets.end = to;

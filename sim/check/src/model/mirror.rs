@@ -403,8 +403,7 @@ impl Mirror {
         recognised
     }
 
-    /// The log goes on at `next`, where its leader's starts: what lies below is deleted there, and counts as what was
-    /// committed.
+    /// The log goes on at `next`. What lies below is deleted, and counts as the batches of `committed`.
     pub fn go_on_at(&mut self, next: Offset, committed: &[Batch]) {
         let count = count_below(committed, next);
         if !self.shares(committed, count) && committed[..count].last().is_some_and(|last| last.next == next) {
