@@ -487,12 +487,8 @@ impl Partition {
             Some(own) => own.end_offset,
             None => self.log.log_start_offset(),
         };
-        // After a loss they may part before this log starts: then it is reset, and gets all that the leader has.
         let start = self.log.log_start_offset();
         match own_end.max(start).min(diverging.end_offset) {
-            to if to < start || self.log.deleted_epoch() > Some(diverging.leader_epoch) && leader_start < start => {
-                self.truncate(ctx, to.min(leader_start), TruncationCause::OutOfRange)
-            }
             // The leader cannot say whether they part in what it has deleted.
             to if start < to && to <= leader_start => {
                 self.restart_at(ctx, leader_start);
@@ -502,17 +498,13 @@ impl Partition {
         }
     }
 
-    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed, or reset
-    /// to its log start if nothing would be left. `Some` says what to read first.
+    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed.
+    /// `Some` says what to read first.
     pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> Option<FileRead> {
-        let to = match answer.high_watermark <= self.log.log_start_offset() {
-            true => answer.log_start_offset,
-            false => answer.high_watermark,
-        };
-        self.truncate(ctx, to, TruncationCause::OutOfRange)
+        self.truncate(ctx, answer.high_watermark, TruncationCause::OutOfRange)
     }
 
-    /// The leader's log begins after the end of this one.
+    /// Empties the log. Its next record will have the offset `start`.
     pub fn restart_at(&mut self, ctx: &mut Context<'_>, start: Offset) {
         self.log
             .truncate_fully_and_start_at(ctx, start, self.state.leader_epoch);
@@ -520,6 +512,13 @@ impl Partition {
     }
 
     fn truncate(&mut self, ctx: &mut Context<'_>, to: Offset, cause: TruncationCause) -> Option<FileRead> {
+        // Only deleted records would remain, and they may diverge too. As in Kafka, the follower goes on at `to` without
+        // their epochs and producers, and does not copy what its leader has before it.
+        let start = self.log.log_start_offset();
+        if to <= start && start > Offset::ZERO {
+            self.restart_at(ctx, to);
+            return None;
+        }
         let first = self.log.truncate_to(ctx, to, self.state.leader_epoch, cause);
         let end = self.log.log_end_offset();
         if end < self.high_watermark {

@@ -86,7 +86,7 @@ fn a_follower_that_ends_where_its_leader_starts_must_have_what_was_deleted() {
 
 #[test]
 fn a_log_that_parts_from_its_leader_before_its_start_starts_anew() {
-    for (parts_at, start) in [(18, 5), (20, 20), (25, 20)] {
+    for (parts_at, start) in [(18, 18), (20, 20), (25, 20)] {
         let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
         let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
         let (id, config) = (TopicPartition::new(TopicId(100), 0), TopicConfig::default());

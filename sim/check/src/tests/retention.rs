@@ -1,7 +1,11 @@
 //! Histories in which retention deletes records: C1, L10, log-start-regression and deleted-unread.
 
 use broker_core::config::Limit;
+use broker_core::trace::{Event, TruncationCause};
+use broker_core::types::Offset;
 
+use super::altered::{Altered, findings};
+use super::omissions::assert_found;
 use super::script::{Contract, PLAIN, judge};
 use super::{BEGIN, Story, check_stories};
 use crate::verdict::{Check, Finding};
@@ -273,4 +277,24 @@ fn retention_deletes_what_is_due_and_nothing_else() {
             finds,
         });
     check_stories(&stories.collect::<Vec<_>>());
+}
+
+#[test]
+fn a_follower_may_diverge_only_in_records_that_it_has_deleted() {
+    let scenario = include_str!("../../../../scenarios/regressions/divergence-in-deleted-records.toml");
+    let still_kept = Altered::Facts(|event| match event {
+        Event::LogStartRaised(fact) => fact.to = Offset(1),
+        Event::LogRecovered(fact) => fact.log_start_offset = fact.log_start_offset.min(Offset(1)),
+        _ => {}
+    });
+    assert_found(scenario, &[(still_kept, "differs from its leader's")]);
+
+    // A real broker keeps the segment with the deleted records, so its files show a truncation instead of a reset.
+    let as_on_kafka = Altered::Facts(|event| {
+        if let Event::Truncated(fact) = event {
+            fact.cause = TruncationCause::DivergingEpoch;
+        }
+    });
+    let found = findings(scenario, as_on_kafka);
+    assert!(found.is_clean(), "{found:#?}");
 }
