@@ -106,6 +106,11 @@ workers = [{ name = "crew", topics = ["jobs"], share = {}, stop = "6s", consumer
             heartbeat.member_epoch = GroupEpoch::NONE;
         }
     });
+    let without_results = Altered::Entries(|what| {
+        if let Some(ShareStep::AcknowledgeEnded(sent, _)) = step(what) {
+            sent.offsets.clear();
+        }
+    });
     let errors_for_results = Altered::Entries(|what| {
         if let Some(step @ ShareStep::AcknowledgeEnded(..)) = step(what) {
             *step = ShareStep::PollFailed(ErrorCode::CorruptMessage);
@@ -117,7 +122,7 @@ workers = [{ name = "crew", topics = ["jobs"], share = {}, stop = "6s", consumer
             (never_closing, "gave up a share session"),
             (reopening, "gave up a share session"),
             (always_leaving, "does not finish leaving"),
-            (errors_for_results, "never got a result"),
+            (without_results, "never got a result"),
             (errors_for_results, "poll failed without a cause"),
         ],
     );

@@ -221,10 +221,13 @@ fn a_missed_high_watermark_explains_only_the_stall_of_a_consumer_with_a_rack() {
 fn a_missed_high_watermark_does_not_explain_the_lag_of_another_consumer() {
     let audit = r#"consumers = [{ name = "audit", topic = "orders", config = { "client.rack" = "b", "max.poll.records" = 7 } }, "#;
     let scenario = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
-    let scenario = scenario.replace("consumers = [", audit);
+    // The record that ends a trial would bring the follower a new high watermark.
+    let refusing =
+        r#"faults = [{ at = "12s", alter_config = { topic = "orders", config = { "max.message.bytes" = 1 } } },"#;
+    let scenario = scenario.replace("consumers = [", audit).replace("faults = [", refusing);
     let both_held_up = findings(&scenario, Altered::Nothing);
     assert!(
-        both_held_up.is_clean() && both_held_up.allowed(Check::L8) > 0,
+        both_held_up.violations(Check::L8) == 0 && both_held_up.allowed(Check::L8) > 0,
         "{both_held_up:#?}"
     );
 
