@@ -12,7 +12,10 @@ impl Rules {
     pub fn route_share_fact(&mut self, scene: &mut Scene<'_>, model: &mut Model, event: &Event) {
         match event {
             Event::GroupOverridesChanged(fact) => model.configure_share_group(scene, fact),
-            Event::ShareMemberChanged(fact) => model.assign_share_member(fact),
+            Event::ShareMemberChanged(fact) => {
+                self.route_share_commits(scene, model);
+                model.assign_share_member(fact);
+            }
             Event::ShareMemberRemoved(fact) => model.remove_share_member(scene.at, fact),
             Event::ShareStateWritten(write) => model.shares.logs.entry(write.at.0).or_default().written(write),
             Event::LogStartRaised(_) => self.route_share_commits(scene, model),

@@ -70,12 +70,17 @@ fn only_a_request_from_before_the_first_fetch_is_a_late_initialization() {
             fact.epoch = GroupEpoch(1);
         }
     });
-    assert_explains(
-        Weakness::LateShareInitialization,
-        Check::FinishedRedelivered,
-        &scenario,
-        assigned_earlier,
-    );
+    // With frequent heartbeats, the assignment is the first event of the group after its initialization.
+    let frequent =
+        r#"config = { "group.share.min.heartbeat.interval.ms" = 20, "group.share.heartbeat.interval.ms" = 20,"#;
+    for scenario in [scenario.replace("config = {", frequent), scenario] {
+        assert_explains(
+            Weakness::LateShareInitialization,
+            Check::FinishedRedelivered,
+            &scenario,
+            assigned_earlier,
+        );
+    }
 }
 
 #[test]
