@@ -271,6 +271,9 @@ impl<'a> Partition {
             (leading.maximal_isr, leading.proposal) = (isr, None);
         }
         self.adopt_replicas(scene, slot, fact.partition_epoch);
+        if isr.len() < self.effective_min_isr() {
+            self.fell_below_min_isr.push(scene.at);
+        }
         Update::IsrSettled(Some((fact.partition_epoch, isr)))
     }
 

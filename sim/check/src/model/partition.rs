@@ -75,6 +75,8 @@ pub(crate) struct Partition {
     pub deleted_below: Offset,
     /// The resets of logs to their leader's log start offset: when, which slot, and to which offset.
     pub begun_anew: Vec<(At, usize, Offset)>,
+    /// When a leader adopted an ISR below the minimum.
+    pub fell_below_min_isr: Vec<At>,
     /// Some replica has compacted a segment.
     pub is_cleaned: bool,
     /// The highest high watermark at which one has.
@@ -223,6 +225,7 @@ impl Partition {
             listed: Vec::new(),
             deleted_below: Offset::ZERO,
             begun_anew: Vec::new(),
+            fell_below_min_isr: Vec::new(),
             is_cleaned: false,
             cleaned_by: Offset::ZERO,
             damage: Vec::new(),

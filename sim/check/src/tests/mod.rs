@@ -21,6 +21,7 @@ mod mutation;
 mod omissions;
 mod outages;
 mod owners;
+mod races;
 mod racks;
 mod readers;
 mod reassignments;

@@ -95,7 +95,9 @@ impl Write {
             return true;
         };
         let took = nodes.clocks.elapsed(self.node, self.at.time, commit.at.time);
-        took >= millis(entry.timeout_ms) * 9 / 10 || commit.isr.len() < log.effective_min_isr()
+        // The ISR is checked when the append completes, just after the high watermark has moved.
+        let lacks_replicas = commit.isr.len() < log.effective_min_isr() || log.fell_below_min_isr.contains(&commit.at);
+        took >= millis(entry.timeout_ms) * 9 / 10 || lacks_replicas
     }
 
     /// The same, or it was committed only once a successor led: a deposed coordinator never learns of that.

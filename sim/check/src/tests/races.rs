@@ -1,0 +1,31 @@
+//! Correct trials with a rare order of events, each with a near miss that is a defect.
+
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use super::altered::Altered;
+use super::omissions::assert_found;
+
+#[test]
+fn a_coordinator_repeats_a_write_whose_isr_shrank_as_it_committed() {
+    let scenario = r#"duration = "20s"
+cluster = { dedicated_controllers = 1, config = { "transaction.state.log.num.partitions" = 1, "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 500 } }
+topics = [{ name = "orders", config = { "min.insync.replicas" = 1 } }]
+producers = [{ name = "shop", topic = "orders", rate = 5, config = { "transactional.id" = "shop" }, transactions = { duration = "10s" } }]
+faults = [
+  { at = "2s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1] }, { topic = "__transaction_state", partition = 0, replicas = [1] }] } },
+  { at = "3s", reassign = { partitions = [{ topic = "__transaction_state", partition = 0, replicas = [1, 2, 3] }] } },
+  { at = "5s", for = "4s", partition = [["broker 2"]] },
+  { at = "5s", for = "10s", one_way = { from = "broker 2", to = "broker 1" } },
+  { at = "13s", for = "1s", pause = "broker 1" },
+  { at = "13100ms", for = "2s", stop = "broker 2 and broker 3" },
+]"#;
+    let enough_replicas = Altered::Facts(|event| {
+        if let Event::IsrChanged(fact) = event
+            && fact.isr.len() == 1
+        {
+            fact.isr = [NodeId(1), NodeId(3)].into();
+        }
+    });
+    assert_found(scenario, &[(enough_replicas, "illegal state transition")]);
+}
