@@ -48,6 +48,13 @@ impl Log {
         }));
         if self.active().forgotten.is_some() {
             self.begin_segment(ctx, ReplicaRole::Follower);
+        } else if self.active().size == 0 && self.segments.len() > 1 {
+            // `to` was within the first batch of this segment, which therefore stays. `Truncated` does not show that.
+            ctx.out.trace(Event::SegmentBegun(trace::SegmentBegun {
+                partition: self.partition,
+                role: ReplicaRole::Follower,
+                base_offset: self.log_end_offset(),
+            }));
         }
         None
     }

@@ -470,7 +470,7 @@ fn a_cut_removes_segments_and_cuts_one() {
         let stated: Vec<_> = rig
             .events
             .iter()
-            .filter(|event| !matches!(event, Event::LogStateRebuilt(_)))
+            .filter(|event| !matches!(event, Event::LogStateRebuilt(_) | Event::SegmentBegun(_)))
             .map(|event| match event {
                 Event::Truncated(trace::Truncated { to, .. }) => to.0,
                 other => panic!("{other:?}"),
@@ -478,6 +478,9 @@ fn a_cut_removes_segments_and_cuts_one() {
             .collect();
         let expected = if to == 12 { vec![] } else { vec![end] };
         assert_eq!(stated, expected, "to {to}");
+        let keeps_empty_segment =
+            matches!(rig.events.last(), Some(Event::SegmentBegun(fact)) if fact.base_offset.0 == end);
+        assert_eq!(keeps_empty_segment, to == 9, "to {to}");
     }
 }
 
