@@ -103,6 +103,9 @@ fn control_request_read(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Ru
     let request = exchange.request().expect("a control request is kept whole");
     model.wire.heartbeats.received(scene.at.time, link.client, exchange);
     model.groups.request_handled(link.client, exchange.sent, request);
+    if let Request::ShareGroupHeartbeat(heartbeat) = request {
+        model.shares.heartbeat_read(heartbeat, exchange.sent);
+    }
     rules.control_request_read(scene, model, exchange);
 }
 

@@ -243,3 +243,17 @@ fn a_missed_high_watermark_does_not_explain_the_lag_of_another_consumer() {
     });
     assert!(findings(&scenario, audit_without_rack).violations(Check::L8) > 0);
 }
+
+#[test]
+fn a_late_heartbeat_explains_only_the_partitions_that_it_was_assigned() {
+    let scenario = include_str!("../../../../scenarios/regressions/lost-share-assignment.toml");
+    let scenario = scenario.replace("allow =", "# allow =");
+    let never_reassigned = Altered::Facts(|event| {
+        if let Event::ShareMemberChanged(fact) = event
+            && fact.assigned.len() == 2
+        {
+            fact.assigned.clear();
+        }
+    });
+    assert_explains(Weakness::LostShareAssignment, Check::L8, &scenario, never_reassigned);
+}

@@ -88,6 +88,10 @@ weaknesses! {
          session does not repeat it",
         "consumers with a rack that wait at that follower's high watermark, if the leader has stayed the same and has \
          committed nothing in the new epoch";
+    LostShareAssignment = "lost-share-assignment", "a-late-heartbeat-takes-a-share-members-assignment", "lost-share-assignment":
+        "A coordinator sends a share member's new assignment in response to a heartbeat that the member has given up, \
+         and does not repeat it",
+        "the partitions of that assignment that no running member knows of, until the member gets another assignment";
 }
 
 impl Weakness {

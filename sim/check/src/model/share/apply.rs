@@ -100,9 +100,17 @@ impl Model {
     }
 
     pub fn assign_share_member(&mut self, fact: &ShareMemberChanged) {
-        let group = self.shares.groups.get_mut(&fact.group);
-        let shares = group.into_iter().flat_map(|group| group.partitions.values_mut());
-        for share in shares {
+        let Some(group) = self.shares.groups.get_mut(&fact.group) else {
+            return;
+        };
+        if let Some(member) = group
+            .members
+            .get_mut(&fact.member)
+            .filter(|member| member.is_heartbeat_late)
+        {
+            member.lost_assignment.clone_from(&fact.assigned);
+        }
+        for share in group.partitions.values_mut() {
             share.last_assignment = fact.epoch;
             if share.first_fetched.is_none() {
                 share.first_assignment = share.first_assignment.max(fact.epoch);

@@ -65,6 +65,11 @@ pub(crate) struct Member {
     pub topics: Vec<TopicName>,
     /// The last assignment that reached it.
     pub assigned: Vec<TopicPartition>,
+    /// A later assignment, which was the response to a heartbeat that it had given up.
+    lost_assignment: Vec<TopicPartition>,
+    heartbeat_sent: SimTime,
+    /// Whether it had already sent another heartbeat when a coordinator read the last one.
+    is_heartbeat_late: bool,
     /// When it last joined, left, was removed or subscribed.
     pub changed: SimTime,
     /// It has joined, and has neither left nor been removed.
@@ -95,6 +100,15 @@ impl Shares {
 impl ShareGroup {
     pub fn live_members<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = &'a Member> {
         self.members.values().filter(|member| member.is_live(nodes))
+    }
+
+    /// Whether a partition has no consumer because of `lost-share-assignment`.
+    fn has_lost_assignment(&self, nodes: &Nodes, partition: TopicPartition) -> bool {
+        self.live_members(nodes)
+            .any(|member| member.lost_assignment.contains(&partition))
+            && self
+                .live_members(nodes)
+                .all(|member| !member.assigned.contains(&partition))
     }
 
     /// The topics that any member has had in its last subscription.

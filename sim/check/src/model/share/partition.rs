@@ -225,6 +225,9 @@ impl SharePartition {
     pub fn standstill(&self, model: &Model, nodes: &Nodes) -> Ruling {
         match &self.stored {
             _ if self.is_stalled_by_aborts(model, nodes) => Weakness::AbortedRecordsStall.into(),
+            _ if model.shares.groups[&self.group].has_lost_assignment(nodes, self.id) => {
+                Weakness::LostShareAssignment.into()
+            }
             // The group coordinator does not initialize a partition twice.
             None => self.after_state_loss(model, SimTime(0)),
             // A group that has lost its epoch is fenced when it tries to.

@@ -1,13 +1,25 @@
 //! Applies the requests of members and their responses. The scene's node is the client.
 
 use broker_core::config::AutoOffsetReset;
-use broker_core::protocol::{AcknowledgeType, ErrorCode, Request, Response, ShareFetchPartitionResponse};
+use broker_core::protocol::{
+    AcknowledgeType, ErrorCode, Request, Response, ShareFetchPartitionResponse, ShareGroupHeartbeatRequest,
+};
 use broker_core::types::{GroupId, MemberId};
 
-use super::Member;
 use super::messages::{SessionRequest, ShareExchange, acknowledge_result, offsets};
 use super::record::{Action, Confirmation, Ending};
+use super::{Member, Shares};
+use crate::history::SimTime;
 use crate::model::{Model, Scene};
+
+impl Shares {
+    pub fn heartbeat_read(&mut self, request: &ShareGroupHeartbeatRequest, sent: SimTime) {
+        let group = self.groups.get_mut(&request.group);
+        if let Some(member) = group.and_then(|group| group.members.get_mut(&request.member)) {
+            member.is_heartbeat_late = sent < member.heartbeat_sent;
+        }
+    }
+}
 
 impl Model {
     pub fn share_request_sent(&mut self, scene: &Scene<'_>, request: &Request) {
@@ -15,6 +27,7 @@ impl Model {
             Request::ShareGroupHeartbeat(body) => {
                 let member = self.share_member(scene, &body.group, &body.member);
                 member.is_joined = body.member_epoch.0 >= 0;
+                member.heartbeat_sent = scene.at.time;
                 if body.member_epoch.0 <= 0 || body.subscribed_topics.is_some() {
                     member.changed = scene.at.time;
                 }
@@ -81,6 +94,7 @@ impl Model {
                 let member = self.share_member(scene, &request.group, &request.member);
                 if let Some(assignment) = &response.assignment {
                     member.assigned.clone_from(assignment);
+                    member.lost_assignment.clear();
                 }
                 if response.error == ErrorCode::GroupMaxSizeReached {
                     member.is_joined = false;
@@ -129,6 +143,9 @@ impl Model {
             life: scene.nodes.life(scene.node),
             topics: Vec::new(),
             assigned: Vec::new(),
+            lost_assignment: Vec::new(),
+            heartbeat_sent: scene.at.time,
+            is_heartbeat_late: false,
             changed: scene.at.time,
             is_joined: false,
         })
