@@ -189,6 +189,7 @@ impl SendOrder {
         let ruling = match is_idempotent {
             false if may_reorder => Clause::InFlightWithoutIdempotence.into(),
             false if had_no_ack => Clause::LateRequest.into(),
+            true if may_be_retry && has_expired_since(nodes, site, later) => Clause::ProducerStateExpired.into(),
             _ => self.ruling(
                 site,
                 send,
@@ -216,6 +217,22 @@ impl SendOrder {
                 .and(retry)
         });
     }
+}
+
+/// Whether the producer of the record at `site` has expired since a `later` send overtook it. A leader then takes any
+/// sequence number, and those that follow it.
+fn has_expired_since(nodes: &Nodes, site: Site<'_>, later: &Send) -> bool {
+    let partition = site.partition;
+    let ledger = &partition.ledger;
+    let Some((_, overtaking)) = later.location().filter(|(index, _)| *index == partition.index) else {
+        return false;
+    };
+    let producer = ledger.producer_at(site.offset);
+    let batches = ledger.batches.iter().skip(ledger.count_below(overtaking) + 1);
+    batches
+        .take_while(|batch| batch.base <= site.offset)
+        .filter(|batch| batch.producer() == producer)
+        .any(|batch| had_expired(nodes, partition, batch.base, partition.appended_at(batch.base)))
 }
 
 /// The ruling on a record that is at offset `first`, and was `committed` again at `second` by a leader that may have

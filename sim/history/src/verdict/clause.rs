@@ -80,7 +80,7 @@ clauses! {
         "enable.idempotence=false: the broker cannot recognise a retried batch";
     ProducerStateDeleted = "producer-state-deleted", [Duplicate]:
         "producer state deleted: retention removed the first copy before the retry, and the leader's log started after it";
-    ProducerStateExpired = "producer-state-expired", [Duplicate]:
+    ProducerStateExpired = "producer-state-expired", [Duplicate, NonmonotonicSend]:
         "producer state expired: the batch was retried after producer.id.expiration.ms without a write from its producer";
     RenumberedBatch = "renumbered-batch", [Duplicate, NonmonotonicSend]:
         "new producer epoch: after a failed batch or a sequence error, the producer renumbers all of the partition's batches, \

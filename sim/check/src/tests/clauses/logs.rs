@@ -157,6 +157,9 @@ pub(super) fn producers() -> Vec<Pair> {
         script(PLAIN, "now; send a; commit a; wait 2000000001; commit a")
             .allows(Clause::ProducerStateExpired, Check::Duplicate)
             .unless("2000000001", "1999999000"),
+        script(PLAIN, "now; send a b c; commit c; wait 2000000001; commit a; commit b")
+            .allows(Clause::ProducerStateExpired, Check::NonmonotonicSend)
+            .unless("2000000001", "1999999000"),
         script(
             PLAIN,
             "now; send a; commit a; gives up 1; producer 7 1; number 0; commit a",
