@@ -206,11 +206,12 @@ impl Model {
         };
         parts.iter().filter_map(|part| part.stored).any(|(log, offset, _)| {
             let partition = &self.partitions[log];
-            let marker = partition.ledger.transactions.markers(producer, offset).last();
-            let decision = marker
-                .filter(|marker| marker.epoch == epoch)
-                .and_then(|marker| self.decision(partition, producer, marker));
-            decision.is_some_and(|decision| decision.at >= aborted)
+            // The newest marker may be a late copy of an earlier transaction's.
+            let markers = partition.ledger.transactions.markers(producer, offset).iter().rev();
+            markers
+                .take_while(|marker| marker.epoch == epoch)
+                .filter_map(|marker| self.decision(partition, producer, marker))
+                .any(|decision| decision.at >= aborted)
         })
     }
 

@@ -47,6 +47,15 @@ pub(super) fn protocol() -> Vec<Pair> {
         history(V1, ABSORBED)
             .allows_all(Clause::DelayedProduce, &[Check::OutcomeLie, Check::AbortedRead])
             .unless_under(Kind::Transactions(V2)),
+        history(
+            V1,
+            &format!(
+                "run 0 commit p:0; poll p; {}",
+                ABSORBED.replace("write a", "marker 0 commit 0; write a")
+            ),
+        )
+        .allows_all(Clause::DelayedProduce, &[Check::OutcomeLie, Check::AbortedRead])
+        .unless_under(Kind::Transactions(V2)),
         history(UNVERIFIED, LATE_PRODUCE)
             .allows_all(Clause::UnverifiedProduce, &[Check::X5, Check::L6])
             .unless_under(Kind::Transactions(V1)),
