@@ -1,5 +1,6 @@
 //! Correct trials with a rare order of events, each with a near miss that is a defect.
 
+use broker_core::protocol::Response;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
@@ -28,4 +29,18 @@ faults = [
         }
     });
     assert_found(scenario, &[(enough_replicas, "illegal state transition")]);
+}
+
+#[test]
+fn a_pause_postpones_the_extension_of_the_initial_rebalance_delay() {
+    let scenario = r#"duration = "20s"
+cluster = { brokers = 1, dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+workers = [{ name = "billing", count = 2, topics = ["orders"], start = "3s", stagger = "500ms" }]
+faults = [{ at = "5s", for = "6s", pause = "broker 1" }]"#;
+    let extended_twice = Altered::Late(
+        3,
+        |response| matches!(response, Response::JoinGroup(join) if join.error.is_ok()),
+    );
+    assert_found(scenario, &[(extended_twice, "a JoinGroup response was held")]);
 }

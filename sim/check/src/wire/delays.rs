@@ -312,6 +312,7 @@ impl Rule for CoordinatorDelays {
         let link = exchange.link;
         let Some(request) = exchange.request() else { return };
         let (server, now) = (link.server, scene.at.time);
+        let mut budget = Duration::ZERO;
         let (group, decided, reason) = match (request, response) {
             (Request::OffsetCommit(commit), Response::OffsetCommit(body))
                 if now > exchange.turn + slack::TIMER && body.partitions.iter().all(|(_, error)| error.is_ok()) =>
@@ -331,6 +332,15 @@ impl Rule for CoordinatorDelays {
                 // The delay is extended once more after the last member has joined.
                 let delay =
                     millis(model.config.group_initial_rebalance_delay_ms) * if group.had_members { 0 } else { 2 };
+                // A coordinator that is paused when the delay ends starts the extension when it resumes.
+                if scene.is_excused(
+                    Who::Node(server),
+                    Excuses::Downtime,
+                    group.changed,
+                    group.changed + delay / 2,
+                ) {
+                    budget = delay / 2;
+                }
                 let decided = group
                     .pending
                     .values()
@@ -356,7 +366,7 @@ impl Rule for CoordinatorDelays {
         };
         let deadline = match request {
             Request::OffsetCommit(_) => Deadline::timer(server, due, Duration::ZERO),
-            _ => Deadline::new(Who::Servers, Excuses::AnyFault, due, Duration::ZERO),
+            _ => Deadline::new(Who::Servers, Excuses::AnyFault, due, budget),
         };
         if scene.is_overdue(deadline) {
             report(scene, link, exchange.api(), due, reason);
