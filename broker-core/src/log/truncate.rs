@@ -84,6 +84,17 @@ impl Log {
         }
         self.remove_deleted(ctx);
         self.remove_merged(ctx);
+        // The same batches may be copied again. An index that a power loss brought back would then pass for theirs, and
+        // recovery would take them for durable.
+        if let Some(segment) = self
+            .segments
+            .iter()
+            .find(|segment| segment.indexed_end > segment.base_offset)
+        {
+            ctx.out.disk(DiskOp::Sync {
+                file: segment.file(self.partition),
+            });
+        }
     }
 
     fn start_over(&mut self, ctx: &mut Context<'_>, start: Offset) {

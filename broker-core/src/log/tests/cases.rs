@@ -500,6 +500,25 @@ fn an_epoch_without_records_is_forgotten_by_a_cut_at_the_end() {
 }
 
 #[test]
+fn the_index_of_a_removed_log_does_not_return_with_a_power_loss() {
+    let mut rig = Rig::new(LogConfig {
+        has_indexes: true,
+        ..LAZY
+    });
+    assert!(rig.lead(&batch(2, 1), 0).is_ok());
+    rig.call(Log::close);
+    rig.answer_all();
+    assert_eq!(rig.disk.log().indexes.len(), 1);
+
+    rig.call(Log::remove_files);
+    rig.log = Log::new(PARTITION, rig.config, Offset::ZERO);
+    rig.answer_all();
+    assert!(rig.lead(&batch(2, 1), 0).is_ok());
+    rig.disk.lose_power(|_| true);
+    assert!(rig.disk.log().indexes.is_empty());
+}
+
+#[test]
 fn starting_over() {
     let mut rig = Rig::new(LogConfig {
         segment_bytes: 1,
