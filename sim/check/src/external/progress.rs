@@ -170,7 +170,10 @@ impl Programs {
     fn report_stall(&mut self, scene: &mut Scene<'_>, model: &Model, shape: &str, task: &Task) {
         let (mut evidence, last) = (self.explain(scene, model, task), last_progress(model));
         let idle = show_seconds(scene.at.time.since(last.unwrap_or_default().time));
-        evidence.text += &format!("; nothing was delivered, committed or produced for {idle}");
+        // On real brokers the scenario's own consumers are judged here too, and their progress is not a program's.
+        if last.is_some() || !model.contract.has_real_brokers {
+            evidence.text += &format!("; nothing was delivered, committed or produced for {idle}");
+        }
         let text = "the last delivery, commit or output".to_owned();
         let evidence = evidence
             .and(last.map(|at| Line { at, text }))

@@ -26,7 +26,11 @@ impl Sought {
             .failure
             .as_ref()
             .and_then(|failure| Signature::from(failure.signature.clone()).check());
-        let sought = failure.map_or(expected, |check| vec![check]);
+        let mut sought = failure.map_or(expected, |check| vec![check]);
+        // Judged from the wire, a consumer that never catches up has stalled.
+        if sought.contains(&Check::L8) && !sought.contains(&Check::StalledConsumer) {
+            sought.push(Check::StalledConsumer);
+        }
         let (checked, unchecked): (Vec<_>, _) = sought.into_iter().partition(|check| is_checked_on_kafka(*check));
         Sought {
             checks: checked
@@ -63,5 +67,24 @@ impl Sought {
             (count > 0).then(|| format!("{} ({})", check.name(), check.unit().show(count)))
         });
         Some(Vec::from_iter(shown).join(", ")).filter(|text| !text.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim_scenario::scenario::parse::parse;
+
+    use super::*;
+
+    #[test]
+    fn a_stall_confirms_only_a_consumer_that_never_catches_up() {
+        for (check, title) in [
+            ("never-caught-up", "never-caught-up or stalled-consumer"),
+            ("lost-write", "lost-write"),
+        ] {
+            let text = format!("expect = ['{check}']\ntopics = [{{ name = 'jobs' }}]");
+            let scenario = parse("sought", "sought.toml", &text).unwrap().scenario;
+            assert_eq!(Sought::of(&scenario).title(), title);
+        }
     }
 }
