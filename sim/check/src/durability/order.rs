@@ -189,7 +189,12 @@ impl SendOrder {
         let ruling = match is_idempotent {
             false if may_reorder => Clause::InFlightWithoutIdempotence.into(),
             false if had_no_ack => Clause::LateRequest.into(),
-            true if may_be_retry && has_expired_since(nodes, site, later) => Clause::ProducerStateExpired.into(),
+            true if may_be_retry
+                && !sends.transactions.contains_key(&send.uid)
+                && has_expired_since(nodes, site, later) =>
+            {
+                Clause::ProducerStateExpired.into()
+            }
             _ => self.ruling(
                 site,
                 send,
