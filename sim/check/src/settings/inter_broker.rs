@@ -6,6 +6,7 @@ use broker_core::protocol::ApiKey;
 use broker_core::types::NodeId;
 
 use super::{BROKER_REQUEST_WAIT, CONTROLLER_REQUEST_WAIT};
+use crate::deadline::{Excuses, Who};
 use crate::model::wire::Asked;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
@@ -32,8 +33,16 @@ impl Rule for InterBrokerTimeouts {
                 _ => continue,
             };
             let (link, timeout) = (oldest.link, millis(timeout));
-            if scene.at.time.since(oldest.sent) > timeout && model.brokers.contains_key(&link.client) {
-                scene.observe_timer(setting, (link.client, oldest.sent), timeout, link);
+            if scene.at.time.since(oldest.sent) > timeout
+                && let Some(broker) = model.brokers.get(&link.client)
+            {
+                // A broker that is shutting down has dropped its requests, and only waits for its disk.
+                let is_flushing = (model.wire.heartbeats.is_leaving(broker.epoch)
+                    || !model.config.controlled_shutdown_enable)
+                    && scene.is_excused(Who::Node(link.client), Excuses::Io, oldest.sent, scene.at.time);
+                if !is_flushing {
+                    scene.observe_timer(setting, (link.client, oldest.sent), timeout, link);
+                }
             }
         }
     }

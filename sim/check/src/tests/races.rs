@@ -1,6 +1,6 @@
 //! Correct trials with a rare order of events, each with a near miss that is a defect.
 
-use broker_core::protocol::Response;
+use broker_core::protocol::{Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
@@ -43,4 +43,25 @@ faults = [{ at = "5s", for = "6s", pause = "broker 1" }]"#;
         |response| matches!(response, Response::JoinGroup(join) if join.error.is_ok()),
     );
     assert_found(scenario, &[(extended_twice, "a JoinGroup response was held")]);
+}
+
+#[test]
+fn a_broker_that_shuts_down_with_a_stuck_disk_times_no_request_out() {
+    let scenario = r#"duration = "14s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "request.timeout.ms" = 3000 } }
+topics = [{ name = "orders", replication_factor = 2 }]
+producers = [{ name = "shop", topic = "orders", rate = 5, stop = "2s" }]
+faults = [
+  { at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [2] }] } },
+  { at = "4s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [2, 1] }] } },
+  { at = "5s", for = "7s", pause = "broker 2" },
+  { at = "5s", for = "7s", stuck_disk = "broker 1" },
+  { at = "6s", for = "7s", stop = "broker 1" },
+]"#;
+    let staying = Altered::Requests(|request| {
+        if let Request::BrokerHeartbeat(heartbeat) = request {
+            heartbeat.want_shut_down = false;
+        }
+    });
+    assert_found(scenario, &[(staying, "request.timeout.ms")]);
 }
