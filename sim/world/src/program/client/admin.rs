@@ -39,6 +39,8 @@ pub(crate) struct Admin {
     missing_settings: Vec<Request>,
     /// The quotas as the orders so far have left them.
     quotas: BTreeMap<QuotaEntity, BTreeMap<QuotaKind, Option<u64>>>,
+    /// The config changes that were ordered, oldest first, without those of deleted topics.
+    configs: Vec<(ConfigKey, ConfigChange)>,
     /// How many faults revoke each ACL that any has revoked.
     revocations: BTreeMap<Acl, u32>,
     /// The topics of the scenario, with as many partitions as they got.
@@ -58,6 +60,8 @@ pub(crate) struct Admin {
     random: Random,
     out: Outbox,
 }
+
+type ConfigKey = (ConfigResource, TopicName, String);
 
 /// How far the cluster has started. A topic's leaders are spread over the brokers that are unfenced when it is created.
 #[derive(Clone, Copy, PartialEq)]
@@ -97,6 +101,7 @@ impl Admin {
             missing: topics.clone(),
             missing_settings: Vec::new(),
             quotas: BTreeMap::new(),
+            configs: Vec::new(),
             revocations: BTreeMap::new(),
             topics,
             orders: VecDeque::new(),
@@ -178,7 +183,7 @@ impl Admin {
 
     /// Changes settings of a topic.
     pub(crate) fn alter_config(&mut self, now: Now, topic: TopicName, changes: Vec<(String, ConfigChange)>) {
-        self.take(now, Order::Configure(ConfigResource::Topic, topic, changes));
+        self.configure(now, ConfigResource::Topic, topic, changes);
     }
 
     /// Changes dynamic configs of a broker, or the cluster default.
@@ -188,10 +193,33 @@ impl Admin {
         broker: Option<NodeId>,
         changes: Vec<(String, ConfigChange)>,
     ) {
-        self.take(
-            now,
-            Order::Configure(ConfigResource::Broker(broker), "".into(), changes),
-        );
+        self.configure(now, ConfigResource::Broker(broker), "".into(), changes);
+    }
+
+    fn configure(&mut self, now: Now, resource: ConfigResource, name: TopicName, changes: Vec<(String, ConfigChange)>) {
+        for (key, change) in changes.clone() {
+            self.configs.push(((resource, name.clone(), key), change));
+        }
+        self.take(now, Order::Configure(resource, name, changes));
+    }
+
+    /// Repeats the last change of each config that was changed more than once, unless that is still to be sent.
+    fn restore_configs(&mut self, now: Now) {
+        for index in 0..self.configs.len() {
+            let (key, change) = self.configs[index].clone();
+            let is_in = |changes: &[(ConfigKey, ConfigChange)]| changes.iter().any(|(other, _)| *other == key);
+            if is_in(&self.configs[..index]) && !is_in(&self.configs[index + 1..]) {
+                let (resource, name, key) = key;
+                let changes = vec![(key, change)];
+                let is_waiting = self.orders.iter().skip(1).any(|order| match order {
+                    Order::Configure(kind, topic, waiting) => (kind, topic, waiting) == (&resource, &name, &changes),
+                    _ => false,
+                });
+                if !is_waiting {
+                    self.take(now, Order::Configure(resource, name, changes));
+                }
+            }
+        }
     }
 
     /// Sets or removes client quotas.
@@ -237,6 +265,7 @@ impl Admin {
 
     /// Recreates a deleted topic, as it was.
     pub(crate) fn make_anew(&mut self, now: Now, topic: TopicName) {
+        self.configs.retain(|((_, name, _), _)| *name != topic);
         self.take(now, Order::Create(topic));
     }
 
@@ -524,6 +553,10 @@ impl Machine for Admin {
                 }
             }
             Input::Response {
+                body: Response::IncrementalAlterConfigs(body),
+                ..
+            } if body.error.is_ok() => self.restore_configs(clocks),
+            Input::Response {
                 body: Response::DeleteAcls(body),
                 ..
             } if body.results.iter().flatten().any(|deleted| !deleted.is_empty()) => {
@@ -702,8 +735,8 @@ mod tests {
         assert_eq!(asked, each_twice.concat());
     }
 
-    /// Runs the administrator until it sends a quota. Returns the rate, and a response that reports success.
-    fn next_quota(admin: &mut Admin, now: &mut Instant) -> Option<(Option<u64>, Input)> {
+    /// Runs the administrator until it sends a request. Returns it as text, and a response that reports success.
+    fn next_request(admin: &mut Admin, now: &mut Instant) -> Option<(String, Input)> {
         loop {
             match admin.poll() {
                 None => {
@@ -713,40 +746,56 @@ mod tests {
                 Some(Output::Open { connection, .. }) => {
                     admin.out.connected(connection);
                 }
-                Some(Output::Request { connection, id, body }) => {
-                    let Request::AlterClientQuotas(request) = &body else {
-                        panic!("{body:?}");
-                    };
-                    let rate = request.changes[0].1;
-                    let body = body.error_response(ErrorCode::None);
-                    return Some((rate, Input::Response { connection, id, body }));
+                Some(Output::Request {
+                    connection,
+                    id,
+                    body: request,
+                }) => {
+                    let body = request.error_response(ErrorCode::None);
+                    return Some((format!("{request:?}"), Input::Response { connection, id, body }));
                 }
                 other => panic!("{other:?}"),
             }
         }
     }
 
-    #[test]
-    fn a_quota_that_is_set_after_its_removal_is_removed_again() {
+    /// `order` sets something and then removes it. The first attempt to set it succeeds last.
+    fn assert_removed_again(order: fn(&mut Admin)) {
         let brokers = address::bootstrap([NodeId(1), NodeId(2), NodeId(3)]);
         let mut admin = Admin::new(vec![topic("a")], brokers, Random::new(1, "admin"));
         admin.missing.clear();
         let mut now = START;
-        for rate in [Some(100), None] {
-            admin.alter_quota(at(now), QuotaEntity::default(), vec![(QuotaKind::Fetch, rate)]);
-        }
-        let (_, late_response) = next_quota(&mut admin, &mut now).unwrap();
-        for expected in [Some(100), None] {
-            let (rate, response) = next_quota(&mut admin, &mut now).unwrap();
-            assert_eq!(rate, expected);
+        order(&mut admin);
+        let (setting, late_response) = next_request(&mut admin, &mut now).unwrap();
+        let [retry, removal] = [(); 2].map(|()| {
+            let (request, response) = next_request(&mut admin, &mut now).unwrap();
             admin.handle(at(now), response);
-        }
-        assert!(!admin.has_work());
+            request
+        });
+        assert!(retry == setting && removal != setting && !admin.has_work());
 
         admin.handle(at(now), late_response);
-        let (rate, response) = next_quota(&mut admin, &mut now).unwrap();
-        assert_eq!(rate, None);
+        let (request, response) = next_request(&mut admin, &mut now).unwrap();
+        assert_eq!(request, removal);
         admin.handle(at(now), response);
         assert!(!admin.has_work());
+    }
+
+    #[test]
+    fn a_quota_that_is_set_after_its_removal_is_removed_again() {
+        assert_removed_again(|admin| {
+            for rate in [Some(100), None] {
+                admin.alter_quota(at(START), QuotaEntity::default(), vec![(QuotaKind::Fetch, rate)]);
+            }
+        });
+    }
+
+    #[test]
+    fn a_config_that_is_set_after_its_removal_is_removed_again() {
+        assert_removed_again(|admin| {
+            for change in [ConfigChange::Set("100".into()), ConfigChange::Delete] {
+                admin.alter_config(at(START), "a".into(), vec![("max.message.bytes".into(), change)]);
+            }
+        });
     }
 }
