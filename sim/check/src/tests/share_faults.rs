@@ -2,12 +2,13 @@
 
 use broker_core::protocol::{ErrorCode, Request, ShareSessionEpoch};
 use broker_core::trace::Event;
-use broker_core::types::GroupEpoch;
+use broker_core::types::{GroupEpoch, Offset};
 
-use super::altered::Altered;
+use super::altered::{Altered, findings_of_seed};
 use super::omissions::assert_found;
 use super::share::step;
 use crate::history::ShareStep;
+use crate::verdict::Check;
 
 const CLUSTER: &str = r#"
 cluster.version = "4.4"
@@ -126,4 +127,34 @@ workers = [{ name = "crew", topics = ["jobs"], share = {}, stop = "6s", consumer
             (errors_for_results, "poll failed without a cause"),
         ],
     );
+}
+
+#[test]
+fn no_state_is_left_if_the_old_snapshots_are_pruned_and_the_new_ones_lost() {
+    let scenario = r#"duration = "36s"
+settle = "35s"
+topics = [{ name = "jobs" }]
+producers = [{ name = "web", topic = "jobs", rate = 10 }]
+workers = [{ name = "crew", topics = ["jobs"], share = {} }]
+faults = [
+    { at = "5s", for = "500ms", stop = "leader of __share_group_state/0" },
+    { at = "26s", for = "500ms", power_loss = "leader of __share_group_state/0" },
+]"#;
+    let one_replica = r#"
+"broker.session.timeout.ms" = 3000
+"share.coordinator.state.topic.replication.factor" = 1"#;
+    let scenario = [scenario, CLUSTER, one_replica].concat();
+    let never_pruned = Altered::Facts(|event| match event {
+        Event::LogStartRaised(fact) => fact.to = Offset::ZERO,
+        Event::LogRecovered(fact) => fact.log_start_offset = Offset::ZERO,
+        _ => {}
+    });
+    // The seed decides how much the power loss takes.
+    let mut refusals = 0;
+    for seed in 0..4 {
+        let found = findings_of_seed(&scenario, seed, Altered::Nothing);
+        assert!(found.is_clean(), "{found:#?}");
+        refusals += findings_of_seed(&scenario, seed, never_pruned).violations(Check::WrongAnswer);
+    }
+    assert!(refusals > 0);
 }

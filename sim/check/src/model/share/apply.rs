@@ -130,8 +130,11 @@ impl Model {
     pub fn next_share_state(&mut self, at: At) -> Option<ShareStateWritten> {
         for (id, log) in self.shares.logs.iter_mut() {
             let Some(index) = self.places.get(id) else { continue };
-            let ledger = &self.partitions[*index].ledger;
+            let partition = &self.partitions[*index];
+            let ledger = &partition.ledger;
             if replace(&mut log.losses, ledger.versions.len()) < ledger.versions.len() {
+                let leader = partition.leaders.values().next_back();
+                let start = leader.map_or(Offset::ZERO, |slot| partition.replicas[*slot].mirror.start);
                 log.committed.retain(|write| is_committed(write, ledger));
                 let shares = self
                     .shares
@@ -143,7 +146,14 @@ impl Model {
                         .committed
                         .iter()
                         .filter(|write| write.partition == share.id && write.group == share.group);
-                    share.stored = left.fold(None, |stored, write| Stored::after(stored, at.time, write));
+                    let replay = |stored, write| Stored::after(stored, at.time, write);
+                    share.stored = match left.clone().fold(None, replay) {
+                        // The snapshot that is left was pruned in favour of one that is lost.
+                        Some(stored) if stored.snapshot < start => {
+                            left.filter(|write| write.at.1 >= start).fold(None, replay)
+                        }
+                        stored => stored,
+                    };
                     if let Some(stored) = &mut share.stored {
                         stored.snapshot_time = SimTime(0);
                     }

@@ -1,4 +1,3 @@
-
 use broker_core::machine::{CloseReason, ConnectionId};
 use broker_core::protocol::{CreateTopicsResponse, Request};
 use broker_core::types::{Timestamp, TopicId};
