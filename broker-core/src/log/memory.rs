@@ -95,8 +95,7 @@ impl Log {
     /// it any more.
     ///
     /// # Errors
-    /// KAFKA_STORAGE_ERROR if the disk failed, or the cleaner is about to replace the segment; CORRUPT_MESSAGE if the index is
-    /// damaged.
+    /// KAFKA_STORAGE_ERROR if the disk failed, or the index was removed; CORRUPT_MESSAGE if it is damaged.
     pub fn open_index(
         &mut self,
         read: &FileRead,

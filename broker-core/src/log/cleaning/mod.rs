@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use batches::{Aborted, Cleaning, Latest};
 
 use super::producer_state::ProducerStates;
-use super::segment::Segment;
+use super::segment::{BatchEntry, Segment};
 use super::{FileRead, Log};
 use crate::config::Ratio;
 use crate::disk::{DiskOp, OpId};
@@ -188,6 +188,8 @@ struct Group {
     /// Where the last of them ends.
     end: Offset,
     batches: Vec<RecordBatch>,
+    /// The index of the first of them before it was cleaned.
+    first_entries: Vec<BatchEntry>,
     /// Of its batches, in bytes.
     size: u64,
     /// Whether it is more or less than one of them.
@@ -195,13 +197,18 @@ struct Group {
 }
 
 impl Group {
-    fn of(segment: &Segment, batches: Vec<RecordBatch>, is_changed: bool) -> Group {
+    fn of(segment: &Segment, original: &[RecordBatch], batches: Vec<RecordBatch>) -> Group {
+        let mut first = Segment::new(segment.base_offset);
+        for batch in original {
+            first.push(batch);
+        }
         Group {
             base_offset: segment.base_offset,
             end: segment.end,
+            first_entries: first.batches,
             size: batches.iter().map(RecordBatch::size).sum(),
+            is_changed: batches != original,
             batches,
-            is_changed,
         }
     }
 
@@ -265,6 +272,12 @@ impl Pass {
         if let Some(group) = self.full.take() {
             // A crash must not leave the old index with the new segment.
             if let Some(emptied) = log.empty_index(ctx, group.base_offset) {
+                // The segment must stay readable without its index, since a truncation may end the pass here.
+                let first = log.segment_of(group.base_offset);
+                let segment = &mut log.segments[first];
+                if segment.forgotten.take().is_some() {
+                    segment.batches = group.first_entries.clone();
+                }
                 self.full = Some(group);
                 return Next::Replace(emptied);
             }
@@ -345,8 +358,7 @@ impl Pass {
             codecs,
         };
         let cleaned = cleaning.clean(&batches)?;
-        let is_changed = cleaned != batches;
-        let next = Group::of(segment, cleaned, is_changed);
+        let next = Group::of(segment, &batches, cleaned);
         match &mut self.group {
             Some(group) if group.end == next.base_offset && group.size + next.size <= log.config.segment_bytes => {
                 group.join(next);

@@ -475,3 +475,27 @@ fn a_restart_does_not_make_a_clean_log_dirty() {
     rig.answer_all();
     assert_eq!(restarted(&mut rig), Offset(0));
 }
+
+#[test]
+fn a_segment_stays_usable_when_a_truncation_ends_the_pass_that_emptied_its_index() {
+    let mut rig = Rig::new(LogConfig {
+        has_indexes: true,
+        max_batches: 0,
+        ..COMPACTED
+    });
+    for keys in ["a b", "a", "c", "d"] {
+        assert!(rig.lead(&keyed(keys), 0).is_ok());
+        rig.answer_all();
+    }
+    rig.log.forget_batches(Offset(5));
+    assert!(rig.log.segments[0].forgotten.is_some());
+    let mut pass = Pass::new(&rig.log, Offset(5), rig.wall);
+    while rig.disk.log().indexes.contains_key(&Offset::ZERO) {
+        assert!(rig.clean_once(&mut pass, true));
+    }
+    rig.truncate(4);
+    assert!(!rig.clean_once(&mut pass, true));
+
+    rig.truncate(1);
+    assert_eq!(rig.log.log_end_offset(), Offset::ZERO);
+}
