@@ -54,8 +54,7 @@ impl Rule for CommittedPrefix {
 
 fn check_prefix(scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
     let high_watermark = replica.high_watermark;
-    // A power loss may undo a reset in part: the log starts at the new offset, and has nothing below its high watermark.
-    if let Some(offset) = divergence(replica, high_watermark).filter(|_| replica.mirror.start < high_watermark) {
+    if let Some(offset) = divergence(replica, high_watermark) {
         let partition = replica.partition;
         let ruling = partition.excuse(Harm::StaleRecords.ongoing().at(offset).node(replica.node));
         let shape = "an entry below the high watermark is not the committed one";
@@ -74,7 +73,8 @@ fn check_prefix(scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
 #[inline]
 fn divergence(replica: ReplicaRef<'_>, end: Offset) -> Option<Offset> {
     let (ledger, log) = (&replica.partition.ledger, &replica.mirror);
-    if log.shares(&ledger.batches, ledger.count_below(end)) {
+    // A power loss may undo a reset in part: the log starts at the new offset, and has nothing below `end`.
+    if log.shares(&ledger.batches, ledger.count_below(end)) || log.start >= end {
         return None;
     }
     let index = log.common(&ledger.batches);

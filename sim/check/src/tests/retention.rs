@@ -298,3 +298,14 @@ fn a_follower_may_diverge_only_in_records_that_it_has_deleted() {
     let found = findings(scenario, as_on_kafka);
     assert!(found.is_clean(), "{found:#?}");
 }
+
+#[test]
+fn a_replica_may_end_with_a_divergence_below_its_log_start_offset() {
+    for (start, violations) in [(2, 0), (1, 1)] {
+        let script = format!(
+            "{BEGIN}send a b c; commit a; isr 1,2; 1 adopts 1,2; 3 writes c; commit b; 3 deletes {start}; 3 hw 2"
+        );
+        let found = judge(&script.replace(';', "\n"), MINUTE).findings;
+        assert_eq!(found.violations(Check::ReplicaDivergence), violations, "{start}");
+    }
+}
