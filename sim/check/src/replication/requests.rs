@@ -106,7 +106,8 @@ impl Rule for FlushBeforeAck {
 
 #[inline]
 fn check_flushed(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, acknowledged: Offset, shape: &str) {
-    let flushed = replica.mirror.flushed;
+    // A log that a power loss has left empty has nothing to flush.
+    let flushed = replica.mirror.flushed.max(replica.mirror.start);
     if replica.partition.promise.flushes_each && acknowledged > flushed {
         violation!(scene, replica, Check::D5 => shape,
             "acknowledged the offsets below {acknowledged}, but had flushed only those below {flushed}");

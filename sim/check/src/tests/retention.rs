@@ -309,3 +309,16 @@ fn a_replica_may_end_with_a_divergence_below_its_log_start_offset() {
         assert_eq!(found.violations(Check::ReplicaDivergence), violations, "{start}");
     }
 }
+
+#[test]
+fn a_follower_owes_no_flush_below_its_log_start_offset() {
+    let contract = Contract {
+        flushes_each: true,
+        ..MINUTE
+    };
+    for (start, violations) in [(2, 0), (1, 1)] {
+        let script = format!("{BEGIN}send a b; 1 appends a; 1 appends b; 3 copies; 3 deletes {start}; 3 fetches");
+        let found = judge(&script.replace(';', "\n"), contract).findings;
+        assert_eq!(found.violations(Check::D5), violations, "{start}");
+    }
+}
