@@ -227,6 +227,7 @@ struct Uncut {
     batches: Vec<Batch>,
     recent: VecDeque<RecordBatch>,
     start: Offset,
+    cleaned_end: Offset,
     /// Where it was cut.
     to: Offset,
 }
@@ -336,6 +337,7 @@ impl Mirror {
         self.batches.truncate(stay);
         self.recent.truncate(self.recent.len().saturating_sub(cut));
         self.flushed = self.flushed.min(to);
+        self.cleaned_end = self.cleaned_end.min(to);
         self.damaged.retain(|damaged| *damaged < to);
         // The next batch goes on in the segment before, unless its node says otherwise.
         self.segments.retain(|base| *base < to);
@@ -443,6 +445,7 @@ impl Mirror {
             batches: self.batches.clone(),
             recent: self.recent.clone(),
             start: self.start,
+            cleaned_end: self.cleaned_end,
             to,
         });
     }
@@ -523,6 +526,7 @@ impl Mirror {
             shared
         };
         self.undone = Some(shared..self.end());
+        self.cleaned_end = uncut.cleaned_end;
         (self.batches, self.recent, self.start) = (
             uncut.batches,
             uncut.recent,

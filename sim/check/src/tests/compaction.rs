@@ -2,8 +2,9 @@
 
 use broker_core::config::{CleanupPolicy, Limit};
 
-use super::script::{Contract, PLAIN};
+use super::script::{Contract, PLAIN, judge};
 use super::{Story, check_stories};
+use crate::verdict::Check;
 
 const COMPACTED: Contract = Contract {
     cleanup: CleanupPolicy::Compact,
@@ -185,5 +186,18 @@ fn a_follower_that_lags_owes_a_pass_from_when_it_closes_its_segment() {
             script: &format!("{FOUR}\n{lags}\n3 rolls\n3 copies\n3 hw 5\nwait {wait}\npoll a@0 A@1 b@2 c-@3 B@4"),
             finds,
         }]);
+    }
+}
+
+#[test]
+fn what_a_truncation_leaves_of_a_cleaned_log_is_still_clean_after_a_restart() {
+    for (pass, is_overdue) in [("3 cleaned 3", false), ("", true)] {
+        let script = format!(
+            "{}now; send a b c; commit a; commit b; commit c; {pass}; isr 1,2; 1 adopts 1,2; 3 cuts 2
+            kill 3; start 3; 3 recovers; 3 follows; 3 rolls; 3 copies; 3 hw 3; wait 60; poll a@0 b@1 c@2",
+            super::BEGIN
+        );
+        let found = judge(&script.replace(';', "\n"), COMPACTED).findings;
+        assert_eq!(found.violations(Check::L10) > 0, is_overdue, "{found:#?}");
     }
 }
