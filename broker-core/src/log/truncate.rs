@@ -1,7 +1,7 @@
 //! Truncating a log, and removing it.
 
 use super::producer_state::ProducerStates;
-use super::segment::BatchEntry;
+use super::segment::{BatchEntry, index_of};
 use super::{FileRead, Log};
 use crate::disk::DiskOp;
 use crate::machine::Context;
@@ -57,6 +57,14 @@ impl Log {
             }));
         }
         None
+    }
+
+    /// Where a truncation to `to` would end the log. That is `to` itself while the index of its segment is not read.
+    pub(crate) fn end_after_truncation(&self, to: Offset) -> Offset {
+        let segment = &self.segments[self.segment_of(to.max(self.start))];
+        let batches = self.batches_in(segment).unwrap_or_default();
+        let holder = batches.get(index_of(batches, to));
+        holder.map_or(to, |batch| batch.base_offset.min(to))
     }
 
     /// Drops everything; the next record will have `start`.

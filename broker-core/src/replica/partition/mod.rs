@@ -512,11 +512,11 @@ impl Partition {
     }
 
     fn truncate(&mut self, ctx: &mut Context<'_>, to: Offset, cause: TruncationCause) -> Option<FileRead> {
-        // Only deleted records would remain, and they may diverge too. As in Kafka, the follower goes on at `to` without
+        // Only deleted records would remain, and they may diverge too. As in Kafka, the follower goes on there without
         // their epochs and producers, and does not copy what its leader has before it.
         let start = self.log.log_start_offset();
-        if to <= start && start > Offset::ZERO {
-            self.restart_at(ctx, to);
+        if start > Offset::ZERO && self.log.end_after_truncation(to) <= start {
+            self.restart_at(ctx, to.min(start));
             return None;
         }
         let first = self.log.truncate_to(ctx, to, self.state.leader_epoch, cause);

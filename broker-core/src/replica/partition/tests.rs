@@ -5,7 +5,7 @@ use crate::log::LogConfig;
 use crate::machine::{Instant, Now, Outbox};
 use crate::random::Random;
 use crate::replica::checkpoint::{self, Checkpoint};
-use crate::types::TopicId;
+use crate::types::{ProducerEpoch, ProducerId, Sequence, TopicId};
 
 /// A log with a record of each of these epochs.
 fn log_of(ctx: &mut Context<'_>, id: TopicPartition, epochs: &[i32]) -> Log {
@@ -103,6 +103,34 @@ fn a_log_that_parts_from_its_leader_before_its_start_starts_anew() {
         assert_eq!(
             (partition.log.log_start_offset(), partition.high_watermark),
             (Offset(start), Offset(start))
+        );
+    }
+}
+
+#[test]
+fn a_truncation_that_leaves_only_deleted_records_forgets_their_producers() {
+    for (diverges_at, is_remembered) in [(2, false), (3, false), (4, true)] {
+        let mut rng = Random::new(1, "partition");
+        let mut out = Outbox::default();
+        let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
+        let id = TopicPartition::new(TopicId(100), 0);
+        let mut log = log_of(&mut ctx, id, &[]);
+        for sequence in [0, 2, 4] {
+            let mut builder = crate::protocol::BatchBuilder::new();
+            builder.push(ctx.wall, None, None, &[]);
+            builder.push(ctx.wall, None, None, &[]);
+            let batch = builder
+                .build()
+                .with_producer(ProducerId(7), ProducerEpoch(0), Sequence(sequence));
+            log.append_as_leader(&mut ctx, &batch, LeaderEpoch(0)).unwrap();
+        }
+        log.raise_start(&mut ctx, Offset(2), Offset(6), StartCause::Leader);
+        let mut partition = Partition::new(id, TopicConfig::default(), Quirks::NONE, log, Offset(6));
+        partition.truncate(&mut ctx, Offset(diverges_at), TruncationCause::DivergingEpoch);
+        assert_eq!(
+            partition.log.producers().get(ProducerId(7)).is_some(),
+            is_remembered,
+            "{diverges_at}"
         );
     }
 }

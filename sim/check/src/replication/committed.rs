@@ -248,7 +248,9 @@ impl Rule for Truncations {
 /// Whether a follower discarded its whole log, although its leader still has some of the same records.
 fn discarded_shared(scene: &Scene<'_>, follower: ReplicaRef<'_>, to: Offset) -> bool {
     let (start, batches) = follower.mirror.before_truncation();
-    let leader = follower.leader().filter(|leader| to <= start && leader.is_live(scene));
+    // The cleaner may have made one batch of the shared records and the diverging ones.
+    let could_keep = to < start || to == start && !follower.mirror.is_cleaned;
+    let leader = follower.leader().filter(|leader| could_keep && leader.is_live(scene));
     leader.is_some_and(|leader| {
         let shared = &batches[..leader.mirror.common(batches)];
         shared
