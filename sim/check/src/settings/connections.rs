@@ -183,8 +183,10 @@ impl Rule for IdleConnections {
             .filter(|connection| connection.pending().is_none())
         {
             let Link { server, .. } = connection.link;
+            // Requests without a response may have waited for the end of a throttle.
             if let Some(used) = connection
                 .served
+                .map(|served| served.max(connection.muted_until.min(scene.at.time)))
                 .filter(|used| scene.at.time.since(*used) > max_idle / 2)
                 && let Some(voter) = model.quorum.current(scene.nodes, server)
                 && !scene.nodes.has_ended_since(server, used)

@@ -15,6 +15,13 @@ const OTHER_BROKER: Altered = Altered::Facts(|event| {
     }
 });
 
+/// A quota mutes some other connection than the producer's.
+const OTHER_CONNECTION: Altered = Altered::Facts(|event| {
+    if let Event::ClientThrottled(fact) = event {
+        fact.connection = ConnectionId::Inbound(9999);
+    }
+});
+
 /// Consumers are throttled for twice as long.
 const LONGER_THROTTLE: Altered = Altered::Responses(|response| {
     if let Response::Fetch(fetch) = response {
@@ -50,12 +57,7 @@ topics = [{ name = "orders", replication_factor = 1 }]
 quotas = [{ client_id = "shop", producer_byte_rate = "500B/s" }]
 producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 500, stop = "3s", config = { acks = "0", "client.id" = "shop" } }]
 faults = [{ at = "4s", delete_topic = "orders" }]"#;
-    let other_connection = Altered::Facts(|event| {
-        if let Event::ClientThrottled(fact) = event {
-            fact.connection = ConnectionId::Inbound(9999);
-        }
-    });
-    assert_found(scenario, &[(other_connection, "connections.max.idle.ms")]);
+    assert_found(scenario, &[(OTHER_CONNECTION, "connections.max.idle.ms")]);
 }
 
 #[test]
@@ -154,4 +156,14 @@ workers = [{ name = "crew", topics = ["jobs"] }]
 faults = [{ at = "5s", for = "5s", stop = "broker 2" }, { at = "9s", stop = "broker 1" }]"#;
     let forbidden = Altered::Scenario("enable\" = true", "enable\" = false");
     assert_found(scenario, &[(forbidden, "elected from outside the ISR")]);
+}
+
+#[test]
+fn a_connection_is_not_idle_while_its_requests_wait_for_a_throttle() {
+    let scenario = r#"duration = "20s"
+cluster = { brokers = 1, config = { "quota.window.num" = 2, "connections.max.idle.ms" = 3000 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+quotas = [{ client_id = "shop", producer_byte_rate = "500B/s" }]
+producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 300, stop = "2s", config = { acks = "0", "client.id" = "shop" } }]"#;
+    assert_found(scenario, &[(OTHER_CONNECTION, "connections.max.idle.ms")]);
 }
