@@ -54,6 +54,7 @@ impl Rule for QuorumTimers {
         if let Response::EndQuorumEpoch(response) = response
             && let Some(voter) = model.quorum.nodes.get(&exchange.link.server)
             && voter.since < exchange.sent
+            && voter.role == QuorumRole::Follower
             && response.error.is_ok()
             && response.epoch == voter.epoch
         {
