@@ -28,6 +28,8 @@ struct Position {
     sought_in: u64,
     /// The offset after the last record read since the last reset, and the leader epoch of that record.
     read: Option<(Offset, LeaderEpoch)>,
+    /// The highest position that it was reset from.
+    reset_from: Option<Offset>,
 }
 
 #[derive(Clone, Copy, PartialEq, Default)]
@@ -57,7 +59,9 @@ impl Rule for Positions {
                 if let (ResetCause::Truncated, Some(from)) = (fact.cause, fact.from) {
                     self.check_truncation(scene, model, fact.partition, from);
                 }
-                self.of(scene, fact.partition).read = None;
+                let position = self.of(scene, fact.partition);
+                position.read = None;
+                position.reset_from = position.reset_from.max(fact.from);
                 self.advance(scene, fact.partition, Stage::Reading);
             }
             _ => {}
@@ -137,8 +141,9 @@ impl Rule for Positions {
             Request::OffsetCommit(commit) if commits_automatically(model, scene.node) => {
                 for (partition, stored) in &commit.partitions {
                     let position = self.of(scene, *partition);
-                    // After a seek or a truncation, a commit that has waited may be about an earlier read of the offset.
+                    // After a seek or a reset, a commit that has waited may be about an earlier read of the offset.
                     if position.sought_in == 0
+                        && position.reset_from < Some(stored.offset)
                         && position
                             .read
                             .is_some_and(|(next, epoch)| next == stored.offset && stored.leader_epoch != Some(epoch))
