@@ -1,10 +1,10 @@
 //! Correct trials with a rare order of events, each with a near miss that is a defect.
 
 use broker_core::protocol::{Request, Response};
-use broker_core::trace::Event;
+use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::NodeId;
 
-use super::altered::Altered;
+use super::altered::{Altered, findings_of_seed};
 use super::omissions::assert_found;
 
 #[test]
@@ -64,4 +64,52 @@ faults = [
         }
     });
     assert_found(scenario, &[(staying, "request.timeout.ms")]);
+}
+
+/// For an order of events that only some seeds have: all trials are clean, and the near miss shows in one at least.
+fn assert_found_in_some(seeds: u64, scenario: &str, near_miss: Altered, words: &str) {
+    for seed in 0..seeds {
+        let found = findings_of_seed(scenario, seed, Altered::Nothing);
+        assert!(found.is_clean(), "{found:#?}");
+    }
+    let mut altered = (0..seeds).map(|seed| findings_of_seed(scenario, seed, near_miss));
+    assert!(altered.any(|found| found.kept().iter().any(|finding| finding.signature().contains(words))));
+}
+
+#[test]
+fn a_prospective_voter_ignores_a_resignation() {
+    let scenario = r#"duration = "16s"
+cluster = { brokers = 1, dedicated_controllers = 2, config = { "controller.quorum.election.backoff.max.ms" = 200 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+faults = [
+  { at = "5s", for = "10s", drop = { from = "controller 2", to = "controller 1", api = "Fetch" } },
+  { at = "5s", for = "10s", drop = { from = "controller 2", to = "controller 1", api = "Vote" } },
+  { at = "7500ms", for = "3s", pause = "controller 2" },
+  { at = "7550ms", for = "7s", stop = "controller 1" },
+]"#;
+    let still_following = Altered::Facts(|event| {
+        if let Event::QuorumRoleChanged(fact) = event
+            && fact.role == QuorumRole::Prospective
+        {
+            fact.role = QuorumRole::Follower;
+        }
+    });
+    assert_found_in_some(10, scenario, still_following, "election.backoff.max.ms");
+}
+
+#[test]
+fn a_commit_that_waited_has_the_leader_epoch_of_a_deleted_topic() {
+    let scenario = r#"duration = "1500ms"
+cluster = { dedicated_controllers = 1, config = { "auto.create.topics.enable" = false, "broker.heartbeat.interval.ms" = 1000, "broker.session.timeout.ms" = 4000, "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "orders", partitions = 4, replication_factor = 1 }, { name = "offers", replication_factor = 1 }]
+producers = [{ name = "checkout", topics = ["orders", "offers"], rate = 2, record_size = 10, keys = { count = 2, distribution = "uniform" } }]
+consumers = [{ name = "audit", topic = "orders", config = { "auto.commit.interval.ms" = 1000, "group.id" = "audit" } }]
+workers = [{ name = "billing", topics = ["orders"] }]
+faults = [{ at = "800ms", for = "500ms", kill = "the coordinator of billing" }, { at = "1100ms", delete_topic = "orders" }]"#;
+    let without_earlier_position = Altered::Facts(|event| {
+        if let Event::PositionReset(fact) = event {
+            fact.from = None;
+        }
+    });
+    assert_found_in_some(40, scenario, without_earlier_position, "without the leader epoch");
 }
