@@ -113,3 +113,24 @@ faults = [{ at = "800ms", for = "500ms", kill = "the coordinator of billing" }, 
     });
     assert_found_in_some(40, scenario, without_earlier_position, "without the leader epoch");
 }
+
+#[test]
+fn a_decision_made_while_its_topic_is_deleted_marks_the_recreated_one() {
+    let scenario = r#"duration = "30s"
+cluster = { dedicated_controllers = 1, config = { "auto.create.topics.enable" = false, "transaction.state.log.num.partitions" = 1, "transaction.abort.timed.out.transaction.cleanup.interval.ms" = 100 } }
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5, stop = "3s", config = { "transactional.id" = "shop", "transaction.timeout.ms" = 7000 }, transactions = { duration = "20s" } }]
+faults = [
+  { at = "2s", for = "20s", pause = "client shop/1" },
+  { at = "4s", for = "5s", delete_topic = "orders" },
+  { at = "6s", for = "500ms", kill = "a follower of __transaction_state/0" },
+]"#;
+    let never_added = Altered::Facts(|event| {
+        if let Event::TransactionChanged(fact) = event
+            && fact.entry.producer_epoch.0 == 0
+        {
+            fact.entry.partitions.clear();
+        }
+    });
+    assert_found(scenario, &[(never_added, "without a replicated decision")]);
+}

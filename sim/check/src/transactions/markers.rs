@@ -43,9 +43,10 @@ impl Rule for MarkerDecisions {
         let (partition, producer) = (leader.partition, (batch.producer_id(), batch.producer_epoch()));
         let decision = Decision::of(marker);
         let is_decided = model.transactions.owner(producer.0).is_some_and(|id| {
-            let mut decisions = model
-                .namesakes(partition.id)
-                .flat_map(|named| id.decisions((producer, decision), named, scene.at));
+            let others = model.namesakes(partition.id).skip(1);
+            let mut decisions = id
+                .decisions((producer, decision), partition.id, scene.at)
+                .chain(others.flat_map(|other| id.decisions_after_deletion((producer, decision), other)));
             decisions.any(|write| match write.coordinator_epoch == marker.coordinator_epoch {
                 true => write.was_committed(&model.partitions[id.log]),
                 false => write.coordinator_epoch < marker.coordinator_epoch && write.was_loaded,

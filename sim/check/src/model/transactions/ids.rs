@@ -188,6 +188,24 @@ impl Id {
         })
     }
 
+    /// Such decisions of the transactions that had a partition of a deleted topic. They still have its name, but their
+    /// facts cannot list it.
+    pub fn decisions_after_deletion(
+        &self,
+        (producer, decision): ((ProducerId, ProducerEpoch), Decision),
+        deleted: TopicPartition,
+    ) -> impl Iterator<Item = &Write> {
+        let mut is_included = false;
+        self.writes.iter().filter(move |write| {
+            let entry = write.entry().filter(|entry| is_unfinished(entry.phase));
+            is_included = entry.is_some_and(|entry| is_included || entry.partitions.contains(&deleted));
+            is_included
+                && entry.is_some_and(|entry| {
+                    (entry.producer_id, entry.producer_epoch) == producer && prepared(entry.phase) == Some(decision)
+                })
+        })
+    }
+
     /// Its last few writes up to `until`, as witness lines.
     pub fn lines(&self, nodes: &Nodes, until: At) -> impl Iterator<Item = Line> {
         let writes = self.until(until).iter().rev().take(4);
