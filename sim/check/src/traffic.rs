@@ -63,7 +63,7 @@ impl Checks {
                 rules.hanging_up(scene, model, &model.wire.connections[link]);
                 model.wire.connections[link].hung_up();
             }
-            Traffic::Abandoned => model.wire.connections[link].served = None,
+            Traffic::Abandoned => model.wire.connections[link].hung_up(),
             Traffic::Closed | Traffic::Lost => closed(scene, model, rules, link, matches!(traffic, Traffic::Closed)),
         }
     }

@@ -134,3 +134,19 @@ faults = [
     });
     assert_found(scenario, &[(never_added, "without a replicated decision")]);
 }
+
+#[test]
+fn an_abandoned_produce_counts_although_more_requests_arrive_after_the_close() {
+    let scenario = r#"duration = "8s"
+cluster = { dedicated_controllers = 1, network = { latency_mean = "3ms" }, config = { "quota.window.num" = 3 } }
+topics = [{ name = "orders" }]
+quotas = [{ client_id = "producer", producer_byte_rate = 2000 }]
+producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 1000, start = "3s", stop = "4s", config = { "request.timeout.ms" = 1500, "retry.backoff.ms" = 1 } }]
+faults = [{ at = "3s", for = "1900ms", hold = { from = "client shop/1", to = "all", api = "Produce" } }]"#;
+    let longer = Altered::Responses(|response| {
+        if let Response::Produce(produce) = response {
+            produce.throttle_time_ms *= 2;
+        }
+    });
+    assert_found_in_some(100, scenario, longer, "throttled for longer than its quota needs");
+}

@@ -40,7 +40,7 @@ pub(crate) struct Connection {
     pub fetch_epochs: [(i32, i32); 2],
     /// Until when the server does not read it, because it throttles the client.
     pub muted_until: SimTime,
-    /// The server has closed it, and drops what still arrives.
+    /// The server has closed it or seen it closed, and responds to nothing that still arrives.
     is_hung_up: bool,
     /// The largest partition limit of any fetch so far. Incremental fetches do not repeat it.
     partition_bytes: u32,
