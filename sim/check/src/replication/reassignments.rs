@@ -28,14 +28,19 @@ impl Rule for Reassignments {
         } else {
             target
         };
-        let synced = state.isr.without(state.removing);
-        let is_in_sync = synced.len() > 0 && awaited.without(synced).len() == 0;
+        let completes = |isr: ReplicaSet| {
+            let synced = isr.without(state.removing);
+            synced.len() > 0 && awaited.without(synced).len() == 0
+        };
+        let is_in_sync = completes(state.isr);
         let has_ended = has_dropped || before.is_reassigning() && !state.is_reassigning();
         // Kafka looks at the ISR before it elects, so a leader from outside of it does not complete the move.
         let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;
+        // For the same reason, the ISR that an unclean election replaces can complete it.
+        let was_in_sync = has_new_member && before.leader.is_none() && completes(before.isr);
         // Without an ELR, the last member stays in the recorded ISR when it is fenced, but does not count.
         let has_lost_last_member = before.leader.is_some() && state.leader.is_none();
-        let shape = if has_ended && !is_in_sync && !before.is_cancelled_by(state) {
+        let shape = if has_ended && !is_in_sync && !was_in_sync && !before.is_cancelled_by(state) {
             "a reassignment completed before its target was in sync"
         } else if has_dropped && state.leader_epoch == before.leader_epoch {
             "a replica was dropped without a new leader epoch"

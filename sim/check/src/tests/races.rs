@@ -150,3 +150,26 @@ faults = [{ at = "3s", for = "1900ms", hold = { from = "client shop/1", to = "al
     });
     assert_found_in_some(100, scenario, longer, "throttled for longer than its quota needs");
 }
+
+#[test]
+fn the_isr_that_an_unclean_election_replaces_completes_a_reassignment() {
+    let scenario = r#"duration = "20s"
+cluster = { version = "4.4", brokers = 2, dedicated_controllers = 1, config = { "eligible.leader.replicas.version" = 0, "broker.session.timeout.ms" = 1000, "broker.heartbeat.interval.ms" = 200 } }
+topics = [{ name = "orders", replication_factor = 1, config = { "min.insync.replicas" = 1, "unclean.leader.election.enable" = true } }]
+producers = [{ name = "shop", topic = "orders", rate = 5, start = "18s" }]
+faults = [
+  { at = "2s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1] }] } },
+  { at = "4s", for = "4s", stop = "broker 2" },
+  { at = "5s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1, 2] }] } },
+  { at = "6s", for = "8s", stop = "broker 1" },
+  { at = "11s", for = "6s", pause = "broker 2" },
+]"#;
+    let never_in_sync = Altered::Facts(|event| {
+        if let Event::PartitionChanged(fact) = event
+            && fact.leader.is_none()
+        {
+            fact.isr = [NodeId(1)].into();
+        }
+    });
+    assert_found(scenario, &[(never_in_sync, "completed before its target was in sync")]);
+}
