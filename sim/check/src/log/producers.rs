@@ -77,7 +77,8 @@ impl Rule for LogStates {
         let expired = expired_until(scene.nodes, scene.at.time, partition);
         let mut recent = remembered.to_vec();
         recent.retain(|batch| batch.timestamp.0 > expired);
-        if !are_producers_of(&stated, &producers, &replay(&recent, None).producers, may_forget) {
+        let known = replay(&recent, None).producers;
+        if !are_producers_of(&stated, &producers, &known, may_forget, log.batches()) {
             violation!(scene, replica, Check::S3 => "a producer state does not match its log",
                 "has the producer state {:?}, but its batches give {producers:?}", state.producers);
         }
@@ -129,12 +130,17 @@ fn are_producers_of(
     all: &[ProducerState],
     kept: &[ProducerState],
     are_idle: impl Fn(ProducerId) -> bool,
+    log: &[Batch],
 ) -> bool {
     let find = |states: &[ProducerState], id: ProducerId| states.iter().find(|state| state.producer_id == id).copied();
     let is_known = |state: &ProducerState| {
         let (kept, most) = (find(kept, state.producer_id), find(all, state.producer_id));
         most.is_some_and(|most| {
-            let least = kept.map_or(most.batches.min(1), |kept| kept.batches);
+            // A log that began after a producer's records knows it from its marker alone.
+            let mut numbered = log.iter().filter_map(|batch| batch.numbered);
+            let last = numbered.rfind(|batch| batch.producer == state.producer_id);
+            let ends_in_records = last.is_some_and(|batch| !batch.is_marker());
+            let least = kept.map_or(u32::from(ends_in_records), |kept| kept.batches);
             let (batches, transaction_start) = (state.batches, state.transaction_start);
             let last_sequence = if batches == 0 {
                 Sequence::NONE

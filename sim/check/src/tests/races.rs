@@ -1,8 +1,8 @@
 //! Correct trials with a rare order of events, each with a near miss that is a defect.
 
 use broker_core::protocol::{Request, Response};
-use broker_core::trace::{Event, QuorumRole};
-use broker_core::types::NodeId;
+use broker_core::trace::{BecameFollower, BecameLeader, Event, QuorumRole};
+use broker_core::types::{NodeId, Sequence};
 
 use super::altered::{Altered, findings_of_seed};
 use super::omissions::assert_found;
@@ -172,4 +172,33 @@ faults = [
         }
     });
     assert_found(scenario, &[(never_in_sync, "completed before its target was in sync")]);
+}
+
+#[test]
+fn a_replica_knows_a_producer_from_a_deleted_marker_alone() {
+    let scenario = r#"duration = "20s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "transaction.version" = 1, "transaction.state.log.num.partitions" = 1, "transaction.state.log.replication.factor" = 2, "transaction.state.log.min.isr" = 1 } }
+topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1 } }]
+producers = [
+  { name = "shop", topic = "orders", rate = 5, stop = "4s", config = { "transactional.id" = "shop" }, transactions = { duration = "10s" } },
+  { name = "web", topic = "orders", rate = 5, stop = "12s" },
+]
+faults = [
+  { at = "2s", for = "5s", stop = "broker 2" },
+  { at = "3s", for = "8s", hold = { from = "client shop/1", to = "all", api = "EndTxn" } },
+  { at = "6s", delete_records = { topic = "orders" } },
+  { at = "14s", delete_records = { topic = "orders" } },
+  { at = "16s", for = "1s", stop = "broker 1" },
+]"#;
+    let forgetful = Altered::Facts(|event| {
+        if let Event::BecameLeader(BecameLeader { log, .. }) | Event::BecameFollower(BecameFollower { log, .. }) = event
+            && log.epochs.iter().all(|(_, start)| start.0 > 0)
+        {
+            for producer in &mut log.producers {
+                producer.batches = 0;
+                producer.last_sequence = Sequence::NONE;
+            }
+        }
+    });
+    assert_found_in_some(8, scenario, forgetful, "a producer state does not match");
 }
