@@ -202,7 +202,10 @@ fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
     };
     // A broker that is still starting has nothing to hand over.
     let is_active = !broker.fenced && broker.since > nodes.started_at(node) && !model.wire.heartbeats.is_starting(node);
-    if is_active && model.config.controlled_shutdown_enable {
+    // As in Kafka, a delayed heartbeat from before the shutdown unfences the broker again.
+    let overtaken = model.wire.heartbeats.overtaken.get(&broker.epoch);
+    let is_unfenced_again = overtaken.is_some_and(|arrived| *arrived <= broker.changed.time);
+    if is_active && !is_unfenced_again && model.config.controlled_shutdown_enable {
         let name = scene.name();
         scene.finds(Check::L3, "a broker that shut down cleanly is not fenced", || {
             format!("{name} shut down cleanly, but the controller has not fenced it")

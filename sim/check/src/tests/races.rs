@@ -202,3 +202,22 @@ faults = [
     });
     assert_found_in_some(8, scenario, forgetful, "a producer state does not match");
 }
+
+#[test]
+fn a_delayed_heartbeat_unfences_a_broker_that_is_shutting_down() {
+    let scenario = r#"duration = "14s"
+cluster = { brokers = 1, dedicated_controllers = 1, config = { "broker.heartbeat.interval.ms" = 500, "controller.socket.timeout.ms" = 1000, "request.timeout.ms" = 1000 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 5, stop = "2s" }]
+faults = [
+  { at = "3s", for = "7s", hold = { from = "broker 1", to = "all", api = "BrokerHeartbeat" } },
+  { at = "7s", for = "6s", stop = "broker 1" },
+  { at = "7s", for = "4s", stuck_disk = "broker 1" },
+]"#;
+    let never_asked = Altered::Requests(|request| {
+        if let Request::BrokerHeartbeat(heartbeat) = request {
+            heartbeat.want_shut_down = false;
+        }
+    });
+    assert_found(scenario, &[(never_asked, "shut down cleanly is not fenced")]);
+}

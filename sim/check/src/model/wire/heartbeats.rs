@@ -21,6 +21,8 @@ pub(crate) struct Heartbeats {
     started: SortedSet<BrokerEpoch>,
     /// The registrations that have asked to shut down.
     leaving: SortedSet<BrokerEpoch>,
+    /// When an earlier heartbeat of such a registration, which does not ask that, first arrived afterwards.
+    pub overtaken: SortedMap<BrokerEpoch, SimTime>,
 }
 
 impl Heartbeats {
@@ -43,8 +45,11 @@ impl Heartbeats {
 
     #[inline]
     pub fn received(&mut self, now: SimTime, broker: NodeId, exchange: &Exchange) {
-        if let Some(Request::BrokerHeartbeat(_)) = exchange.request() {
+        if let Some(Request::BrokerHeartbeat(heartbeat)) = exchange.request() {
             self.heard.insert(broker, now);
+            if !heartbeat.want_shut_down && self.is_leaving(heartbeat.broker_epoch) {
+                self.overtaken.entry(heartbeat.broker_epoch).or_insert(now);
+            }
         }
     }
 
