@@ -142,7 +142,15 @@ impl Ownership {
         // A member keeps a partition by name when its topic is recreated.
         let is_by_name = |node| is_kept_by_name(model, partition, Harm::KeptByName.ongoing().node(node));
         // It finishes taking an assignment even if a later epoch has withdrawn a partition that it had not reported.
-        let is_late = self.unreported.contains(&(node, partition));
+        // The topic may have been recreated meanwhile, even with too few partitions to have this one.
+        let mut incarnations = model.namesakes(TopicPartition::new(partition.topic, 0));
+        let is_late = incarnations.any(|first| {
+            let offered = TopicPartition {
+                topic: first.topic,
+                ..partition
+            };
+            self.unreported.contains(&(node, offered))
+        });
         // A classic assignment names topics, and its coordinator traces only the partitions that exist at that time.
         let assigned = members
             .traced(&fact.member)

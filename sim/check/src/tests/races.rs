@@ -221,3 +221,24 @@ faults = [
     });
     assert_found(scenario, &[(never_asked, "shut down cleanly is not fenced")]);
 }
+
+#[test]
+fn a_member_takes_a_withdrawn_partition_that_its_recreated_topic_lacks() {
+    let scenario = r#"duration = "20s"
+cluster = { dedicated_controllers = 1, config = { "auto.create.topics.enable" = true, "offsets.topic.num.partitions" = 1, "group.consumer.heartbeat.interval.ms" = 500, "group.consumer.min.heartbeat.interval.ms" = 500 } }
+topics = [{ name = "orders", partitions = 4 }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }]
+workers = [{ name = "billing", count = 2, stagger = "4s", topics = ["orders"], consumer = { "group.protocol" = "consumer", "metadata.max.age.ms" = 500 } }]
+faults = [
+  { at = "3s", for = "3s", stuck_poll = "client billing/1" },
+  { at = "5s", for = "9s", stuck_poll = "client billing/2" },
+  { at = "10s", for = "6s", delete_topic = "orders" },
+  { at = "11s", for = "1s", stop = "leader of __consumer_offsets/0" },
+]"#;
+    let never_left_out = Altered::Requests(|request| {
+        if let Request::ConsumerGroupHeartbeat(heartbeat) = request {
+            heartbeat.owned = None;
+        }
+    });
+    assert_found(scenario, &[(never_left_out, "that it was not assigned")]);
+}
