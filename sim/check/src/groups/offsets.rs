@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use broker_core::protocol::ErrorCode;
-use broker_core::sorted::SortedMap;
+use broker_core::protocol::{ErrorCode, Request};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, OffsetsFetched};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -12,6 +12,7 @@ use crate::deadline::slack;
 use crate::history::{At, CommitEnded};
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::{Group, request_of};
+use crate::model::wire::Exchange;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
@@ -109,10 +110,23 @@ fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset
 
 /// A coordinator stores what consumers commit and nothing else (G3), and replicates it before it acknowledges it.
 #[derive(Default)]
-pub(crate) struct CommittedOffsets;
+pub(crate) struct CommittedOffsets {
+    /// The commits that reached a coordinator with old metadata, which may lack their partitions.
+    premature: SortedSet<(NodeId, TopicPartition, Offset)>,
+}
 
 impl Rule for CommittedOffsets {
     const EVIDENCE: Tier = Tier::Clients;
+
+    fn control_request_read(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange) {
+        if let Some(Request::OffsetCommit(commit)) = exchange.request()
+            && model.wire.applied.is_behind(scene, exchange.link.server)
+        {
+            for (partition, committed) in &commit.partitions {
+                self.premature.insert((scene.node, *partition, committed.offset));
+            }
+        }
+    }
 
     fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
         if let Some(fact) = request_of(event)
@@ -135,6 +149,7 @@ impl Rule for CommittedOffsets {
             let is_owed = commit.error.is_ok()
                 || commit.error == ErrorCode::UnknownTopicOrPartition
                     && model.find(partition).is_some()
+                    && !self.premature.contains(&(scene.node, partition, offset))
                     && !model.may_be_confused(partition, scene.ago(slack::RECOVERY));
             if is_owed
                 && !model

@@ -242,3 +242,22 @@ faults = [
     });
     assert_found(scenario, &[(never_left_out, "that it was not assigned")]);
 }
+
+#[test]
+fn a_coordinator_with_old_metadata_rejects_the_offset_of_a_new_partition() {
+    let scenario = r#"duration = "14s"
+cluster = { dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }]
+workers = [{ name = "billing", topics = ["orders"], commit = "async", consumer = { "group.protocol" = "classic", "metadata.max.age.ms" = 500 } }]
+faults = [
+  { at = "6s", for = "5s", partition = [["leader of __consumer_offsets/0"], ["controller 1"]] },
+  { at = "7s", create_partitions = { topic = "orders", partitions = 4 } },
+]"#;
+    let up_to_date = Altered::Facts(|event| {
+        if let Event::MetadataApplied(fact) = event {
+            fact.digest = 0;
+        }
+    });
+    assert_found(scenario, &[(up_to_date, "acknowledged before it was replicated")]);
+}
