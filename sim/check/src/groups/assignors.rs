@@ -27,13 +27,14 @@ pub(crate) struct Assignors {
 
 #[derive(Default)]
 struct OfGroup {
-    /// The JoinGroup responses of leaders that have not sent their assignment yet.
-    leaders: SortedMap<NodeId, JoinGroupResponse>,
+    /// The JoinGroup responses of leaders that have not sent their assignment yet, and `received` as it was then.
+    /// A leader may be so late that another coordinator has used the same generations meanwhile.
+    leaders: SortedMap<NodeId, (JoinGroupResponse, Received)>,
     /// The topics with which each classic member last joined.
     topics: SortedMap<NodeId, Vec<TopicName>>,
     last: (GroupEpoch, SortedMap<MemberId, Partitions>),
     /// What each classic member last received. A leader may compute two assignments in one generation, and only one counts.
-    received: SortedMap<MemberId, (GroupEpoch, Partitions)>,
+    received: Received,
     /// The generations in which a partition that a member claimed was assigned to nobody.
     withholding: SortedSet<GroupEpoch>,
     /// Who shared which topics when the group was last stable.
@@ -45,6 +46,7 @@ struct OfGroup {
 }
 
 type Partitions = SortedSet<(TopicName, PartitionIndex)>;
+type Received = SortedMap<MemberId, (GroupEpoch, Partitions)>;
 
 /// A member's part in an assignment.
 struct Share {
@@ -185,13 +187,14 @@ impl OfGroup {
                 .insert(scene.node, subscription.map(|of| of.topics).unwrap_or_default()),
         };
         if !response.members.is_empty() && !response.skip_assignment {
-            self.leaders.insert(scene.node, response.clone());
+            self.leaders
+                .insert(scene.node, (response.clone(), self.received.clone()));
         }
     }
 
     /// The classic protocol: a member syncs, and if it is the leader it sends the assignment.
     fn leader_assigned(&mut self, scene: &mut Scene<'_>, group: &Group, sync: &SyncGroupRequest) {
-        let Some(joined) = self.leaders.remove(&scene.node) else {
+        let Some((joined, received)) = self.leaders.remove(&scene.node) else {
             return;
         };
         let (mut shares, mut claimed) = (Vec::new(), Partitions::new());
@@ -202,7 +205,7 @@ impl OfGroup {
                 return;
             };
             claimed.extend(flatten(subscription.owned));
-            let had = self.received.get(&member.member).filter(|(generation, _)| {
+            let had = received.get(&member.member).filter(|(generation, _)| {
                 [subscription.generation, self.last.0] == [*generation; 2] && generation.0 + 1 == sync.generation.0
             });
             shares.push(Share {

@@ -261,3 +261,25 @@ faults = [
     });
     assert_found(scenario, &[(up_to_date, "acknowledged before it was replicated")]);
 }
+
+#[test]
+fn a_late_leader_is_sticky_only_to_what_it_knew() {
+    let scenario = r#"duration = "30s"
+cluster = { dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.commit.timeout.ms" = 1000, "group.initial.rebalance.delay.ms" = 0, "broker.session.timeout.ms" = 4000, "broker.heartbeat.interval.ms" = 500 } }
+topics = [{ name = "orders", partitions = 4 }]
+producers = [{ name = "shop", topic = "orders", rate = 5, start = "28s" }]
+workers = [{ name = "billing", count = 2, start = "2s", stagger = "1500ms", topics = ["orders"], consumer = { "group.protocol" = "classic", "partition.assignment.strategy" = "cooperative-sticky", "heartbeat.interval.ms" = 1000, "session.timeout.ms" = 6000 } }]
+faults = [
+  { at = "4500ms", for = "6s", partition = [["leader of __consumer_offsets/0"]] },
+  { at = "6500ms", for = "18s", stuck_poll = "client billing/1" },
+]"#;
+    let swapped = Altered::Requests(|request| {
+        if let Request::SyncGroup(sync) = request
+            && sync.generation.0 == 3
+            && let [first, second] = &mut sync.assignments[..]
+        {
+            core::mem::swap(&mut first.1, &mut second.1);
+        }
+    });
+    assert_found_in_some(4, scenario, swapped, "a sticky assignor took");
+}
