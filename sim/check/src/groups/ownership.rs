@@ -143,14 +143,16 @@ impl Ownership {
         let is_by_name = |node| is_kept_by_name(model, partition, Harm::KeptByName.ongoing().node(node));
         // It finishes taking an assignment even if a later epoch has withdrawn a partition that it had not reported.
         // The topic may have been recreated meanwhile, even with too few partitions to have this one.
-        let mut incarnations = model.namesakes(TopicPartition::new(partition.topic, 0));
-        let is_late = incarnations.any(|first| {
+        let mut is_late = self.unreported.contains(&(node, partition));
+        for first in model.namesakes(TopicPartition::new(partition.topic, 0)).skip(1) {
             let offered = TopicPartition {
                 topic: first.topic,
                 ..partition
             };
-            self.unreported.contains(&(node, offered))
-        });
+            // The member will revoke the partition under the id that it has now, so the other offer ends here.
+            is_late |= self.unreported.remove(&(node, offered));
+            self.withdrawn.remove(&(node, offered));
+        }
         // A classic assignment names topics, and its coordinator traces only the partitions that exist at that time.
         let assigned = members
             .traced(&fact.member)

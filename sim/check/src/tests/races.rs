@@ -4,8 +4,12 @@ use broker_core::protocol::{Request, Response};
 use broker_core::trace::{BecameFollower, BecameLeader, Event, QuorumRole};
 use broker_core::types::{NodeId, Sequence};
 
+use super::BEGIN;
 use super::altered::{Altered, findings_of_seed};
+use super::groups::{AFTER, ONE};
 use super::omissions::assert_found;
+use super::script::judge;
+use crate::verdict::Check;
 
 #[test]
 fn a_coordinator_repeats_a_write_whose_isr_shrank_as_it_committed() {
@@ -241,6 +245,23 @@ faults = [
         }
     });
     assert_found(scenario, &[(never_left_out, "that it was not assigned")]);
+}
+
+#[test]
+fn a_withdrawn_partition_is_taken_by_name_only_once() {
+    let violations = |offered: &str, rest: &str| {
+        let script = format!(
+            "{BEGIN}{ONE}
+            w1 gives 0; request 302 heartbeat 1; read 0; reply 0 None assigning {offered}
+            request 302 heartbeat 1 -; read 1; reply 1 None assigning -
+            delete; recreate; w2 owns n; w2 gives n; {rest}"
+        );
+        judge(&script.replace(';', "\n"), AFTER).findings.violations(Check::G2)
+    };
+    assert_eq!(violations("0", "tick"), 0);
+    assert_eq!(violations("1", "tick"), 1);
+    assert_eq!(violations("0", "w2 owns n"), 1);
+    assert_eq!(violations("0", "request 302 heartbeat 1 -; w2 owns n"), 1);
 }
 
 #[test]
