@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-use broker_core::protocol::{ErrorCode, Request};
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, OffsetsFetched};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{after_state_loss, fencing, show_offset};
 use crate::deadline::slack;
-use crate::history::{At, CommitEnded};
+use crate::history::{At, CommitEnded, SimTime};
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::{Group, request_of};
 use crate::model::wire::Exchange;
@@ -111,8 +111,9 @@ fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset
 /// A coordinator stores what consumers commit and nothing else (G3), and replicates it before it acknowledges it.
 #[derive(Default)]
 pub(crate) struct CommittedOffsets {
-    /// The commits that reached a coordinator with old metadata, which may lack their partitions.
-    premature: SortedSet<(NodeId, TopicPartition, Offset)>,
+    /// The commits that reached a coordinator with old metadata, which may lack their partitions, and when they were
+    /// sent. Each stays until its consumer has the response to a later commit of that offset.
+    premature: SortedMap<(NodeId, TopicPartition, Offset), SimTime>,
 }
 
 impl Rule for CommittedOffsets {
@@ -123,7 +124,23 @@ impl Rule for CommittedOffsets {
             && model.wire.applied.is_behind(scene, exchange.link.server)
         {
             for (partition, committed) in &commit.partitions {
-                self.premature.insert((scene.node, *partition, committed.offset));
+                let sent = self
+                    .premature
+                    .entry((scene.node, *partition, committed.offset))
+                    .or_default();
+                *sent = exchange.sent.max(*sent);
+            }
+        }
+    }
+
+    fn control_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, _: &Response) {
+        let Some(Request::OffsetCommit(commit)) = exchange.request() else {
+            return;
+        };
+        for (partition, committed) in &commit.partitions {
+            let key = (scene.node, *partition, committed.offset);
+            if self.premature.get(&key).is_some_and(|sent| *sent < exchange.sent) {
+                self.premature.remove(&key);
             }
         }
     }
@@ -149,7 +166,7 @@ impl Rule for CommittedOffsets {
             let is_owed = commit.error.is_ok()
                 || commit.error == ErrorCode::UnknownTopicOrPartition
                     && model.find(partition).is_some()
-                    && !self.premature.contains(&(scene.node, partition, offset))
+                    && !self.premature.contains_key(&(scene.node, partition, offset))
                     && !model.may_be_confused(partition, scene.ago(slack::RECOVERY));
             if is_owed
                 && !model

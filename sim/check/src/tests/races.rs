@@ -265,6 +265,28 @@ fn a_withdrawn_partition_is_taken_by_name_only_once() {
 }
 
 #[test]
+fn old_metadata_excuses_only_the_commit_that_met_it() {
+    let violations = |between: &str| {
+        let rejected = |connection: u8| {
+            format!(
+                "w1 asks 0 2; request 301 commit 0 2; read {connection}; reply {connection} UnknownTopicOrPartition
+                w1 answered 0 2 UnknownTopicOrPartition"
+            )
+        };
+        let script = format!(
+            "{BEGIN}{ONE}; meta 2 applied 0 77; {}; {between}; {}",
+            rejected(0),
+            rejected(1)
+        );
+        judge(&script.replace(';', "\n"), AFTER)
+            .findings
+            .violations(Check::LostCommittedOffset)
+    };
+    assert_eq!(violations("wait 1"), 0);
+    assert_eq!(violations("meta 1 applied 0 77"), 1);
+}
+
+#[test]
 fn a_coordinator_with_old_metadata_rejects_the_offset_of_a_new_partition() {
     let scenario = r#"duration = "14s"
 cluster = { dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1 } }

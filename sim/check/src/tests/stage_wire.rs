@@ -4,6 +4,7 @@
 //! open 301                       node 301 has a consumer
 //! request 301 join               it sends a JoinGroup request as a static member (`as w1`: with this member id)
 //! request 301 heartbeat 1 0,1    a ConsumerGroupHeartbeat in epoch 1, by which it owns these partitions
+//! request 301 commit 0 5         an OffsetCommit of offset 5 in partition 0, in generation 1
 //! request 101 produce 0          a Produce request for this partition
 //! read 0                         the broker reads the request of connection 0
 //! reply 0 None                   it responds with this error (`generation 2`; `assigning 0`)
@@ -13,12 +14,13 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use broker_core::protocol::{
-    Acks, BatchBuilder, ConsumerGroupHeartbeatRequest, ErrorCode, JoinGroupRequest, ProduceRequest, Request, Response,
+    Acks, BatchBuilder, ConsumerGroupHeartbeatRequest, ErrorCode, JoinGroupRequest, OffsetAndMetadata,
+    OffsetCommitRequest, ProduceRequest, Request, Response,
 };
 use broker_core::types::{GroupEpoch, NodeId, Timestamp};
 
 use super::script::Step;
-use super::stage::{Stage, node, number, option};
+use super::stage::{Stage, node, number, offset, option};
 use super::stage_groups::{epoch, partition, partitions};
 use crate::history::{Link, What};
 
@@ -69,6 +71,15 @@ fn request(words: &[&str]) -> Request {
             owned: words.get(3).map(|owned| partitions(owned)),
         }
         .into(),
+        "commit" => OffsetCommitRequest {
+            group: "g".into(),
+            generation_id_or_member_epoch: GroupEpoch(1),
+            member: Some("w1".into()),
+            instance: None,
+            partitions: vec![(partition(words[2]), OffsetAndMetadata::at(offset(words[3])))],
+            is_classic_only: false,
+        }
+        .into(),
         _ => {
             let mut builder = BatchBuilder::new();
             builder.push(Timestamp(0), None, None, &[]);
@@ -90,6 +101,7 @@ fn response(request: &Request, words: &[&str]) -> Response {
         "GroupIdNotFound" => ErrorCode::GroupIdNotFound,
         "NotCoordinator" => ErrorCode::NotCoordinator,
         "OutOfOrderSequenceNumber" => ErrorCode::OutOfOrderSequenceNumber,
+        "UnknownTopicOrPartition" => ErrorCode::UnknownTopicOrPartition,
         other => panic!("no error {other}"),
     });
     match &mut response {
