@@ -8,7 +8,9 @@ use broker_core::protocol::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ErrorCode, JoinGroupMember, JoinGroupRequest,
     JoinGroupResponse, OffsetAndMetadata, OffsetFetchResponse, Request, Response, SyncGroupResponse,
 };
-use broker_core::types::{GroupEpoch, MemberId, NodeId, Offset, PartitionIndex, TopicName, TopicPartition};
+use broker_core::types::{
+    GroupEpoch, LeaderEpoch, MemberId, NodeId, Offset, PartitionIndex, TopicName, TopicPartition,
+};
 use bytes::Bytes;
 
 use super::topic::{TOPIC, Topic, show};
@@ -38,9 +40,12 @@ impl Group {
         BROKERS[usize::from(!self.has_moved)]
     }
 
-    pub fn store(&mut self, partition: i32, offset: i64) {
-        self.offsets
-            .insert(PartitionIndex(partition), OffsetAndMetadata::at(Offset(offset)));
+    pub fn store(&mut self, partition: i32, offset: i64, leader_epoch: Option<i32>) {
+        let committed = OffsetAndMetadata {
+            leader_epoch: leader_epoch.map(LeaderEpoch),
+            ..OffsetAndMetadata::at(Offset(offset))
+        };
+        self.offsets.insert(PartitionIndex(partition), committed);
     }
 
     /// Carries out a command; false if it is not about the group.

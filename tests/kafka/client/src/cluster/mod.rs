@@ -128,7 +128,10 @@ impl Cluster {
             ["hold", api] => self.held.push(api.to_owned()),
             ["release"] => self.held.clear(),
             ["release", api] => self.held.retain(|held| held != api),
-            ["stored", partition, offset] => self.group.store(number(partition), number(offset)),
+            ["stored", partition, offset, ref epoch @ ..] => {
+                let leader_epoch = epoch.first().map(|epoch| number(epoch));
+                self.group.store(number(partition), number(offset), leader_epoch);
+            }
             ["wait", _] => {}
             [verb @ ("work" | "poll")] => {
                 self.is_working = verb == "work";
