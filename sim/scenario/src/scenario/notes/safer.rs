@@ -1,8 +1,8 @@
 //! Claims of a scenario that can hold in a trial and fail on Kafka, because of a difference in `docs/kafka.md`.
 
 use crate::faults::power_loss::PowerLoss;
-use crate::scenario::Scenario;
 use crate::scenario::validate::place;
+use crate::scenario::{CommitMode, Scenario};
 use crate::toml_file::error::Problem;
 use crate::toml_file::reader::Marks;
 use crate::verdict::Check;
@@ -48,6 +48,12 @@ pub(super) fn claims(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
         let message =
             "after a restart, Kafka can duplicate a retried batch that retention has deleted, and Trial cannot";
         warnings.push(warning(message, "producer-snapshots"));
+    }
+    let commits_automatically = scenario.workers.iter().any(|group| group.commit == CommitMode::Auto);
+    if commits_automatically && has_faults && bounds(&Check::Reprocessed) {
+        let message = "Kafka can reprocess more than Trial, because it does not auto-commit a position while a new \
+                       leader validates it";
+        warnings.push(warning(message, "commit-during-validation"));
     }
     warnings
 }

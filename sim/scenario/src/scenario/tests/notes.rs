@@ -145,6 +145,23 @@ fn a_claim_that_rests_on_a_difference_from_kafka_is_pointed_out() {
 }
 
 #[test]
+fn a_bound_on_reprocessing_is_pointed_out_for_auto_commits_under_faults() {
+    const KILL: &str = "{ at = '1s', kill = 'broker 1' }";
+    for (commit, fault, expected) in [
+        ("auto", KILL, &["commit-during-validation"][..]),
+        ("after", KILL, &[]),
+        ("auto", "", &[]),
+    ] {
+        let text = format!(
+            "at_most = {{ reprocessed = 5 }}\ntopics = [{{ name = 'a' }}]\n\
+             producers = [{{ name = 'p', rate = 1, topic = 'a' }}]\n\
+             workers = [{{ name = 'w', topics = ['a'], commit = '{commit}' }}]\nfaults = [{fault}]"
+        );
+        notes_contain(Level::Important, &text, expected);
+    }
+}
+
+#[test]
 fn small_segments_of_internal_topics_are_not_deployable() {
     for key in ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"] {
         let text = |bytes| format!("{TOPICS}cluster.config = {{ '{key}' = {bytes} }}");
