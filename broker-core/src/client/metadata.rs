@@ -25,6 +25,8 @@ pub(super) struct Metadata {
     /// All topics are asked for, and those that match are kept.
     pattern: Option<Pattern>,
     leaders: SortedMap<TopicPartition, LeaderIdAndEpoch>,
+    /// Leader epochs of committed offsets that were later than those in `leaders` (Kafka's `lastSeenLeaderEpochs`).
+    committed_epochs: SortedMap<TopicPartition, LeaderEpoch>,
     /// Brokers are asked to create the topics that do not exist.
     creates_topics: bool,
 
@@ -103,6 +105,7 @@ impl Metadata {
             topics: SortedMap::new(),
             pattern: None,
             leaders: SortedMap::new(),
+            committed_epochs: SortedMap::new(),
             creates_topics,
             max_age,
             backoff,
@@ -157,6 +160,7 @@ impl Metadata {
                 .values()
                 .any(|wanted| wanted.topic.is_some_and(|t| t.id == partition.topic))
         });
+        self.forget_committed_epochs();
     }
 
     /// An answer of some broker contradicted the metadata, or a connection was lost.
@@ -184,7 +188,16 @@ impl Metadata {
     /// Who leads, if anybody is known to.
     pub fn leader(&self, partition: TopicPartition) -> Option<(NodeId, LeaderEpoch)> {
         let known = self.leaders.get(&partition)?;
-        known.leader.map(|leader| (leader, known.leader_epoch))
+        let leader = known.leader.filter(|_| !self.is_outdated(partition))?;
+        Some((leader, known.leader_epoch))
+    }
+
+    /// Whether a committed offset has a later leader epoch than any broker has reported for the partition.
+    pub fn is_outdated(&self, partition: TopicPartition) -> bool {
+        self.committed_epochs.get(&partition).is_some_and(|committed| {
+            let known = self.leaders.get(&partition);
+            known.is_some_and(|known| known.leader_epoch < *committed)
+        })
     }
 
     /// Whether the latest response lists this broker: it is registered and not fenced.
@@ -307,6 +320,25 @@ impl Metadata {
         is_news
     }
 
+    /// A committed offset has this leader epoch. If that is news, the metadata is refreshed once, and the partition has
+    /// no leader until a broker reports that epoch (Kafka `Metadata.updateLastSeenEpochIfNewer`). True if it was news.
+    pub fn learn_committed_epoch(&mut self, partition: TopicPartition, epoch: LeaderEpoch) -> bool {
+        let known = self.leaders.get(&partition).map(|known| known.leader_epoch);
+        let last_seen = known.max(self.committed_epochs.get(&partition).copied());
+        let is_news = last_seen.is_some_and(|last_seen| last_seen < epoch);
+        if is_news {
+            self.committed_epochs.insert(partition, epoch);
+            self.stale = true;
+        }
+        is_news
+    }
+
+    /// Forgets the epochs of partitions that are no longer known, so that a topic which returns starts afresh.
+    fn forget_committed_epochs(&mut self) {
+        self.committed_epochs
+            .retain(|partition, _| self.leaders.contains_key(partition));
+    }
+
     /// A broker has described a topic, or does not know it; true if that is news.
     fn set_topic(&mut self, name: &TopicName, topic: Option<Topic>) -> bool {
         let Some(wanted) = self.topics.get_mut(name) else {
@@ -316,6 +348,7 @@ impl Metadata {
         let old = core::mem::replace(&mut wanted.topic, topic);
         if let Some(old) = old.filter(|old| topic.is_none_or(|topic| topic.id != old.id)) {
             self.leaders.retain(|partition, _| partition.topic != old.id);
+            self.forget_committed_epochs();
         }
         old != topic || !was_answered
     }

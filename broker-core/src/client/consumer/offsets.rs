@@ -68,6 +68,12 @@ impl Consumer {
             Reply::Answer(Response::OffsetFetch(answer)) if !answer.unstable.is_empty() => {}
             Reply::Answer(Response::OffsetFetch(answer)) if answer.error.is_ok() => {
                 for (id, stored) in answer.partitions {
+                    // A leader from before the offset's epoch would take the offset for truncated.
+                    if let Some(epoch) = stored.as_ref().and_then(|stored| stored.leader_epoch)
+                        && self.metadata.learn_committed_epoch(id, epoch)
+                    {
+                        self.follow_metadata(now);
+                    }
                     if let Some(index) = turns.remove(&id) {
                         self.begin_at(index, stored);
                     }

@@ -8,6 +8,7 @@ use crate::types::NodeId;
 
 use super::Consumer;
 use super::asked::{Asked, Kind};
+use super::assignment::Stage;
 use super::offset_fetcher;
 
 impl Consumer {
@@ -43,9 +44,13 @@ impl Consumer {
         let mut groups: SortedMap<(NodeId, Kind), Vec<usize>> = SortedMap::new();
         for place in self.assigned.unsettled().collect::<Vec<_>>() {
             let partition = self.assigned.at(place);
-            let is_unknown = partition.id().is_some_and(|id| !self.metadata.knows(id));
+            // Kafka's consumer asks for a missing leader in order to fetch or to reset, but not in order to validate.
+            let needs_leader = matches!(partition.stage(), Stage::Fetch | Stage::Reset(_));
+            let is_unknown = partition
+                .id()
+                .is_some_and(|id| !self.metadata.knows(id) || needs_leader && self.metadata.is_outdated(id));
             if is_unknown {
-                // It is younger than the metadata: the topic has more partitions now.
+                // The partition, or its leader epoch, is younger than the metadata.
                 self.metadata.request_update();
             }
             let Some(kind) = offset_fetcher::kind(partition.stage()) else {
