@@ -15,7 +15,7 @@ use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
-use crate::verdict::{Check, Clause, Ruling};
+use crate::verdict::{Check, Clause, Ruling, Weakness};
 use crate::words;
 
 /// Why a partition is out of service.
@@ -229,8 +229,20 @@ pub(super) fn corrupt_leader(partition: &Partition, nodes: &Nodes) -> Option<Str
     ))
 }
 
+/// The weakness of Kafka that keeps a consumer from reading on, if there is one.
+pub(super) fn held_up_by(model: &Model, stream: &Stream) -> Option<Weakness> {
+    let consumer = model.wire.clients.consumer(stream.node)?;
+    if consumer
+        .committed_epochs
+        .is_stalled(model.partitions[stream.partition].id)
+    {
+        return Some(Weakness::CommittedEpochStall);
+    }
+    awaits_missed_watermark(model, stream).then_some(Weakness::MissedHighWatermark)
+}
+
 /// Whether a consumer has read all that a follower exposes after missing a high watermark (`missed-high-watermark`).
-pub(super) fn awaits_missed_watermark(model: &Model, stream: &Stream) -> bool {
+fn awaits_missed_watermark(model: &Model, stream: &Stream) -> bool {
     let partition = &model.partitions[stream.partition];
     let mut leaders = partition.leaders.values().rev();
     let Some(leader) = leaders.next().filter(|leader| leaders.next() == Some(leader)) else {

@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId};
 
-use super::outages::{Unavailable, awaits_missed_watermark, corrupt_leader, replicas};
+use super::outages::{Unavailable, corrupt_leader, held_up_by, replicas};
 use super::settling::Settling;
 use super::wait::{Fate, On, Wait, last_error};
 use crate::Finish;
@@ -85,8 +85,8 @@ impl<'a> Settling<'a> {
 
     /// The ruling on a wait for a client that can never go on, for a known cause.
     fn standstill(self, wait: &Wait) -> Option<Ruling> {
-        if self.is_watermark_missed(wait) {
-            return Some(Weakness::MissedHighWatermark.into());
+        if let Some(weakness) = self.consumers_held_up_by(wait) {
+            return Some(weakness.into());
         }
         let On::Group(id, partition) = &wait.on else {
             return None;
@@ -101,21 +101,23 @@ impl<'a> Settling<'a> {
         Some(share.standstill(self.model, self.nodes)).filter(|ruling| *ruling != Ruling::Violation)
     }
 
-    /// Whether every consumer that a wait is for is held up by `missed-high-watermark`.
-    fn is_watermark_missed(self, wait: &Wait) -> bool {
+    /// A weakness that holds up a consumer that a wait is for, if all of those consumers are held up.
+    fn consumers_held_up_by(self, wait: &Wait) -> Option<Weakness> {
         let Settling { model, nodes, .. } = self;
-        let is_held_up = |stream: &Stream| awaits_missed_watermark(model, stream);
         match &wait.on {
-            On::Reader(index) => self.consumers(&model.partitions[*index], is_held_up).is_none(),
-            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
-                let owner = model
-                    .groups
-                    .named(&id.0)
-                    .and_then(|group| group.owners.owner(nodes, *partition));
-                let stream = owner.and_then(|owner| model.reads.find(owner, model.place_of(*partition)?));
-                stream.is_some_and(is_held_up)
+            On::Reader(index) => {
+                let is_held_up = |stream: &Stream| held_up_by(model, stream).is_some();
+                let are_all_held_up = self.consumers(&model.partitions[*index], is_held_up).is_none();
+                let mut streams = self.streams().filter(|stream| stream.partition == *index);
+                streams
+                    .find_map(|stream| held_up_by(model, stream))
+                    .filter(|_| are_all_held_up)
             }
-            _ => false,
+            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
+                let owner = model.groups.named(&id.0)?.owners.owner(nodes, *partition)?;
+                held_up_by(model, model.reads.find(owner, model.place_of(*partition)?)?)
+            }
+            _ => None,
         }
     }
 

@@ -125,7 +125,7 @@ impl<'a> Settling<'a> {
     }
 
     /// The streams of the consumers' current processes.
-    fn streams(self) -> impl Iterator<Item = &'a Stream> {
+    pub(super) fn streams(self) -> impl Iterator<Item = &'a Stream> {
         self.model
             .reads
             .streams()

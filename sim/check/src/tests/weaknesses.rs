@@ -1,9 +1,9 @@
 //! Each weakness of Kafka has a case that it explains, and a near miss that stays a violation.
 
 use broker_core::config::GroupProtocol;
-use broker_core::protocol::Request;
+use broker_core::protocol::{Request, Response};
 use broker_core::trace::Event;
-use broker_core::types::{GroupEpoch, NodeId, TransactionResult};
+use broker_core::types::{GroupEpoch, LeaderEpoch, NodeId, TransactionResult};
 
 use super::altered::{Altered, findings, findings_of_seed};
 use super::groups::{AFTER, ONE};
@@ -256,4 +256,27 @@ fn a_late_heartbeat_explains_only_the_partitions_that_it_was_assigned() {
         }
     });
     assert_explains(Weakness::LostShareAssignment, Check::L8, &scenario, never_reassigned);
+}
+
+#[test]
+fn a_committed_epoch_explains_a_stall_only_while_the_metadata_is_older() {
+    let scenario = include_str!("../../../../scenarios/regressions/committed-epoch-stall.toml");
+    let scenario = scenario.replace("allow =", "# allow =");
+    let current_metadata = Altered::Returned(|response| {
+        if let Response::Metadata(metadata) = response {
+            for partition in metadata.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                partition.leader_epoch = LeaderEpoch(9);
+            }
+        }
+    });
+    let never_refreshed = Altered::Returned(|response| {
+        if let Response::Metadata(metadata) = response {
+            metadata.brokers.clear();
+        }
+    });
+    for check in [Check::StalledConsumer, Check::L8] {
+        for near_miss in [current_metadata, never_refreshed] {
+            assert_explains(Weakness::CommittedEpochStall, check, &scenario, near_miss);
+        }
+    }
 }

@@ -92,6 +92,11 @@ weaknesses! {
         "A coordinator sends a share member's new assignment in response to a heartbeat that the member has given up, \
          and does not repeat it",
         "the partitions of that assignment that no running member knows of, until the member gets another assignment";
+    CommittedEpochStall = "committed-epoch-stall", "a-consumer-waits-for-the-leader-epoch-of-a-committed-offset",
+        "committed-epoch-stall":
+        "The Java consumer refreshes its metadata only once for a committed offset of a later leader epoch, and has no \
+         leader for the partition until a broker reports that epoch",
+        "that consumer in that partition, from a Metadata response with an earlier epoch until one that has reached it";
 }
 
 impl Weakness {

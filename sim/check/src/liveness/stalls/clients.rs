@@ -15,10 +15,10 @@ use crate::model::reads::Stream;
 use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Partition, Scene};
 
-use crate::liveness::outages::awaits_missed_watermark;
+use crate::liveness::outages::held_up_by;
 use crate::rule::{Rule, Tier};
 use crate::settings;
-use crate::verdict::{Check, Ruling, Weakness};
+use crate::verdict::{Check, Ruling};
 
 #[derive(Default)]
 pub(crate) struct ClientStalls {
@@ -105,9 +105,9 @@ impl Stall for Owed {
     fn ruling(&self, model: &Model, _: &Scene<'_>) -> Ruling {
         if let Owed::Records(node, partition, ..) = *self
             && let Some(stream) = model.reads.find(node, partition)
-            && awaits_missed_watermark(model, stream)
+            && let Some(weakness) = held_up_by(model, stream)
         {
-            return Weakness::MissedHighWatermark.into();
+            return weakness.into();
         }
         Ruling::Violation
     }

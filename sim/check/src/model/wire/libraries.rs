@@ -8,6 +8,7 @@ use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, GroupId, NodeId};
 
+use super::committed_epochs::CommittedEpochs;
 use super::is_routine;
 use crate::history::{At, SimTime, What};
 use crate::model::Scene;
@@ -50,6 +51,7 @@ pub(crate) struct Consumer {
     pub committing_since: SimTime,
     /// When the last one completed.
     pub last_commit: SimTime,
+    pub committed_epochs: CommittedEpochs,
     /// Its last request to the coordinator gave up its generation.
     is_leaving: bool,
 }
@@ -217,6 +219,12 @@ impl Libraries {
                 }
                 return;
             }
+            Request::OffsetForLeaderEpoch(request) => {
+                if let Some(consumer) = self.consumer_mut(node) {
+                    consumer.committed_epochs.validating(request);
+                }
+                return;
+            }
             Request::Heartbeat(_) => false,
             Request::ConsumerGroupHeartbeat(heartbeat) => heartbeat.member_epoch < GroupEpoch::ZERO,
             Request::JoinGroup(_) | Request::LeaveGroup(_) => true,
@@ -236,6 +244,9 @@ impl Libraries {
         let errors = response.errors();
         if let Some(error) = errors.first() {
             library.last_error = Some((scene.at, server, response.api_key(), *error));
+        }
+        if let Some(consumer) = library.consumer_mut() {
+            consumer.committed_epochs.returned(response);
         }
         match response {
             Response::ListOffsets(body) if body.partitions.iter().any(|of| of.error.is_ok() && of.offset.is_none()) => {

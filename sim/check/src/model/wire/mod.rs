@@ -1,5 +1,6 @@
 //! Connections, and what the clients and brokers at their ends know.
 
+mod committed_epochs;
 mod connections;
 mod heartbeats;
 mod libraries;
