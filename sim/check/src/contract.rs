@@ -34,6 +34,8 @@ pub struct Contract {
     pub producers: Vec<ProducerGroup>,
     /// Trial's own consumers that are not in a group.
     pub consumers: Vec<ConsumerGroup>,
+    /// The scenario's consumers that neither seek, pause nor take time for a record, so that the wire shows a stall.
+    pub(crate) steady_consumers: Vec<ConsumerGroup>,
     /// Trial's own group members.
     pub workers: Vec<WorkerGroup>,
     /// The display name of each node.
@@ -96,6 +98,7 @@ impl Contract {
             partitions: topic.partitions,
             config: topic.config.clone(),
         });
+        let is_steady = |consumers: &&ConsumerGroup| consumers.schedule.is_empty() && consumers.processing.is_zero();
         Contract {
             config: cluster.config.clone(),
             racks: (1..=cluster.brokers + cluster.spare_brokers)
@@ -121,6 +124,7 @@ impl Contract {
             } else {
                 scenario.consumers.clone()
             },
+            steady_consumers: scenario.consumers.iter().filter(is_steady).cloned().collect(),
             workers: if is_from_wire {
                 Vec::new()
             } else {

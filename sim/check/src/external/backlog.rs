@@ -4,10 +4,11 @@ use core::time::Duration;
 
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::SortedMap;
-use broker_core::types::{GroupId, NodeId};
+use broker_core::types::{GroupId, NodeId, Offset};
 
 use crate::deadline::slack;
 use crate::history::At;
+use crate::liveness::settling::finds_position;
 use crate::model::external::{Claim, Pipelined};
 use crate::model::share::ShareGroup;
 use crate::model::{Model, Nodes, Partition};
@@ -118,13 +119,14 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
             && !model.is_caught_up(partition, position, cursor.isolation)
             && !claim.is_self_fed(model)
         {
-            let (owner, label, end) = (owner(nodes, claim), &partition.label, partition.ledger.end());
-            let text = format!("{owner} is at offset {position} of {label}, which ends at offset {end}");
             tasks.push(Task {
                 node: Some(claim.node),
-                text,
+                text: lag(&owner(nodes, claim), position, partition),
             });
         }
+    }
+    if model.contract.has_real_brokers {
+        tasks.extend(unread(model, nodes));
     }
     // The members may be workers of the scenario, which go on when no real client runs.
     if !model.are_programs_stopping() {
@@ -146,6 +148,32 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
         );
     }
     tasks
+}
+
+/// The partitions that the scenario's consumers have yet to read to the end. No group shows that they want them.
+fn unread<'a>(model: &'a Model, nodes: &'a Nodes) -> impl Iterator<Item = Task> {
+    let is_steady = |node| {
+        let mut steady = model.contract.steady_consumers.iter();
+        steady.any(|consumers| nodes.is_of(node, &consumers.name) && finds_position(consumers.config.auto_offset_reset))
+    };
+    let cursors = model.external.reads.cursors.iter();
+    cursors.filter_map(move |(&(node, partition), cursor)| {
+        let partition = model.find(partition).filter(|partition| model.exists(partition))?;
+        let position = cursor.position.unwrap_or_default();
+        let is_owed = nodes.is_up(node) && is_steady(node);
+        (is_owed && !model.is_caught_up(partition, position, cursor.isolation)).then(|| Task {
+            node: Some(node),
+            text: lag(&nodes.named(node).to_string(), position, partition),
+        })
+    })
+}
+
+fn lag(reader: &str, position: Offset, partition: &Partition) -> String {
+    let end = partition.ledger.end();
+    format!(
+        "{reader} is at offset {position} of {}, which ends at offset {end}",
+        partition.label
+    )
 }
 
 /// The first record that a share group has yet to finish in the topics of its members.

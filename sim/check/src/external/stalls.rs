@@ -162,7 +162,13 @@ impl Stalls {
             task.node
                 .map_or(model.contract.is_service(*node), |owner| owner == *node)
         });
-        owners.all(|node| self.has_outlasted(scene, model, node, silence.since, IDLE))
+        // Deliveries to the scenario's own consumers are no progress of the programs, and do not end a silence.
+        let cursors = model.external.reads.cursors.iter();
+        let deliveries = cursors
+            .filter(|((node, _), _)| task.node == Some(*node))
+            .filter_map(|(_, cursor)| Some(cursor.delivered?.1.time));
+        let since = deliveries.fold(silence.since, SimTime::max);
+        owners.all(|node| self.has_outlasted(scene, model, node, since, IDLE))
     }
 
     /// The programs are asked to stop, and may store what they have buffered.

@@ -24,6 +24,7 @@ mod owners;
 mod races;
 mod racks;
 mod readers;
+mod real_brokers;
 mod reassignments;
 mod retention;
 mod rules;

@@ -99,9 +99,15 @@ pub(in crate::tests) fn findings(text: &str) -> Findings {
 }
 
 pub(in crate::tests) fn judged(text: &str) -> Judged {
+    judged_with(text, |_| {})
+}
+
+pub(in crate::tests) fn judged_with(text: &str, alter: fn(&mut crate::Contract)) -> Judged {
     let scenario = parse("wire", "wire.toml", text).expect("it is valid").scenario;
+    let mut contract = crate::Contract::of(&scenario, &world::names(&scenario));
+    alter(&mut contract);
     // That rule reads the traffic between brokers.
-    let checks = Checks::new(&scenario, &world::names(&scenario)).with_rules(|rule| rule.name != "share_state");
+    let checks = Checks::of(&contract).with_rules(|rule| rule.name != "share_state");
     let (report, mut wire) = run(&scenario, 0, Wire(checks));
     wire.0.close_wire();
     wire.pass_on_derived();
@@ -141,6 +147,10 @@ impl Observer for Wire {
             self.0.client_traffic(at, link, traffic);
             self.pass_on_derived();
         }
+    }
+
+    fn look(&mut self, at: At, _: &[NodeId], hindered: &[NodeId]) {
+        self.0.look(at, &[], hindered);
     }
 
     fn settled(&self, _: At) -> Result<(), Vec<String>> {
