@@ -55,6 +55,9 @@ pub(super) struct ConsumerGroup {
     owners: SortedMap<TopicPartition, MemberId>,
     /// Those of the members' patterns that have been resolved.
     patterns: SortedMap<String, StoredResolvedPattern>,
+    /// A new group has its initial epochs without a record. It keeps them while its first member's pattern is resolved.
+    is_epoch_stored: bool,
+    is_target_epoch_stored: bool,
 }
 
 #[derive(Clone)]
@@ -109,6 +112,7 @@ impl ConsumerGroup {
             } => {
                 self.epoch = *epoch;
                 self.topics.clone_from(topics);
+                self.is_epoch_stored = true;
             }
             GroupRecord::ConsumerMember {
                 member,
@@ -124,7 +128,10 @@ impl ConsumerGroup {
                 self.own(member, &[]);
                 self.members.remove(member);
             }
-            GroupRecord::TargetAssignmentEpoch { value: Some(epoch), .. } => self.target_epoch = *epoch,
+            GroupRecord::TargetAssignmentEpoch { value: Some(epoch), .. } => {
+                self.target_epoch = *epoch;
+                self.is_target_epoch_stored = true;
+            }
             GroupRecord::TargetAssignment {
                 member,
                 value: Some(target),
@@ -169,20 +176,22 @@ impl ConsumerGroup {
 
     /// The records that would give this group.
     pub(super) fn to_records(&self, id: &GroupId) -> Vec<GroupRecord> {
-        let stored = StoredConsumerGroup {
-            epoch: self.epoch,
-            topics: self.topics.clone(),
-        };
-        let mut records = Vec::from([
-            GroupRecord::ConsumerGroup {
+        let mut records = Vec::new();
+        if self.is_epoch_stored {
+            records.push(GroupRecord::ConsumerGroup {
                 group: id.clone(),
-                value: Some(stored),
-            },
-            GroupRecord::TargetAssignmentEpoch {
+                value: Some(StoredConsumerGroup {
+                    epoch: self.epoch,
+                    topics: self.topics.clone(),
+                }),
+            });
+        }
+        if self.is_target_epoch_stored {
+            records.push(GroupRecord::TargetAssignmentEpoch {
                 group: id.clone(),
                 value: Some(self.target_epoch),
-            },
-        ]);
+            });
+        }
         for (name, member) in &self.members {
             records.push(GroupRecord::ConsumerMember {
                 group: id.clone(),

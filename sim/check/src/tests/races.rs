@@ -2,7 +2,7 @@
 
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{BecameFollower, BecameLeader, Event, QuorumRole};
-use broker_core::types::{NodeId, Sequence};
+use broker_core::types::{NodeId, Offset, Sequence};
 
 use super::BEGIN;
 use super::altered::{Altered, findings_of_seed};
@@ -325,4 +325,25 @@ faults = [
         }
     });
     assert_found_in_some(4, scenario, swapped, "a sticky assignor took");
+}
+
+#[test]
+fn a_coordinator_loads_a_new_group_whose_initial_epochs_are_not_stored() {
+    let scenario = r#"duration = "14s"
+cluster = { version = "4.4", dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }]
+workers = [{ name = "billing", pattern = "ord.*", start = "2s", consumer = { "group.protocol" = "consumer" } }]
+faults = [
+  { at = "2s", for = "4s", hold = { from = "all", to = "client billing/1", api = "ConsumerGroupHeartbeat", response = true } },
+  { at = "4s", for = "2s", stop = "the coordinator of billing" },
+]"#;
+    let without_the_resolution = Altered::Facts(|event| {
+        if let Event::CoordinatorLoaded(fact) = event
+            && fact.end == Offset(4)
+        {
+            fact.end = Offset(2);
+        }
+    });
+    assert_found(scenario, &[(without_the_resolution, "differs from its log")]);
 }
