@@ -34,7 +34,7 @@ const SECTION: Section = Section {
     keys: &slowed::keys("the node"),
 };
 
-/// The disk takes this many times as long.
+/// The disk takes this many times as long, until the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SlowDisk(pub Target, pub f64);
 

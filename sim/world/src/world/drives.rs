@@ -65,6 +65,16 @@ impl Drives {
         self.drives.iter_mut().for_each(|drive| drive.free = now);
     }
 
+    /// Moves the ends of all outstanding work.
+    pub(super) fn reschedule(&mut self, new_time: impl Fn(u64) -> u64) {
+        for drive in &mut self.drives {
+            drive.free = new_time(drive.free);
+            if let Some(write_back) = &mut drive.write_back {
+                write_back.reschedule(&new_time);
+            }
+        }
+    }
+
     /// Something is written to `file` at `now` that takes its disk `time`. Returns how long the writer waits.
     pub(super) fn write(&mut self, file: FileName, now: u64, time: u64) -> u64 {
         match &mut self.drive(Some(file)).write_back {

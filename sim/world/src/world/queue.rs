@@ -74,6 +74,16 @@ impl<E> Queue<E> {
         }
     }
 
+    /// Gives each event the time that `new_time` returns for it.
+    pub(super) fn reschedule(&mut self, new_time: impl Fn(u64, &E) -> u64) {
+        let mut all = std::mem::take(&mut self.later).into_vec();
+        all.append(&mut self.soon);
+        for scheduled in &mut all {
+            scheduled.time = new_time(scheduled.time, &scheduled.event);
+        }
+        self.later = all.into();
+    }
+
     /// When the next event is.
     pub(super) fn next_time(&self) -> Option<u64> {
         self.soon.last().max(self.later.peek()).map(|first| first.time)

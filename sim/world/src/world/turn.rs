@@ -573,6 +573,19 @@ impl World<'_> {
         self.reach(done.node, done.incarnation, input, 0);
     }
 
+    /// A fault no longer slows a disk by `factor`, so the operations that are queued on it end sooner.
+    pub(super) fn speed_up_disk(&mut self, index: usize, factor: f64) {
+        let node = &mut self.nodes[index];
+        // A write that the process already waits for is not shortened, and later operations stay after it.
+        let from = node.busy_until.max(self.now);
+        let sooner = |end: u64| end.min(from + (end.saturating_sub(from) as f64 / factor) as u64);
+        node.drives.reschedule(sooner);
+        self.queue.reschedule(|time, event| match event {
+            WorldEvent::Disk(done) if done.node == index => sooner(time),
+            _ => time,
+        });
+    }
+
     /// One fault less keeps a disk from answering: without any, it answers all at once.
     pub(super) fn release_disk(&mut self, index: usize) {
         let node = &mut self.nodes[index];

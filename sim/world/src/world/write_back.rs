@@ -31,6 +31,13 @@ impl WriteBack {
         *last
     }
 
+    /// Moves the ends of all outstanding work.
+    pub(super) fn reschedule(&mut self, new_time: impl Fn(u64) -> u64) {
+        for end in self.ends.values_mut().chain([&mut self.clean_at]) {
+            *end = new_time(*end);
+        }
+    }
+
     /// Something is written at `now` that takes the disk `time`. Returns how long the writer waits (Linux
     /// `balance_dirty_pages`).
     pub(super) fn write(&mut self, now: u64, time: u64) -> u64 {

@@ -136,6 +136,7 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn end_slow_disk(&mut self, node: Node, factor: f64) {
         take_out(&mut self.world.nodes[node].disk_slowness, factor);
+        self.world.speed_up_disk(node, factor);
     }
 
     fn block_disk(&mut self, node: Node) {

@@ -85,6 +85,28 @@ fn disk_operations_take_their_time_one_after_the_other() {
 }
 
 #[test]
+fn operations_that_are_queued_on_a_slow_disk_speed_up_when_the_fault_ends() {
+    // Milliseconds from the three syncs until the end of the fault, and until each of them is done.
+    for (fault_left, expected) in [(1_000, [1_001, 1_003, 1_005]), (5_000, [2_000, 4_000, 5_001])] {
+        let mut stage = Stage::new(|node, _| match node {
+            1 => vec![(S, Act::Nothing), (S, sync()), (S, sync()), (S, sync())],
+            _ => Vec::new(),
+        });
+        stage.scenario.duration = S * 10;
+        stage.scenario.cluster.hardware.fsync = MS * 2;
+        let slow = SlowDisk(Target::Broker(1), 1_000.0);
+        let play = stage.fault(MS, Some(S + MS * fault_left), slow).run();
+        for (op, expected) in (1..).zip(expected) {
+            let done = play.micros((1, "woken"), (1, &format!("disk {op}"))) / 1_000.0;
+            assert!(
+                (done - f64::from(expected)).abs() < 0.1,
+                "operation {op} after {done} ms"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_write_keeps_the_process_busy() {
     let mut stage = Stage::new(|node, _| match node {
         1 => vec![(S, Act::Ask(2, 1, 1))],
