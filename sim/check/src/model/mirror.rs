@@ -228,6 +228,7 @@ struct Uncut {
     recent: VecDeque<RecordBatch>,
     start: Offset,
     cleaned_end: Offset,
+    flushed: Offset,
     /// Where it was cut.
     to: Offset,
 }
@@ -446,6 +447,7 @@ impl Mirror {
             recent: self.recent.clone(),
             start: self.start,
             cleaned_end: self.cleaned_end,
+            flushed: self.flushed,
             to,
         });
     }
@@ -506,16 +508,23 @@ impl Mirror {
             .iter()
             .filter(|file| file.known_bytes > 0 && file.known_end <= found.log_end_offset)
             .map(|file| file.known_end);
-        let durable = indexed.fold(found.log_start_offset, Offset::max);
+        let indexed_end = indexed.max().unwrap_or_default();
+        let durable = indexed_end.max(found.log_start_offset);
         if self.uncut.last().is_none_or(|last| {
             !last.is_back(self.start, found) && durable <= last.to.max(self.start) && fits(&self.batches, self.start)
         }) {
             return;
         }
-        let Some(place) = self.uncut.iter().rposition(|uncut| fits(&uncut.batches, uncut.start)) else {
+        // Recovery does not read the batches of an index, so several logs can fit. The index is of one that was durable.
+        let fitting = self
+            .uncut
+            .iter()
+            .enumerate()
+            .filter(|(_, uncut)| fits(&uncut.batches, uncut.start));
+        let Some((index, _)) = fitting.max_by_key(|(index, uncut)| (uncut.flushed >= indexed_end, *index)) else {
             return;
         };
-        let uncut = self.uncut.swap_remove(place);
+        let uncut = self.uncut.swap_remove(index);
         let shared = uncut.batches[..self.common(&uncut.batches)]
             .last()
             .map_or(Offset::ZERO, |last| last.next);

@@ -40,6 +40,7 @@ mod stage_retention;
 mod stage_wire;
 mod throttling;
 mod transactions;
+mod undone_cuts;
 mod versions;
 mod weaknesses;
 mod witness;
