@@ -1,6 +1,6 @@
 //! Correct trials with a rare order of events, each with a near miss that is a defect.
 
-use broker_core::protocol::{Request, Response};
+use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::{BecameFollower, BecameLeader, Event, QuorumRole};
 use broker_core::types::{NodeId, Offset, Sequence};
 
@@ -346,4 +346,27 @@ faults = [
         }
     });
     assert_found(scenario, &[(without_the_resolution, "differs from its log")]);
+}
+
+#[test]
+fn a_leader_that_has_reloaded_a_share_partition_rejects_an_earlier_acknowledgement() {
+    let scenario = r#"duration = "16s"
+cluster = { version = "4.4", dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "share.coordinator.state.topic.num.partitions" = 1 } }
+topics = [{ name = "jobs", replication_factor = 1 }]
+groups = [{ name = "crew", config = { "share.auto.offset.reset" = "earliest" } }]
+producers = [{ name = "shop", topic = "jobs", rate = 2, stop = "5s" }]
+workers = [{ name = "crew", share = {}, count = 2, stagger = "1s", topics = ["jobs"], processing = "4s", consumer = { "max.poll.records" = 1, "share.acquire.mode" = "record_limit" } }]
+faults = [
+  { at = "1s", reassign = { partitions = [{ topic = "jobs", partition = 0, replicas = [1] }] } },
+  { at = "7s", reassign = { partitions = [{ topic = "jobs", partition = 0, replicas = [2] }] } },
+  { at = "8s", reassign = { partitions = [{ topic = "jobs", partition = 0, replicas = [1] }] } },
+]"#;
+    let later_ones_too = Altered::Responses(|response| {
+        if let Response::ShareAcknowledge(body) = response {
+            for result in body.partitions.iter_mut().filter(|result| result.error.is_ok()) {
+                result.error = ErrorCode::InvalidRequest;
+            }
+        }
+    });
+    assert_found(scenario, &[(later_ones_too, "rejected as malformed")]);
 }

@@ -6,8 +6,9 @@ use broker_core::protocol::{ConfigResource, ErrorCode, IsolationLevel, OffsetSpe
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::history::Link;
 use crate::kafka::codec_id;
-use crate::model::share::SessionRequest;
+use crate::model::share::{SessionRequest, acknowledge_result};
 use crate::model::transactions::ids::Id;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Harm, Leading, Model, Partition, Replica, Scene};
@@ -38,6 +39,7 @@ impl Rule for UnexpectedErrors {
             // Kafka refuses an administrator's invalid broker config with this code.
             ErrorCode::InvalidRequest if changes_broker_configs => false,
             ErrorCode::InvalidRequest if may_lack_share_state(model, exchange, response) => false,
+            ErrorCode::InvalidRequest if acknowledges_forgotten_records(scene, model, exchange, response) => false,
             ErrorCode::UnknownServerError if may_fail_to_persist(scene, model, exchange) => false,
             // A voter with a new disk is no voter any more, and the others do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
@@ -103,6 +105,36 @@ fn may_lack_share_state(model: &Model, exchange: &Exchange, response: &Response)
         }
         _ => false,
     }
+}
+
+/// Whether each acknowledgement that failed with INVALID_REQUEST ends at a record that was acquired before the leader
+/// loaded its partition. Kafka returns that error for an offset past the records in flight.
+fn acknowledges_forgotten_records(scene: &Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) -> bool {
+    let Some(request) = exchange.request().and_then(SessionRequest::of) else {
+        return false;
+    };
+    let Link { client, server, .. } = exchange.link;
+    let is_forgotten = |partition, offset| {
+        let share = model.shares.find(request.group, partition)?;
+        let acquired = share.record(offset)?.last_acquired(client, exchange.sent)?;
+        Some(
+            share
+                .leader(scene.nodes, server)
+                .is_none_or(|leader| acquired < leader.loaded),
+        )
+    };
+    let is_refused = |partition| acknowledge_result(response, partition) == Some(ErrorCode::InvalidRequest);
+    let mut refused = request
+        .partitions
+        .iter()
+        .filter(|(partition, _)| is_refused(*partition))
+        .peekable();
+    refused.peek().is_some()
+        && refused.all(|(partition, batches)| {
+            batches
+                .iter()
+                .any(|batch| is_forgotten(*partition, batch.last_offset) == Some(true))
+        })
 }
 
 /// Whether each move that failed with UNKNOWN_SERVER_ERROR adds a replica that was dropped but still eligible.

@@ -81,6 +81,18 @@ pub(crate) fn is_finished(state: RecordState) -> bool {
 }
 
 impl Record {
+    /// When a leader last acquired it for the member on `node`, up to that time.
+    pub fn last_acquired(&self, node: NodeId, until: SimTime) -> Option<At> {
+        let is_acquisition = |step: &&Step| match step.action {
+            Action::Changed { cause, holder, .. } => {
+                matches!(cause, RecordCause::Acquired { .. }) && holder == Some(node)
+            }
+            _ => false,
+        };
+        let mut acquisitions = self.steps.iter().filter(is_acquisition).map(|step| step.at);
+        acquisitions.rfind(|at| at.time <= until)
+    }
+
     pub(super) fn add(&mut self, at: At, node: NodeId, action: Action) {
         self.steps.push(Step { at, node, action });
     }
