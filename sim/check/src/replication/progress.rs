@@ -49,6 +49,11 @@ impl Rule for PromptCommits {
         self.expect(scene, replica);
     }
 
+    /// A leader expands its ISR before it advances its high watermark, and then also waits for the new replica.
+    fn isr_proposed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, _: Proposal, _: Option<Proposal>) {
+        self.due.of(leader).take_if(|(step, _)| *step == scene.at.step);
+    }
+
     fn isr_settled(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, _: Option<(PartitionEpoch, ReplicaSet)>) {
         self.expect(scene, leader);
     }
@@ -69,11 +74,9 @@ impl PromptCommits {
 
     /// The leader is active, so it has finished its earlier steps.
     fn check(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>) {
-        if let Some(leading) = &leader.leading
-            && let Some((step, due)) = self.due.of(leader).take_if(|(step, _)| *step < scene.at.step)
+        if leader.leading.is_some()
+            && let Some((_, due)) = self.due.of(leader).take_if(|(step, _)| *step < scene.at.step)
             && leader.high_watermark < due
-            // It also waits for a replica that it proposed in that very step.
-            && leading.proposal.is_none_or(|proposal| proposal.at.step != step)
         {
             report_stall(scene, leader, due);
         }

@@ -370,3 +370,17 @@ faults = [
     });
     assert_found(scenario, &[(later_ones_too, "rejected as malformed")]);
 }
+
+#[test]
+fn a_leader_waits_for_a_replica_that_it_proposes_in_the_step_of_its_fetch() {
+    let violations = |between: &str| {
+        let script = format!(
+            "{BEGIN}send a b c; commit a; isr 1; 1 adopts 1; 1 appends b; wait 60
+            2 fetches; {between}; 1 proposes 1,2; isr 1,2; 1 adopts 1,2; 1 appends c"
+        );
+        let findings = judge(&script.replace(';', "\n"), super::ONE).findings;
+        findings.violations(Check::StalledHighWatermark)
+    };
+    assert_eq!(violations("instantly"), 0);
+    assert_eq!(violations("wait 0.001"), 1);
+}
