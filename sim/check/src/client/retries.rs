@@ -9,7 +9,7 @@ use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{At, SimTime};
+use crate::history::{At, Link, SimTime};
 use crate::kafka::is_retriable;
 use crate::model::names::error_text;
 use crate::model::{Evidence, Harm, Model, Notes, Partition, Scene};
@@ -26,6 +26,9 @@ pub(crate) struct Retries {
     retried: SortedMap<(NodeId, TopicPartition), Vec<Retried>>,
     /// When each producer last sent any batch.
     last_sent: SortedMap<NodeId, SimTime>,
+    /// The last tick at which each client was still connecting to a broker that was down when it began. TCP backs
+    /// off, so the attempt can outlast the fault until its timeout.
+    last_stale_connect: SortedMap<NodeId, SimTime>,
 }
 
 struct Retried {
@@ -54,6 +57,7 @@ impl Rule for Retries {
 
     /// A send that is never retried expires too, once it has waited for metadata and for its delivery.
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        self.note_stale_connects(scene, model);
         for (node, oldest) in model.sends.oldest_of_each() {
             let Some(config) = model.wire.clients.producer(node) else {
                 continue;
@@ -111,6 +115,20 @@ impl Retries {
         });
     }
 
+    fn note_stale_connects(&mut self, scene: &Scene<'_>, model: &Model) {
+        for connection in model.wire.connections.open() {
+            let Link { client, server, .. } = connection.link;
+            if let Some(since) = connection.opening
+                && let Some(library) = model.wire.clients.get(client)
+                // The timeout has up to 20 % of jitter.
+                && scene.at.time.since(since) <= library.timing.setup_timeout * 6 / 5
+                && scene.is_excused(Who::Node(server), Excuses::Downtime, since, since)
+            {
+                self.last_stale_connect.insert(client, scene.at.time);
+            }
+        }
+    }
+
     fn completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
         // A busy producer may expire batches that it never got round to.
         let is_idle = || {
@@ -124,7 +142,8 @@ impl Retries {
             && (fact.attempts >= 2 || is_idle())
             && let Some(promise) = model.sends.promise_of(scene.node)
         {
-            gave_up(scene, model, fact, promise.within);
+            let last_stale_connect = self.last_stale_connect.get(&scene.node).copied();
+            gave_up(scene, model, fact, promise.within, last_stale_connect);
         }
         if let Some(batches) = self
             .retried
@@ -164,7 +183,13 @@ fn check_expiry(
 }
 
 /// A producer gave up on a batch for which it had `timeout`.
-fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout: Duration) {
+fn gave_up(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    fact: &BatchCompleted,
+    timeout: Duration,
+    last_stale_connect: Option<SimTime>,
+) {
     let (producer, node, config) = (scene.node, scene.name(), &model.config);
     let text = |why: String| {
         format!(
@@ -207,6 +232,8 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
             .filter_map(|replica| model.limits.last_held(partition.id, replica.node));
         let since = held
             .filter(|time| partition.had_small_isr_since(*time))
+            // A client asks no other broker for metadata while it is connecting to one.
+            .chain(last_stale_connect)
             .fold(since, SimTime::max);
         if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, since, budget).without_slack()) {
             // A transaction cannot go on while one of its partitions has no leader.

@@ -384,3 +384,17 @@ fn a_leader_waits_for_a_replica_that_it_proposes_in_the_step_of_its_fetch() {
     assert_eq!(violations("instantly"), 0);
     assert_eq!(violations("wait 0.001"), 1);
 }
+
+#[test]
+fn batches_expire_while_a_connection_attempt_outlasts_an_outage() {
+    let scenario = r#"duration = "45s"
+cluster = { brokers = 1, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 500 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 5, config = { "request.timeout.ms" = 2000, "delivery.timeout.ms" = 3000, "socket.connection.setup.timeout.ms" = 60000, "socket.connection.setup.timeout.max.ms" = 60000 } }]
+faults = [{ at = "2s", for = "18s", power_loss = "broker 1" }]"#;
+    let overdue = Altered::Producer(|config| {
+        config.socket_connection_setup_timeout_ms = 5_000;
+        config.socket_connection_setup_timeout_max_ms = 5_000;
+    });
+    assert_found(scenario, &[(overdue, "gave up on a batch without a cause")]);
+}
