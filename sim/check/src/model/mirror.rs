@@ -515,7 +515,7 @@ impl Mirror {
         }) {
             return;
         }
-        // Recovery does not read the batches of an index, so several logs can fit. The index is of one that was durable.
+        // Recovery does not read indexed batches, so several logs can fit. Only a durable one had an index.
         let fitting = self
             .uncut
             .iter()

@@ -14,8 +14,8 @@ fn batch(offset: i64, epoch: i32) -> RecordBatch {
     builder.build().stamped(Offset(offset), LeaderEpoch(epoch))
 }
 
-/// Offset 1 is written in epochs 0 and 1, and truncated each time. A power loss then brings back a segment with an index
-/// for that offset. Returns the epoch that the checks expect there.
+/// Offset 1 is written in epochs 0 and 1, and truncated each time. A power loss then brings back a segment with an
+/// index for that offset. Returns the epoch that the checks expect there.
 fn expected_epoch(flushed_epoch: i32) -> LeaderEpoch {
     let mut mirror = Mirror::default();
     mirror.append(&batch(0, 0), None);
