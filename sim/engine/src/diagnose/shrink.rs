@@ -82,6 +82,7 @@ pub fn shrink_outcome(
         scope: Scope::Everything,
         control: None,
         must_settle: false,
+        shifts: &[],
         memory: runs_programs.then(programs::Memory::default),
     };
     let read = document.read(&scenario.name, trials.programs);
@@ -183,6 +184,8 @@ struct Judge<'a> {
     control: Option<Control>,
     /// The original settles. A candidate that does not would still fail once the bug is fixed.
     must_settle: bool,
+    /// A candidate must also fail if its timeline is moved earlier by each of these.
+    shifts: &'static [Duration],
     /// Only trials of real programs are worth remembering.
     memory: Option<programs::Memory>,
 }
@@ -324,6 +327,7 @@ impl Search<'_> {
                 false => self.fewest_events + self.fewest_events / 8 + 50,
             };
             let (failure, count) = judge.first_failure(&text, &seeds, most_events);
+            let failure = failure.filter(|outcome| judge.is_reliable(&candidate, outcome.seed));
             (candidate, key, seeds, failure, count)
         };
         let (mut found, mut failed) = (None, Vec::new());

@@ -3,11 +3,13 @@
 //! They get few seeds, and only the edits that remove the most. Their topics, settings and records stay, because a
 //! program may fail without those for another reason.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use super::{Case, Search};
+use super::{Case, Judge, Search};
 use crate::diagnose::document::Document;
+use crate::diagnose::edits::Edit;
 use crate::diagnose::safeguards::Scope;
 use crate::diagnose::{DiagnoseError, edits, episodes};
 use crate::runner::{Outcome, Wanted};
@@ -17,6 +19,15 @@ use crate::sweep::executor::{Executor, Finished};
 
 /// How many seeds the removal of a fault gets once the trial is short, and how many may confirm a result.
 const SEEDS: u64 = 3;
+
+/// By how much a reliable failure's faults can come earlier. Seeds alone hardly move a program's timers against the
+/// faults, but another cluster does: a client that misses its coordinator at first joins a second later.
+///
+/// A failure that is tied to the start survives no shift. The second list only demands other seeds of it.
+const SHIFTS: [&[Duration]; 2] = [
+    &[Duration::from_millis(1_300), Duration::from_millis(600)],
+    &[Duration::ZERO; 2],
+];
 
 /// Outcomes by scenario and seed. Different edits often lead to the same trial.
 #[derive(Default)]
@@ -35,6 +46,21 @@ impl Memory {
     }
 }
 
+impl Judge<'_> {
+    /// Whether a document that fails with `seed` also fails with each of the `shifts`, each time with another seed.
+    pub(super) fn is_reliable(&self, document: &Document, seed: u64) -> bool {
+        (1..).zip(self.shifts).all(|(offset, shift)| {
+            let mut shifted = Edit::Cut(Duration::ZERO, *shift).apply(document);
+            edits::keep_total_time(document, &mut shifted);
+            self.document_fails(&shifted, seed.wrapping_add(offset)).is_some()
+        })
+    }
+
+    fn document_fails(&self, document: &Document, seed: u64) -> Option<Outcome> {
+        self.fails(&document.read(self.name, self.trials.programs).ok()?, seed)
+    }
+}
+
 impl Search<'_> {
     pub(super) fn run_for_programs(&mut self) {
         if self.judge.scope == Scope::Removals {
@@ -42,37 +68,41 @@ impl Search<'_> {
             return self.repeat(&[(edits::faults, SEEDS)]);
         }
         self.first_that_fails(episodes::alone, 0, 1);
+        self.reduce();
+        if self.revert_to_reliable() {
+            self.reduce();
+        }
+    }
+
+    fn reduce(&mut self) {
         self.repeat(&[(edits::faults, 1), (edits::bursts, 1)]);
         self.repeat(&[(edits::long_gaps, 1)]);
         self.repeat(&[(edits::round_moments, 1)]);
         self.repeat(&[(edits::faults, SEEDS), (edits::long_gaps, 1)]);
-        self.prefer_reliable();
     }
 
-    /// Undoes cuts that have left a failure of only some seeds, which another machine would not reproduce.
-    fn prefer_reliable(&mut self) {
-        let judge = &self.judge;
-        let reliable_failure = |document: &Document, seed: u64| {
-            if !(self.goes_on)(self.count) {
-                return None;
+    /// Undoes the edits that have left a race, which another machine or real Kafka would not reproduce. Returns whether
+    /// there were any. Later edits must then keep the failure reliable, which costs too much to demand from the start.
+    fn revert_to_reliable(&mut self) -> bool {
+        for shifts in SHIFTS {
+            self.judge.shifts = shifts;
+            if !(self.goes_on)(self.count) || self.judge.is_reliable(&self.best.document, self.best.outcome.seed) {
+                return false;
             }
-            let scenario = document.read(judge.name, judge.trials.programs).ok()?;
-            judge.fails(&scenario, seed.wrapping_add(1))?;
-            judge.fails(&scenario, seed.wrapping_add(2))
-        };
-        if reliable_failure(&self.best.document, self.best.outcome.seed).is_some() {
-            return;
+            let larger = self.larger.iter().enumerate().rev();
+            let reliable = larger
+                .take_while(|_| (self.goes_on)(self.count))
+                .filter(|(_, (document, seed))| self.judge.is_reliable(document, *seed))
+                .find_map(|(index, (document, seed))| Some((index, self.judge.document_fails(document, *seed)?)));
+            if let Some((index, outcome)) = reliable {
+                let document = self.larger[index].0.clone();
+                self.larger.truncate(index);
+                self.fewest_events = outcome.events;
+                self.best = Case { document, outcome };
+                return true;
+            }
         }
-        let parts = self.best.document.parts().len();
-        let mut longer = self
-            .larger
-            .iter()
-            .rev()
-            .take_while(|(document, _)| document.parts().len() == parts);
-        let found = longer.find_map(|(document, seed)| Some((document.clone(), reliable_failure(document, *seed)?)));
-        if let Some((document, outcome)) = found {
-            self.best = Case { document, outcome };
-        }
+        false
     }
 
     /// Runs the best case as a replay will, and returns that trial. If it does not fail so, a larger one takes its
@@ -111,3 +141,6 @@ impl Search<'_> {
             .find(|finished| judge.symptom.is_shown_by(&finished.outcome))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,78 @@
+use std::io;
+
+use super::*;
+use crate::diagnose::{Trials, document, shrink};
+use crate::runner::run;
+use crate::verdict::Word;
+
+const SCENARIO: &str = "duration = '12s'\ncluster = { brokers = 3 }\nfaults = [\
+    { at = '8s', for = '1s', pause = 'broker 1' }, \
+    { at = '8s', for = '1s', pause = 'broker 2' }, \
+    { at = '8s', for = '1s', pause = 'broker 3' }]";
+
+/// Stands in for a program whose failure depends on the number of faults, their time in milliseconds, and the seed.
+struct Program {
+    fails: fn(usize, u128, u64) -> bool,
+    passed: Outcome,
+}
+
+impl Executor for Program {
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+
+    fn runs_programs(&self) -> bool {
+        true
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, _: Wanted<'_>) -> io::Result<Finished> {
+        let mut outcome = self.passed.clone();
+        outcome.seed = seed;
+        if let Some(first) = scenario.faults.first()
+            && (self.fails)(scenario.faults.len(), first.at.as_millis(), seed)
+        {
+            outcome.judgement.word = Word::Violation;
+            outcome.judgement.signature = Some("the program failed".to_owned());
+        }
+        Ok(Finished::new(outcome, Duration::ZERO))
+    }
+}
+
+fn shrunk(fails: fn(usize, u128, u64) -> bool) -> Scenario {
+    let scenario = document::read("race", SCENARIO, &[]).unwrap();
+    let passed = run(&scenario, 0, Wanted::default());
+    let trials = Trials {
+        executor: &Program { fails, passed },
+        quick: None,
+        programs: &[],
+        threads: 1,
+    };
+    let shrinking = shrink(trials, &scenario, 0, &|_| true).unwrap();
+    assert!(shrinking.shrunk.is_minimal);
+    shrinking.scenario
+}
+
+#[test]
+fn a_fault_stays_if_its_removal_leaves_a_race_with_a_timer() {
+    let scenario = shrunk(|faults, at, _| faults >= 2 || at == 8_000);
+    assert_eq!(scenario.faults.len(), 2);
+    assert!(scenario.faults[0].at < Duration::from_secs(4));
+}
+
+#[test]
+fn a_fault_keeps_its_distance_from_the_programs_start() {
+    let scenario = shrunk(|_, at, _| at >= 1_000);
+    assert_eq!(scenario.faults.len(), 1);
+    assert!((2_300..8_000).contains(&scenario.faults[0].at.as_millis()));
+}
+
+#[test]
+fn a_failure_at_one_exact_time_still_holds_for_other_seeds() {
+    let scenario = shrunk(|faults, at, seed| at == 8_000 && (faults >= 2 || seed == 0));
+    assert_eq!(scenario.faults.len(), 2);
+}
+
+#[test]
+fn a_failure_of_one_seed_is_still_shrunk() {
+    assert_eq!(shrunk(|_, _, seed| seed == 0).faults.len(), 1);
+}
