@@ -160,20 +160,28 @@ faults = [
 }
 
 #[test]
-fn only_a_broker_config_may_be_refused_as_an_invalid_request() {
-    let refused = Altered::Responses(|response| {
+fn only_a_real_clients_broker_config_may_be_refused_as_invalid() {
+    fn refuse(response: &mut Response, error: ErrorCode) {
         if let Response::IncrementalAlterConfigs(body) = response {
-            body.error = ErrorCode::InvalidRequest;
+            body.error = error;
         }
-    });
-    let is_reported = |change: &str| {
-        let scenario = format!("{QUOTAS}\nfaults = [{{ at = '3s', alter_config = {{ {change} }} }}]");
+    }
+    let invalid_request = Altered::Responses(|response| refuse(response, ErrorCode::InvalidRequest));
+    let invalid_config = Altered::Responses(|response| refuse(response, ErrorCode::InvalidConfig));
+    let is_reported = |evidence: &str, change: &str, refused| {
+        let scenario = format!("{evidence}\n{QUOTAS}\nfaults = [{{ at = '3s', alter_config = {{ {change} }} }}]");
         let findings = findings(&scenario, refused);
         let mut signatures = findings.kept().iter().map(|finding| finding.signature());
         signatures.any(|signature| signature.contains("rejected as malformed"))
     };
-    assert!(!is_reported("broker_config = { 'log.retention.ms' = 60000 }"));
-    assert!(is_reported("topic = 'orders', config = { 'retention.ms' = 60000 }"));
+    let from_wire = "evidence = 'wire'";
+    let broker_change = "broker_config = { 'log.retention.ms' = 60000 }";
+    let topic_change = "topic = 'orders', config = { 'retention.ms' = 60000 }";
+    for refused in [invalid_request, invalid_config] {
+        assert!(is_reported("", broker_change, refused));
+        assert!(!is_reported(from_wire, broker_change, refused));
+    }
+    assert!(is_reported(from_wire, topic_change, invalid_request));
 }
 
 #[test]

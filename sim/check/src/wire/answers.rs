@@ -36,8 +36,10 @@ impl Rule for UnexpectedErrors {
         );
         let is_unexpected = |error: &ErrorCode| match error {
             ErrorCode::UnknownServerError if model.transactions.ids.values().any(is_exhausted) => false,
-            // Kafka refuses an administrator's invalid broker config with this code.
-            ErrorCode::InvalidRequest if changes_broker_configs => false,
+            // Only a real client can ask for an invalid broker config. A scenario that has one does not load.
+            ErrorCode::InvalidRequest | ErrorCode::InvalidConfig if changes_broker_configs => {
+                !model.contract.is_from_wire
+            }
             ErrorCode::InvalidRequest if may_lack_share_state(model, exchange, response) => false,
             ErrorCode::InvalidRequest if acknowledges_forgotten_records(scene, model, exchange, response) => false,
             ErrorCode::UnknownServerError if may_fail_to_persist(scene, model, exchange) => false,
