@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::config::millis;
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::{BrokerChanged, Event, FetchRedirected, FetchServed};
+use broker_core::trace::{BrokerChanged, Event, FetchRedirected, FetchServed, PartitionChanged};
 use broker_core::types::{BrokerEpoch, NodeId, Offset, PartitionEpoch, RackId, TopicName, TopicPartition};
 
 use crate::contract::Contract;
@@ -17,8 +17,8 @@ use crate::rule::{Rule, Tier, violation};
 use crate::settings;
 use crate::verdict::Check;
 
-/// R8: the replicas of a new partition are in as many racks as possible, and not on a broker in controlled shutdown,
-/// unless a client has chosen them.
+/// R8: the replicas of a new partition are in as many racks as possible, on a fenced broker only as a last resort, and
+/// never on a broker in controlled shutdown. A client may choose otherwise.
 #[derive(Default)]
 pub(crate) struct RackPlacement {
     racks: SortedMap<NodeId, RackId>,
@@ -93,6 +93,31 @@ impl Rule for RackPlacement {
             violation!(scene, partition, Check::R8 => "the replicas of a new partition are not spread over racks",
                 "its {} replicas are in {used} of {available} racks", created.replicas.len());
         }
+        if let Some((fenced, active)) = self.passed_over(model, created) {
+            let [fenced, active] = [fenced, active].map(|broker| scene.nodes.named(broker));
+            violation!(scene, partition, Check::R8 => "a new partition prefers a fenced broker to an active one",
+                "it was placed on {fenced}, which is fenced, ahead of {active}");
+        }
+    }
+}
+
+impl RackPlacement {
+    /// A fenced replica, and an active broker that should have come before it. Kafka's `StripedReplicaPlacer` starts
+    /// with an active broker, and uses all active brokers of a rack before its fenced ones.
+    fn passed_over(&self, model: &Model, created: &PartitionChanged) -> Option<(NodeId, NodeId)> {
+        for (index, replica) in created.replicas.iter().enumerate() {
+            if !model.is_fenced(*replica) {
+                continue;
+            }
+            for (broker, registration) in model.brokers.iter() {
+                let is_active = !registration.fenced && !self.stopping.contains(&(*broker, registration.epoch));
+                let is_candidate = index == 0 || self.racks.get(broker) == self.racks.get(replica);
+                if is_active && is_candidate && !created.replicas[..index].contains(broker) {
+                    return Some((*replica, *broker));
+                }
+            }
+        }
+        None
     }
 }
 

@@ -111,6 +111,30 @@ faults = [{ at = "3s", stop = "broker 4" }, { at = "4s", create_partitions = { t
 }
 
 #[test]
+fn a_fenced_broker_gets_a_replica_only_as_the_last_of_its_rack() {
+    // Broker 3 shares its rack with broker 1. Broker 4 is alone in its rack, and so gets a replica while it is fenced.
+    let text = r#"duration = "16s"
+cluster = { brokers = 4, dedicated_controllers = 1, zones = ["a", "b", "a", "c"] }
+topics = [{ name = "orders" }]
+faults = [
+    { at = "2s", kill = "broker 3 and broker 4" },
+    { at = "14s", create_partitions = { topic = "orders", partitions = 2 } },
+]"#;
+    fn place(event: &mut Event, replicas: [u32; 3]) {
+        if let Event::PartitionChanged(fact) = event
+            && fact.partition.partition.0 == 1
+        {
+            fact.replicas = replicas.map(NodeId).into();
+            fact.isr.retain(|broker| replicas.contains(&broker.0));
+        }
+    }
+    let first = Altered::Facts(|event| place(event, [4, 1, 2]));
+    let first_of_its_rack = Altered::Facts(|event| place(event, [2, 3, 4]));
+    let words = "prefers a fenced broker";
+    assert_found(text, &[(first, words), (first_of_its_rack, words)]);
+}
+
+#[test]
 fn brokers_and_consumers_are_held_to_their_racks() {
     let rows = [
         (Altered::Scenario(r#""b", "c""#, r#""c", "b""#), "broker.rack"),
