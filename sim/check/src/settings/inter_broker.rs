@@ -1,13 +1,15 @@
 //! A broker gives up on a request that gets no response. It has only one of each kind in flight, so a lost one would
 //! otherwise stop its markers, verifications, replication or ISR changes for good.
+//!
+//! Nor does it give up early on a coordinator that is still ending a producer's previous transaction (KIP-890).
 
 use broker_core::config::millis;
-use broker_core::protocol::ApiKey;
+use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::types::NodeId;
 
-use super::{BROKER_REQUEST_WAIT, CONTROLLER_REQUEST_WAIT};
+use super::{BROKER_REQUEST_WAIT, CONCURRENT_RETRIES, CONTROLLER_REQUEST_WAIT};
 use crate::deadline::{Excuses, Who};
-use crate::model::wire::Asked;
+use crate::model::wire::{Asked, Exchange};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 
@@ -16,6 +18,18 @@ pub(crate) struct InterBrokerTimeouts;
 
 impl Rule for InterBrokerTimeouts {
     const EVIDENCE: Tier = Tier::Brokers;
+
+    #[inline]
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let Response::Produce(body) = response else { return };
+        let mut errors = body.partitions.iter().map(|partition| partition.error);
+        if errors.any(|error| error == ErrorCode::ConcurrentTransactions) {
+            let retry_ms = model.config.add_partitions_to_txn_retry_backoff_max_ms;
+            let limit = millis(retry_ms.min(model.config.request_timeout_ms));
+            let link = exchange.link;
+            scene.observe_timer(CONCURRENT_RETRIES, (link.server, exchange.sent), limit, link);
+        }
+    }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         for oldest in model

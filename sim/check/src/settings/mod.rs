@@ -105,6 +105,7 @@ settings! {
     BROKER_HEARTBEAT = "broker.heartbeat.interval.ms", AtMost, "the time without a heartbeat to the known controller";
     BROKER_REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a broker waited for another broker's response";
     CONTROLLER_REQUEST_WAIT = "controller.socket.timeout.ms", AtMost, "the time that a broker waited for an AlterPartition response";
+    CONCURRENT_RETRIES = "add.partitions.to.txn.retry.backoff.max.ms", AtLeast, "the time until a Produce request failed with CONCURRENT_TRANSACTIONS";
     TRANSACTION_TIMEOUT = "transaction.timeout.ms", AtMost, "the time that a transaction stayed open after its timeout";
     ID_EXPIRATION = "transactional.id.expiration.ms", AtMost, "the time that an expired transactional id was kept";
     CONTROLLED_SHUTDOWN = "controlled.shutdown.enable", AtMost, "whether a broker asked for a controlled shutdown";

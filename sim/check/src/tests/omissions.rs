@@ -114,6 +114,14 @@ fn a_broker_gives_up_on_its_markers_in_time() {
 }
 
 #[test]
+fn a_leader_retries_while_the_previous_transaction_ends() {
+    let held = r#"{ at = "2s", for = "4s", hold = { from = "all", to = "all", api = "WriteTxnMarkers" } }"#;
+    let longer = Altered::Scenario("9001", "9001\n'add.partitions.to.txn.retry.backoff.max.ms' = 500");
+    let rows = [(longer, "add.partitions.to.txn.retry.backoff.max.ms")];
+    assert_found(&transactional(2, "500ms", held), &rows);
+}
+
+#[test]
 fn brokers_are_held_to_changed_topic_settings() {
     let scenario = r#"duration = "14s"
 cluster = { brokers = 3, config = { "log.cleaner.backoff.ms" = 500, "log.initial.task.delay.ms" = 0 } }
