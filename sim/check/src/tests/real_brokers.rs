@@ -1,10 +1,12 @@
 //! The checks of `trial confirm`, with the model in the place of Kafka.
 
+use broker_core::protocol::{Request, Response};
 use broker_core::types::NodeId;
 
-use super::clauses::wire::judged_with;
-use crate::Judged;
-use crate::verdict::Check;
+use super::clauses::wire::{judged_through, judged_with};
+use crate::history::Traffic;
+use crate::verdict::{Check, Findings};
+use crate::{Contract, Judged};
 
 const MISSED_HIGH_WATERMARK: &str = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
 const WITH_RACK: &str = r#"config = { "client.rack" = "b" }"#;
@@ -19,11 +21,13 @@ fn judged(consumer: &str, more: &str) -> Judged {
         "evidence = 'wire'\n{more}\n{}",
         scenario.replace("faults = [", refusing)
     );
-    judged_with(&text, |contract| {
-        contract.has_real_brokers = true;
-        // `confirm` always has a node for the command, so the scenario's consumers are not under test.
-        contract.real_clients = vec![NodeId(9_999)];
-    })
+    judged_with(&text, on_kafka)
+}
+
+fn on_kafka(contract: &mut Contract) {
+    contract.has_real_brokers = true;
+    // `confirm` always has a node for the command, so the scenario's consumers are not under test.
+    contract.real_clients = vec![NodeId(9_999)];
 }
 
 #[test]
@@ -44,4 +48,46 @@ fn a_consumer_that_is_still_reading_is_not_stalled() {
     } = judged(r#"config = { "max.partition.fetch.bytes" = 1 }"#, quota);
     assert!(findings.is_clean(), "{findings:#?}");
     assert!(undecided.unwrap().contains("billing/1 is at offset"));
+}
+
+/// A producer keeps the id of a deleted topic, and its acks from the recreated one are off by `offset_error`.
+fn findings_with_stale_topic_id(offset_error: i64) -> Findings {
+    let text = r#"duration = "6s"
+evidence = "wire"
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 10 }]
+faults = [{ at = "3s", for = "100ms", delete_topic = "orders" }]"#;
+    let mut deleted = None;
+    let mut stale_acks = 0;
+    let judged = judged_through(text, on_kafka, &mut |traffic, show| match traffic {
+        Traffic::Asked(id, Request::Produce(body)) => {
+            let mut body = body.clone();
+            let (partition, _) = &mut body.partitions[0];
+            *partition = *deleted.get_or_insert(*partition);
+            show(Traffic::Asked(id, &Request::Produce(body)));
+        }
+        Traffic::Returned(id, Response::Produce(body)) if Some(body.partitions[0].partition) != deleted => {
+            let mut body = body.clone();
+            let result = &mut body.partitions[0];
+            result.partition = deleted.unwrap();
+            result.base_offset = result.base_offset.map(|offset| offset.plus(offset_error));
+            stale_acks += u32::from(result.error.is_ok());
+            show(Traffic::Returned(id, &Response::Produce(body)));
+        }
+        _ => show(traffic),
+    });
+    assert!(stale_acks > 0);
+    judged.findings
+}
+
+#[test]
+fn a_batch_for_a_deleted_topic_may_be_stored_in_the_recreated_one() {
+    let findings = findings_with_stale_topic_id(0);
+    assert!(findings.is_clean(), "{findings:#?}");
+}
+
+#[test]
+fn an_ack_from_a_recreated_topic_must_have_the_right_offset() {
+    let findings = findings_with_stale_topic_id(1);
+    assert!(findings.violations(Check::FalseAckOffset) > 0, "{findings:#?}");
 }

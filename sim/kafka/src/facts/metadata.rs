@@ -39,6 +39,8 @@ pub(super) struct Metadata {
     controller: Option<NodeId>,
     topic_defaults: TopicConfig,
     topics: BTreeMap<String, (TopicId, TopicSettings)>,
+    /// The names of deleted topics.
+    deleted: BTreeMap<TopicId, String>,
     partitions: BTreeMap<TopicPartition, (PartitionChanged, Reassignment)>,
     broker_configs: BTreeMap<Option<NodeId>, Properties>,
     group_configs: BTreeMap<GroupId, Properties>,
@@ -53,6 +55,7 @@ impl Metadata {
             controller: None,
             topic_defaults,
             topics: BTreeMap::new(),
+            deleted: BTreeMap::new(),
             partitions: BTreeMap::new(),
             broker_configs: BTreeMap::new(),
             group_configs: BTreeMap::new(),
@@ -62,6 +65,12 @@ impl Metadata {
 
     pub fn topic(&self, name: &str) -> Option<TopicId> {
         Some(self.topics.get(name)?.0)
+    }
+
+    /// The partition that has taken the name of this one, if its topic was deleted and created again.
+    pub fn successor(&self, id: TopicPartition) -> Option<TopicPartition> {
+        let topic = self.topic(self.deleted.get(&id.topic)?)?;
+        Some(TopicPartition::new(topic, id.partition.0))
     }
 
     pub fn forget_log(&mut self, node: NodeId) {
@@ -189,7 +198,8 @@ impl Metadata {
             }
             REMOVE_TOPIC => {
                 let topic = fields.topic_id()?;
-                self.topics.retain(|_, (id, _)| *id != topic);
+                let removed = self.topics.extract_if(.., |_, (id, _)| *id == topic);
+                self.deleted.extend(removed.map(|(name, _)| (topic, name)));
                 self.emit(Event::TopicDeleted(trace::TopicDeleted { offset, topic }))
             }
             CLEAR_ELR => {

@@ -189,7 +189,9 @@ impl Facts {
             (Request::Produce(request), Response::Produce(response)) => {
                 for (id, batch) in &request.partitions {
                     let result = response.partitions.iter().find(|result| result.partition == *id);
-                    if let Some((partition, result)) = self.partitions.get_mut(id).zip(result) {
+                    // Before version 13, Produce has no topic ids, and so can succeed in a recreated topic.
+                    let id = self.metadata.successor(*id).unwrap_or(*id);
+                    if let Some((partition, result)) = self.partitions.get_mut(&id).zip(result) {
                         partition.produced(node, request.acks, batch, result, out);
                     }
                 }

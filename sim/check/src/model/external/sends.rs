@@ -41,6 +41,7 @@ pub(crate) struct Sends {
 pub(crate) struct SentBatch {
     pub first: Uid,
     pub count: u32,
+    /// The partition that it was sent to, or the recreated one in which a leader has appended it.
     pub partition: TopicPartition,
     /// The connection of its first attempt.
     pub link: Link,
@@ -60,8 +61,16 @@ struct Attempt {
     id: RequestId,
     acks: Acks,
     is_received: bool,
-    /// Each by its index in [`Sends::batches`].
-    batches: Vec<(usize, RecordBatch)>,
+    batches: Vec<AttemptedBatch>,
+}
+
+#[derive(Clone)]
+struct AttemptedBatch {
+    /// Its index in [`Sends::batches`].
+    index: usize,
+    /// The partition in the request, and so in the response.
+    partition: TopicPartition,
+    records: RecordBatch,
 }
 
 impl SentBatch {
@@ -153,7 +162,11 @@ impl Model {
                     pipeline.output_sent(&self.external.registry, topic.unwrap_or_default(), uid, record);
                 }
             }
-            attempt.batches.push((index, batch.clone()));
+            attempt.batches.push(AttemptedBatch {
+                index,
+                partition: *partition,
+                records: batch.clone(),
+            });
             if request.acks == Acks::None {
                 sends.acknowledge(scene, index, None, Acks::None, out);
             }
@@ -192,11 +205,14 @@ impl Model {
             let pipelines = self.external.pipelines.iter_mut();
             return pipelines.for_each(|pipeline| pipeline.ended(span, marker.committed));
         }
-        let Some(first) = self
-            .external
-            .sends
-            .appended(scene.node, fact, self.contract.has_real_brokers)
-        else {
+        let is_real = self.contract.has_real_brokers;
+        // Before version 13, Produce has no topic ids. Kafka then appends a deleted topic's batch to the recreated one.
+        let targets = if is_real {
+            self.namesakes(fact.partition).collect()
+        } else {
+            vec![fact.partition]
+        };
+        let Some(first) = self.external.sends.appended(scene.node, fact, &targets, is_real) else {
             return;
         };
         let index = self.place(fact.partition);
@@ -319,12 +335,12 @@ impl Sends {
     }
 
     /// An attempt ended without an acknowledgement. An idempotent batch stays open, since a retry may still get one.
-    fn fail(&mut self, scene: &Scene<'_>, (index, sent): &(usize, RecordBatch), error: ErrorCode, out: &mut Output) {
-        let batch = &mut self.batches[*index];
+    fn fail(&mut self, scene: &Scene<'_>, sent: &AttemptedBatch, error: ErrorCode, out: &mut Output) {
+        let batch = &mut self.batches[sent.index];
         let Some(last_error) = &mut batch.open else { return };
         *last_error = error;
         batch.unrefused -= u32::from(is_refusal(error));
-        for (record, uid) in records(sent).iter().zip(batch.uids()) {
+        for (record, uid) in records(&sent.records).iter().zip(batch.uids()) {
             self.in_doubt.insert(digest(batch.partition, record), uid);
         }
         if batch.producer.is_none() {
@@ -349,27 +365,26 @@ impl Sends {
         }
     }
 
-    /// The first uid of a batch that `leader` has appended. A broker serves one request of a connection at a time,
-    /// but a real node's append may be seen before its response to the previous request.
-    fn appended(&mut self, leader: NodeId, fact: &Appended, is_real: bool) -> Option<Uid> {
+    /// The first uid of a batch that was sent to one of `targets`, and that `leader` has appended. A broker serves one
+    /// request of a connection at a time, but a real node's append may be seen before its response to the previous one.
+    fn appended(&mut self, leader: NodeId, fact: &Appended, targets: &[TopicPartition], is_real: bool) -> Option<Uid> {
+        let batch = &fact.batch;
+        let header = |batch: &RecordBatch| (batch.producer_id(), batch.base_sequence(), batch.count());
         let mut rewritten = None;
         for (_, attempts) in self.unserved.values_mut().filter(|(server, _)| *server == leader) {
             for attempt in attempts.iter_mut().take_while(|attempt| attempt.is_received) {
-                let found = attempt.batches.iter().position(|(index, sent)| {
-                    let (known, batch) = (&self.batches[*index], &fact.batch);
-                    (known.partition, sent.producer_id(), sent.base_sequence(), sent.count())
-                        == (
-                            fact.partition,
-                            batch.producer_id(),
-                            batch.base_sequence(),
-                            batch.count(),
-                        )
+                let found = attempt.batches.iter().position(|attempted| {
+                    let known = &self.batches[attempted.index];
+                    let sent = &attempted.records;
+                    targets.contains(&attempted.partition)
+                        && header(sent) == header(batch)
                         && (sent.crc() == batch.crc()
                             || known.content == *rewritten.get_or_insert_with(|| content(&records(batch))))
                 });
                 if let Some(found) = found {
-                    let (index, _) = attempt.batches.swap_remove(found);
+                    let index = attempt.batches.swap_remove(found).index;
                     attempts.retain(|attempt| attempt.acks != Acks::None || !attempt.batches.is_empty());
+                    self.redirect(index, fact.partition);
                     return Some(self.batches[index].first);
                 }
                 if attempt.acks != Acks::None && !is_real {
@@ -378,6 +393,17 @@ impl Sends {
             }
         }
         None
+    }
+
+    /// Notes the partition in which a batch was appended, where a retry then counts as the same batch.
+    fn redirect(&mut self, index: usize, partition: TopicPartition) {
+        let batch = &mut self.batches[index];
+        batch.partition = partition;
+        if let Some(producer) = batch.producer {
+            let (epoch, sequence) = batch.sequence;
+            self.sequenced
+                .insert((partition, producer, epoch, sequence, batch.content), index);
+        }
     }
 
     pub(super) fn returned(
@@ -392,10 +418,13 @@ impl Sends {
         let attempt = awaited.and_then(|all| all.remove(all.iter().position(|attempt| attempt.id == id)?));
         let Some(attempt) = attempt else { return };
         for batch in &attempt.batches {
-            let partition = self.batches[batch.0].partition;
-            match body.partitions.iter().find(|result| result.partition == partition) {
+            match body
+                .partitions
+                .iter()
+                .find(|result| result.partition == batch.partition)
+            {
                 Some(result) if result.error.is_ok() => {
-                    self.acknowledge(scene, batch.0, result.base_offset, attempt.acks, out)
+                    self.acknowledge(scene, batch.index, result.base_offset, attempt.acks, out)
                 }
                 result => self.fail(
                     scene,
@@ -423,7 +452,7 @@ impl Sends {
             return;
         };
         attempts.truncate(1);
-        let is_transactional = |attempt: &Attempt| attempt.batches.iter().any(|(_, batch)| batch.is_transactional());
+        let is_transactional = |attempt: &Attempt| attempt.batches.iter().any(|batch| batch.records.is_transactional());
         if attempts
             .iter()
             .any(|attempt| attempt.is_received && is_transactional(attempt))

@@ -103,21 +103,28 @@ pub(in crate::tests) fn judged(text: &str) -> Judged {
 }
 
 pub(in crate::tests) fn judged_with(text: &str, alter: fn(&mut crate::Contract)) -> Judged {
+    judged_through(text, alter, &mut |traffic, show| show(traffic))
+}
+
+/// Takes a client's traffic, and passes what the checks are to see to its second argument.
+type Relay<'a> = &'a mut dyn FnMut(Traffic<'_>, &mut dyn FnMut(Traffic<'_>));
+
+pub(in crate::tests) fn judged_through(text: &str, alter: fn(&mut crate::Contract), relay: Relay<'_>) -> Judged {
     let scenario = parse("wire", "wire.toml", text).expect("it is valid").scenario;
     let mut contract = crate::Contract::of(&scenario, &world::names(&scenario));
     alter(&mut contract);
     // That rule reads the traffic between brokers.
     let checks = Checks::of(&contract).with_rules(|rule| rule.name != "share_state");
-    let (report, mut wire) = run(&scenario, 0, Wire(checks));
+    let (report, mut wire) = run(&scenario, 0, Wire(checks, relay));
     wire.0.close_wire();
     wire.pass_on_derived();
     judge(wire.0, &report)
 }
 
 /// Shows the checks the facts of servers and the traffic of clients.
-struct Wire(Checks);
+struct Wire<'a>(Checks, Relay<'a>);
 
-impl Wire {
+impl Wire<'_> {
     fn pass_on_derived(&mut self) {
         for derived in self.0.take_derived() {
             match derived {
@@ -128,7 +135,7 @@ impl Wire {
     }
 }
 
-impl Observer for Wire {
+impl Observer for Wire<'_> {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         if node.0 < FIRST_CLIENT {
             self.0.server_fact(at, node, event);
@@ -144,7 +151,7 @@ impl Observer for Wire {
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         if link.client.0 >= FIRST_CLIENT {
-            self.0.client_traffic(at, link, traffic);
+            (self.1)(traffic, &mut |traffic| self.0.client_traffic(at, link, traffic));
             self.pass_on_derived();
         }
     }
