@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from harness import HERE, INSTALLED, ROOT, TRIAL
 OUT = INSTALLED / "confirm"
 SCENARIOS = ROOT / "scenarios"
 VERSIONS = ["4.1.2", "4.4.0"]
+MAX_REFUSED = 200
 SETTINGS = {
     "acks": (SCENARIOS / "tour/02-crash-acks-1.toml", SCENARIOS / "tour/01-crash-acks-all.toml"),
     "idempotence": (SCENARIOS / "tour/09-retries-duplicate.toml", SCENARIOS / "tour/10-retries-idempotent.toml"),
@@ -103,15 +105,26 @@ def confirm_known(name: str, versions: list[str]) -> bool:
             f"({failure.cpu:.0f} CPU s) {checks(shown)}; the cure exits with {cure.code} {checks(last_trial(cure))}",
             flush=True,
         )
-        is_as_expected &= shown["confirmed"] and cure.code == 0
+        if not shown["confirmed"] or cure.code != 0:
+            print(cure.log if shown["confirmed"] else failure.log, flush=True)
+            is_as_expected = False
     return is_as_expected
+
+
+def release_of(scenario: Path) -> str:
+    """The release of Kafka that a scenario follows. One that draws its version gets the older."""
+    keys = tomllib.loads(scenario.read_text())
+    version = keys.get("cluster", {}).get("version")
+    if version is None and "include" in keys:
+        return release_of(scenario.parent / keys["include"])
+    return next((release for release in VERSIONS if release.startswith(f"{version}.")), VERSIONS[0])
 
 
 def compare(swarm: Path, seed: int, version: str) -> bool | None:
     """Returns whether the outcomes agree, or None if the trial cannot run on Kafka."""
     folder = OUT / "drawn" / f"{swarm.stem}-{seed}"
     run = confirm(folder / "kafka", swarm, version, f"--seed={seed}")
-    if "cannot run on real Kafka" in run.log:
+    if "cannot run on real Kafka" in run.log or "share groups need Kafka" in run.log:
         return None
     kafka = last_trial(run)
     # The kept file has the drawn faults, and makes the model's trial be judged from the wire too.
@@ -128,12 +141,17 @@ def compare(swarm: Path, seed: int, version: str) -> bool | None:
     return agrees
 
 
-def compare_drawn(count: int, seed: int, version: str) -> bool:
+def compare_drawn(count: int, seed: int, version: str | None, pattern: str) -> bool:
     generator = random.Random(seed)
-    swarms = sorted(SCENARIOS.glob("swarm/short-*.toml"))
+    swarms = sorted(SCENARIOS.glob(f"swarm/{pattern}.toml"))
+    if not swarms:
+        sys.exit(f"no file in scenarios/swarm matches {pattern}.toml")
     results: list[bool | None] = []
     while len(results) - results.count(None) < count:
-        results.append(compare(generator.choice(swarms), generator.randrange(1_000_000), version))
+        if results[-MAX_REFUSED:].count(None) == MAX_REFUSED:
+            sys.exit(f"{MAX_REFUSED} draws in a row cannot run on Kafka; choose other swarms")
+        swarm = generator.choice(swarms)
+        results.append(compare(swarm, generator.randrange(1_000_000), version or release_of(swarm)))
     print(f"{results.count(True)} of {count} agree; {results.count(None)} other draws cannot run on Kafka")
     return False not in results
 
@@ -147,10 +165,11 @@ def main() -> None:
     drawn = commands.add_parser("drawn")
     drawn.add_argument("--count", type=int, default=30)
     drawn.add_argument("--seed", type=int, default=0)
-    drawn.add_argument("--kafka", choices=VERSIONS, default=VERSIONS[0])
+    drawn.add_argument("--kafka", choices=VERSIONS, help="default: the release that each swarm follows")
+    drawn.add_argument("--swarms", default="short-*", help="a pattern for their names (default: %(default)s)")
     args = parser.parse_args()
     if args.command == "drawn":
-        sys.exit(not compare_drawn(args.count, args.seed, args.kafka))
+        sys.exit(not compare_drawn(args.count, args.seed, args.kafka, args.swarms))
     versions = [args.kafka] if args.kafka else VERSIONS
     results = [confirm_known(name, versions) for name in args.names or [*SETTINGS, *BUGS]]
     sys.exit(not all(results))
