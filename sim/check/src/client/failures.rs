@@ -191,7 +191,8 @@ impl Rule for FailedSends {
             // Transactional producers that were fenced, or that reuse sequence numbers, have a rule of their own.
             let is_judged_elsewhere =
                 model.transactions.fenced.contains(node) || model.refused_transactions().any(|of| of.node == *node);
-            let Some(bad) = counts.bad.filter(|bad| !is_judged_elsewhere && !is_few_aborts(*bad)) else {
+            let is_transient = |bad| is_few_aborts(bad) || is_first_after_recreation(model, *node, bad);
+            let Some(bad) = counts.bad.filter(|bad| !is_judged_elsewhere && !is_transient(*bad)) else {
                 continue;
             };
             let (name, count) = (nodes.named(*node), counts.failed + counts.unknown);
@@ -228,4 +229,25 @@ impl Rule for FailedSends {
             );
         }
     }
+}
+
+/// Whether the sends were out of sequence in their producer's first transaction since their topic was recreated.
+///
+/// The previous transaction's marker goes to the new log, whose leader then expects sequence number 0. The producer
+/// recovers by aborting and bumping its epoch, so a second transaction must not fail in that way.
+fn is_first_after_recreation(model: &Model, node: NodeId, bad: Bad) -> bool {
+    let Some(topic) = bad.topic.filter(|_| bad.error == ErrorCode::OutOfOrderSequenceNumber) else {
+        return false;
+    };
+    let recreated = model
+        .partitions_of(&model.sends.topic_at(topic).0)
+        .filter(|partition| model.predecessors(partition).next().is_some())
+        .filter_map(|partition| partition.created)
+        .max();
+    recreated.is_some_and(|recreated| {
+        let since = model.transactions.begun.values().filter(|transaction| {
+            transaction.node == node && !transaction.sends.is_empty() && transaction.begun.time >= recreated
+        });
+        since.count() == 1
+    })
 }

@@ -9,6 +9,7 @@ use super::altered::{Altered, findings_of_seed};
 use super::groups::{AFTER, ONE};
 use super::omissions::assert_found;
 use super::script::judge;
+use crate::history::What;
 use crate::verdict::Check;
 
 #[test]
@@ -397,4 +398,45 @@ faults = [{ at = "2s", for = "18s", power_loss = "broker 1" }]"#;
         config.socket_connection_setup_timeout_max_ms = 5_000;
     });
     assert_found(scenario, &[(overdue, "gave up on a batch without a cause")]);
+}
+
+/// A transaction's marker goes to a recreated topic, and the worker stops after one more transaction.
+const MARKER_IN_RECREATED_TOPIC: &str = r#"duration = "8s"
+cluster = { config = { "transaction.version" = 1, "transaction.state.log.num.partitions" = 1, "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 0 } }
+topics = [{ name = "orders" }, { name = "receipts" }]
+producers = [{ name = "shop", topic = "orders", rate = 20 }]
+workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "receipts", commit = "transaction", transactions = { duration = "1s" }, stop = "8500ms" }]
+faults = [
+  { at = "4s", for = "4s", hold = { from = "client billing/1", to = "all", api = "EndTxn" } },
+  { at = "7s", for = "100ms", delete_topic = "receipts" },
+]"#;
+
+fn fail_sends_with(what: &mut What, error: ErrorCode) {
+    if let What::SendFailed(failed) = what {
+        failed.error = error;
+    }
+}
+
+#[test]
+fn the_first_transaction_in_a_recreated_topic_may_be_out_of_sequence() {
+    let other_error = Altered::Entries(|what| fail_sends_with(what, ErrorCode::InvalidRecord));
+    assert_found(
+        MARKER_IN_RECREATED_TOPIC,
+        &[(other_error, "no send of a producer succeeds")],
+    );
+}
+
+#[test]
+fn a_later_transaction_in_a_recreated_topic_must_be_in_sequence() {
+    let scenario = MARKER_IN_RECREATED_TOPIC.replace(
+        r#"{ at = "7s","#,
+        r#"{ at = "7s", alter_config = { topic = "receipts", config = { "cleanup.policy" = "compact" } } }, { at = "2500ms","#,
+    );
+    let out_of_sequence = Altered::Entries(|what| fail_sends_with(what, ErrorCode::OutOfOrderSequenceNumber));
+    let findings = findings_of_seed(&scenario, 0, out_of_sequence);
+    let mut signatures = findings.kept().iter().map(|finding| finding.signature());
+    assert!(
+        signatures.any(|signature| signature.contains("succeeds (OUT_OF_ORDER")),
+        "{findings:#?}"
+    );
 }
