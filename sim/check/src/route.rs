@@ -235,7 +235,7 @@ impl Checks {
                     .clients
                     .fail(at, node, failure, has_own_instance, model.groups.reason_to_fence(node));
             }
-            What::CommitInvoked(commit) => model.commit_invoked(at, &commit.group, &commit.offsets),
+            What::CommitInvoked(commit) => model.commit_invoked(at, node, &commit.group, &commit.offsets),
             What::CommitEnded(commit) => {
                 let group = model.groups.index(&commit.group);
                 rules.commit_ended(scene, model, &model.groups.list()[group], commit);

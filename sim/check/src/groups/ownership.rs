@@ -239,11 +239,12 @@ impl Ownership {
             && let Some(owner) = owners.filter(|owner| !group.members.was_removed(&owner.member)).last()
         {
             // A member commits what it revokes, and that may arrive after the next owner has started.
-            let requests = model
-                .namesakes(partition)
-                .filter_map(|named| group.offsets.requested_at(named, fact.offset));
-            let since = requests
-                .max()
+            let by_committer = |named| group.offsets.requested_by(committer, named, fact.offset);
+            let requested = model.namesakes(partition).filter_map(by_committer).max();
+            // In a transaction, the member's producer asks for the commit, and that is another client.
+            let by_anyone = |named| group.offsets.requested_at(named, fact.offset);
+            let since = requested
+                .or_else(|| model.namesakes(partition).filter_map(by_anyone).max())
                 .map_or(owner.since, |requested| requested.min(owner.since));
             let has_kept = |node| is_kept_by_name(model, partition, Harm::KeptByName.since(since.time).node(node));
             let mut namesakes = model.namesakes(partition).skip(1);

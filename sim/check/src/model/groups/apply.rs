@@ -266,12 +266,18 @@ impl Model {
         }
     }
 
-    pub(crate) fn commit_invoked(&mut self, at: At, group: &GroupId, offsets: &[(TopicPartition, Offset)]) {
+    pub(crate) fn commit_invoked(
+        &mut self,
+        at: At,
+        node: NodeId,
+        group: &GroupId,
+        offsets: &[(TopicPartition, Offset)],
+    ) {
         let index = self.groups.index(group);
         for &(partition, offset) in offsets {
             let log = self.place_of(partition).map(|log| &self.partitions[log]);
             let group = &mut self.groups.list[index];
-            group.offsets.requested(at, partition, offset);
+            group.offsets.requested(at, node, partition, offset);
             if let Some(progress) = group
                 .work
                 .partitions

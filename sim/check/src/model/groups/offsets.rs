@@ -41,8 +41,8 @@ pub(crate) struct OffsetCommit {
 
 #[derive(Default)]
 struct Requests {
-    /// When each offset was last requested.
-    offsets: BTreeMap<Offset, At>,
+    /// When each offset was last requested by each client.
+    offsets: BTreeMap<(Offset, NodeId), At>,
     /// Requests up to this offset may have been dropped.
     dropped: Option<Offset>,
     /// The offsets that were requested in the step of a failure.
@@ -92,7 +92,14 @@ impl Offsets {
 
     /// When a consumer last asked to commit this offset.
     pub fn requested_at(&self, partition: TopicPartition, offset: Offset) -> Option<At> {
-        self.requests.get(&partition)?.offsets.get(&offset).copied()
+        let any_client = (offset, NodeId(0))..=(offset, NodeId(u32::MAX));
+        let requests = self.requests.get(&partition)?.offsets.range(any_client);
+        requests.map(|(_, at)| *at).max()
+    }
+
+    /// When the client on `node` last asked to commit this offset.
+    pub fn requested_by(&self, node: NodeId, partition: TopicPartition, offset: Offset) -> Option<At> {
+        self.requests.get(&partition)?.offsets.get(&(offset, node)).copied()
     }
 
     /// Whether the commit of one of these offsets was requested at once after a failed one.
@@ -104,7 +111,8 @@ impl Offsets {
     /// Whether a consumer may have asked to commit this offset.
     pub fn may_be_requested(&self, partition: TopicPartition, offset: Offset) -> bool {
         let requests = self.requests.get(&partition);
-        requests.is_some_and(|requests| requests.offsets.contains_key(&offset) || Some(offset) <= requests.dropped)
+        requests.is_some_and(|requests| Some(offset) <= requests.dropped)
+            || self.requested_at(partition, offset).is_some()
     }
 
     /// The commits of a partition up to `until` as witness lines, newest first.
@@ -130,16 +138,16 @@ impl Offsets {
         commits.push(commit);
     }
 
-    pub(super) fn requested(&mut self, at: At, partition: TopicPartition, offset: Offset) {
+    pub(super) fn requested(&mut self, at: At, node: NodeId, partition: TopicPartition, offset: Offset) {
         let requests = self.requests.entry(partition).or_default();
-        requests.offsets.insert(offset, at);
+        requests.offsets.insert((offset, node), at);
         requests
             .retried
             .extend((self.failed_in == Some(at.step)).then_some(offset));
         if requests.offsets.len() > KEPT {
             requests.dropped = requests
                 .dropped
-                .max(requests.offsets.pop_first().map(|(offset, _)| offset));
+                .max(requests.offsets.pop_first().map(|((offset, _), _)| offset));
         }
     }
 }

@@ -183,7 +183,7 @@ impl Model {
                     };
                     transaction.offsets.extend(offsets.iter().map(sent));
                 }
-                self.commit_invoked(at, id, offsets);
+                self.commit_invoked(at, node, id, offsets);
             }
             TransactionStep::EndInvoked(number, decision) => {
                 if let Some(transaction) = all.begun.get_mut(&number) {

@@ -241,6 +241,14 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::StaleOwnerCommit)
         .unless("w1 asks n 1; w1 gives n", "w1 gives n; w1 asks n 1"),
+        // The same, although the new owner has asked to commit that offset since.
+        group(
+            AFTER,
+            "delete; recreate; w1 owns n; w1 gives 0; w1 asks n 1; w1 gives n; member w2 2 n; w2 owns n
+            w2 asks n 1; w1 taken n 1 1",
+        )
+        .allows(Clause::RecreatedTopic, Check::StaleOwnerCommit)
+        .unless("w1 asks n 1; w1 gives n", "w1 gives n; w1 asks n 1"),
         // The new owner also passed over a record that the old position does not cover.
         group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
             .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
