@@ -239,15 +239,27 @@ fn is_first_after_recreation(model: &Model, node: NodeId, bad: Bad) -> bool {
     let Some(topic) = bad.topic.filter(|_| bad.error == ErrorCode::OutOfOrderSequenceNumber) else {
         return false;
     };
-    let recreated = model
-        .partitions_of(&model.sends.topic_at(topic).0)
-        .filter(|partition| model.predecessors(partition).next().is_some())
+    let partitions = || model.partitions_of(&model.sends.topic_at(topic).0);
+    let recreated = partitions()
+        .filter(|partition| partition.id.partition.0 == 0 && model.predecessors(partition).next().is_some())
         .filter_map(|partition| partition.created)
         .max();
-    recreated.is_some_and(|recreated| {
-        let since = model.transactions.begun.values().filter(|transaction| {
-            transaction.node == node && !transaction.sends.is_empty() && transaction.begun.time >= recreated
-        });
-        since.count() == 1
+    let Some(recreated) = recreated else {
+        return false;
+    };
+    let mut transactions = model.transactions.begun.values().filter(|transaction| {
+        transaction.node == node && !transaction.sends.is_empty() && transaction.begun.time >= recreated
+    });
+    let (Some(transaction), None) = (transactions.next(), transactions.next()) else {
+        return false;
+    };
+    partitions().filter(|log| log.created >= Some(recreated)).any(|log| {
+        let markers = log
+            .ledger
+            .transactions
+            .markers(transaction.producer.0, log.ledger.end());
+        markers
+            .first()
+            .is_some_and(|marker| log.appended_at(marker.offset) < bad.last)
     })
 }

@@ -426,9 +426,9 @@ fn the_first_transaction_in_a_recreated_topic_may_be_out_of_sequence() {
     );
 }
 
-#[test]
-fn a_later_transaction_in_a_recreated_topic_must_be_in_sequence() {
-    let scenario = MARKER_IN_RECREATED_TOPIC.replace(
+/// Asserts that OUT_OF_ORDER_SEQUENCE_NUMBER is a finding if the topic is recreated early, and refuses sends from 7 s.
+fn assert_out_of_sequence_is_found(scenario: &str) {
+    let scenario = scenario.replace(
         r#"{ at = "7s","#,
         r#"{ at = "7s", alter_config = { topic = "receipts", config = { "cleanup.policy" = "compact" } } }, { at = "2500ms","#,
     );
@@ -439,4 +439,21 @@ fn a_later_transaction_in_a_recreated_topic_must_be_in_sequence() {
         signatures.any(|signature| signature.contains("succeeds (OUT_OF_ORDER")),
         "{findings:#?}"
     );
+}
+
+#[test]
+fn a_later_transaction_in_a_recreated_topic_must_be_in_sequence() {
+    assert_out_of_sequence_is_found(MARKER_IN_RECREATED_TOPIC);
+}
+
+#[test]
+fn added_partitions_do_not_count_as_a_recreation() {
+    let added = r#"faults = [{ at = "6s", create_partitions = { topic = "receipts", partitions = 2 } },"#;
+    assert_out_of_sequence_is_found(&MARKER_IN_RECREATED_TOPIC.replace("faults = [", added));
+}
+
+#[test]
+fn a_producer_without_a_marker_in_a_recreated_topic_must_be_in_sequence() {
+    let scenario = MARKER_IN_RECREATED_TOPIC.replace(r#"stop = "8500ms""#, r#"start = "7100ms", stop = "8s""#);
+    assert_out_of_sequence_is_found(&scenario);
 }
