@@ -91,3 +91,41 @@ fn an_ack_from_a_recreated_topic_must_have_the_right_offset() {
     let findings = findings_with_stale_topic_id(1);
     assert!(findings.violations(Check::FalseAckOffset) > 0, "{findings:#?}");
 }
+
+#[test]
+fn a_retry_with_the_id_of_the_recreated_topic_is_the_same_batch() {
+    let text = r#"duration = "9s"
+evidence = "wire"
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 10, config = { "request.timeout.ms" = 1000, "max.in.flight.requests.per.connection" = 1 } }]
+faults = [
+  { at = "3s", for = "100ms", delete_topic = "orders" },
+  { at = "6s", for = "500ms", drop = { from = "all", to = "client shop/1", api = "Produce", response = true } },
+]"#;
+    // The producer seems to learn the new id only when it retries a batch that the recreated topic has stored.
+    let mut deleted = None;
+    let mut last_batch = None;
+    let mut is_answered = true;
+    let mut has_retried = false;
+    let judged = judged_through(text, on_kafka, &mut |traffic, show| match traffic {
+        Traffic::Asked(id, Request::Produce(body)) if !has_retried => {
+            let mut body = body.clone();
+            let (partition, batch) = &mut body.partitions[0];
+            has_retried = last_batch.replace(batch.crc()) == Some(batch.crc()) && !is_answered;
+            is_answered = false;
+            if !has_retried {
+                *partition = *deleted.get_or_insert(*partition);
+            }
+            show(Traffic::Asked(id, &Request::Produce(body)));
+        }
+        Traffic::Returned(id, Response::Produce(body)) if !has_retried => {
+            let mut body = body.clone();
+            body.partitions[0].partition = deleted.unwrap();
+            is_answered = true;
+            show(Traffic::Returned(id, &Response::Produce(body)));
+        }
+        _ => show(traffic),
+    });
+    assert!(has_retried);
+    assert!(judged.findings.is_clean(), "{:#?}", judged.findings);
+}

@@ -1,8 +1,11 @@
 //! Segment files are written here as a node writes them. `tests/interop/test_confirm.py` reads a real node's.
 
 use std::fs;
+use std::time::Duration;
 
-use broker_core::protocol::{BatchBuilder, RecordBatch};
+use broker_core::protocol::{
+    Acks, BatchBuilder, ErrorCode, ProducePartitionResponse, ProduceRequest, ProduceResponse, RecordBatch,
+};
 use broker_core::trace::PartitionChanged;
 use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch, Timestamp, TopicId};
 use tempfile::tempdir;
@@ -10,17 +13,17 @@ use tempfile::tempdir;
 use super::segments::{Change, Log};
 use super::*;
 
+fn batch() -> RecordBatch {
+    let mut batch = BatchBuilder::new();
+    batch.push(Timestamp(0), None, Some(b"value"), &[]);
+    batch.build()
+}
+
 /// A batch of one record for each leader epoch, from the offset `base`.
 fn segment(base: i64, epochs: &[i32]) -> Vec<u8> {
-    let batches = (base..).zip(epochs).flat_map(|(offset, epoch)| {
-        let mut batch = BatchBuilder::new();
-        batch.push(Timestamp(0), None, Some(b"value"), &[]);
-        batch
-            .build()
-            .stamped(Offset(offset), LeaderEpoch(*epoch))
-            .bytes()
-            .to_vec()
-    });
+    let batches = (base..)
+        .zip(epochs)
+        .flat_map(|(offset, epoch)| batch().stamped(Offset(offset), LeaderEpoch(*epoch)).bytes().to_vec());
     batches.collect()
 }
 
@@ -97,4 +100,83 @@ fn only_what_every_replica_has_is_committed() {
     assert_eq!(high_watermark_after(1, &[0, 0]), None);
     assert_eq!(high_watermark_after(2, &[0]), Some(Offset(1)));
     assert_eq!(high_watermark_after(2, &[0, 0]), Some(Offset(2)));
+}
+
+/// A metadata log in which node 1 creates `orders` as topic 7, deletes it, and creates it again as topic 8.
+fn log_of_recreation() -> Vec<u8> {
+    const NODE: &[u8] = &[0, 0, 0, 1];
+    let record = |record_type: u8, fields: &[&[u8]]| [&[1, record_type, 0], &fields.concat()[..]].concat();
+    let topic = |id: u128| record(2, &[b"\x07orders", &id.to_be_bytes()]);
+    // The index, the topic, the replicas, the ISR, no reassignment, the leader and both epochs.
+    let partition = |id: u128| {
+        record(
+            3,
+            &[
+                &[0; 4],
+                &id.to_be_bytes(),
+                &[2],
+                NODE,
+                &[2],
+                NODE,
+                &[1, 1],
+                NODE,
+                &[0; 8],
+            ],
+        )
+    };
+    let removal = record(9, &[&7u128.to_be_bytes()]);
+
+    let mut election = BatchBuilder::control();
+    election.push(Timestamp(0), Some(&[0, 0, 0, 2]), Some(&[&[0, 0], NODE].concat()), &[]);
+    let mut changes = BatchBuilder::new();
+    for value in [topic(7), partition(7), removal, topic(8), partition(8)] {
+        changes.push(Timestamp(0), None, Some(&value), &[]);
+    }
+    let bytes =
+        |(offset, batch): (i64, BatchBuilder)| batch.build().stamped(Offset(offset), LeaderEpoch(1)).bytes().to_vec();
+    (0..).zip([election, changes]).flat_map(bytes).collect()
+}
+
+#[test]
+fn an_ack_for_a_deleted_topic_counts_for_the_recreated_one() {
+    let node = NodeId(1);
+    let disk = tempdir().unwrap();
+    let mut facts = Facts::with([node].into_iter(), TopicConfig::default()).unwrap();
+    facts.disk_formatted(node, disk.path()).unwrap();
+    for (name, bytes) in [(METADATA_FOLDER, log_of_recreation()), ("orders-0", segment(0, &[0]))] {
+        let folder = disk.path().join(name);
+        fs::create_dir(&folder).unwrap();
+        write(&folder, 0, &bytes);
+    }
+    facts.read_logs().unwrap();
+
+    let mut acknowledged_topic = |topic| {
+        let partition = TopicPartition::new(TopicId(topic), 0);
+        let request = ProduceRequest {
+            acks: Acks::All,
+            timeout: Duration::ZERO,
+            partitions: vec![(partition, batch())],
+            transaction: None,
+        };
+        let result = ProducePartitionResponse {
+            partition,
+            error: ErrorCode::None,
+            base_offset: Some(Offset(0)),
+            log_append_time: None,
+            log_start_offset: Offset(0),
+            current_leader: None,
+        };
+        let response = ProduceResponse {
+            throttle_time_ms: 0,
+            partitions: vec![result],
+        };
+        facts.response(node, &request.into(), &response.into());
+        facts.take().into_iter().find_map(|(_, event)| match event {
+            Event::ProduceAnswered(ack) => Some(ack.partition.topic),
+            _ => None,
+        })
+    };
+    assert_eq!(acknowledged_topic(7), Some(TopicId(8)));
+    assert_eq!(acknowledged_topic(8), Some(TopicId(8)));
+    assert_eq!(acknowledged_topic(9), None);
 }
