@@ -18,12 +18,17 @@ use crate::settings;
 use crate::verdict::Check;
 
 /// R8: the replicas of a new partition are in as many racks as possible, on a fenced broker only as a last resort, and
-/// never on a broker in controlled shutdown. A client may choose otherwise.
+/// never on a broker in controlled shutdown. Within one rack, the brokers take turns as the leaders of a new topic. A
+/// client may choose otherwise.
 #[derive(Default)]
 pub(crate) struct RackPlacement {
     racks: SortedMap<NodeId, RackId>,
     /// The topics for which some request has named replicas.
     assigned: SortedSet<TopicName>,
+    /// The topics for which some request has asked for more partitions.
+    resized: SortedSet<TopicName>,
+    /// The preferred leaders of the newest topic's partitions.
+    leaders: SortedSet<NodeId>,
     /// The registrations that have asked for a controlled shutdown.
     stopping: SortedSet<(NodeId, BrokerEpoch)>,
     /// The end of the metadata that has been judged. Every node applies it, and again after a restart.
@@ -45,6 +50,7 @@ impl Rule for RackPlacement {
             Request::CreatePartitions(body) if !body.assignments.is_empty() => {
                 _ = self.assigned.insert(body.topic.clone())
             }
+            Request::CreatePartitions(body) => _ = self.resized.insert(body.topic.clone()),
             _ => {}
         }
     }
@@ -72,8 +78,8 @@ impl Rule for RackPlacement {
                 .collect::<SortedSet<_>>()
                 .len()
         };
-        let is_assigned = |topic: &TopicName| model.partitions_of(&topic.0).any(|other| other.id == partition.id);
-        if self.assigned.iter().any(is_assigned) {
+        let is_its_topic = |topic: &TopicName| model.partitions_of(&topic.0).any(|other| other.id == partition.id);
+        if self.assigned.iter().any(is_its_topic) {
             return;
         }
         // A broker in the first ISR was still active: the controller had not acted on its request yet.
@@ -98,10 +104,40 @@ impl Rule for RackPlacement {
             violation!(scene, partition, Check::R8 => "a new partition prefers a fenced broker to an active one",
                 "it was placed on {fenced}, which is fenced, ahead of {active}");
         }
+        if !self.resized.iter().any(is_its_topic)
+            && let Some(leader) = self.repeated_leader(model, created)
+        {
+            let leader = scene.nodes.named(leader);
+            violation!(scene, partition, Check::R8 => "the leaders of a new topic are not spread over brokers",
+                "{leader} got a second partition to lead before every active broker had one");
+        }
     }
 }
 
 impl RackPlacement {
+    fn is_active(&self, broker: NodeId, registration: &Registration) -> bool {
+        !registration.fenced && !self.stopping.contains(&(broker, registration.epoch))
+    }
+
+    /// Notes the preferred leader of a new topic's partition, and returns it if it is not that broker's turn. With
+    /// several racks, Kafka spreads leaders over racks first, so a broker may lead more than its share.
+    fn repeated_leader(&mut self, model: &Model, created: &PartitionChanged) -> Option<NodeId> {
+        if created.partition.partition.0 == 0 {
+            self.leaders = SortedSet::new();
+        }
+        let leader = *created.replicas.first()?;
+        let is_repeated = !self.leaders.insert(leader);
+        let has_one_rack = model
+            .brokers
+            .keys()
+            .all(|broker| self.racks.get(broker) == self.racks.get(&leader));
+        let has_unused_broker = model
+            .brokers
+            .iter()
+            .any(|(broker, registration)| self.is_active(*broker, registration) && !self.leaders.contains(broker));
+        (is_repeated && has_one_rack && has_unused_broker).then_some(leader)
+    }
+
     /// A fenced replica, and an active broker that should have come before it. Kafka's `StripedReplicaPlacer` starts
     /// with an active broker, and uses all active brokers of a rack before its fenced ones.
     fn passed_over(&self, model: &Model, created: &PartitionChanged) -> Option<(NodeId, NodeId)> {
@@ -110,7 +146,7 @@ impl RackPlacement {
                 continue;
             }
             for (broker, registration) in model.brokers.iter() {
-                let is_active = !registration.fenced && !self.stopping.contains(&(*broker, registration.epoch));
+                let is_active = self.is_active(*broker, registration);
                 let is_candidate = index == 0 || self.racks.get(broker) == self.racks.get(replica);
                 if is_active && is_candidate && !created.replicas[..index].contains(broker) {
                     return Some((*replica, *broker));

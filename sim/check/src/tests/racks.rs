@@ -164,3 +164,18 @@ fn a_leader_with_a_selector_redirects() {
         &[(Altered::Scenario("# config", "config"), "did not send a consumer")],
     );
 }
+
+#[test]
+fn brokers_of_one_rack_take_turns_as_leaders_of_a_new_topic() {
+    let text = "duration = '2s'\ntopics = [{ name = 'orders', partitions = 7 }]";
+    let same_order = Altered::Facts(|event| {
+        if let Event::PartitionChanged(fact) = event {
+            fact.replicas.sort();
+        }
+    });
+    assert_found(text, &[(same_order, "not spread over brokers")]);
+
+    // The broker that is alone in its rack leads every second partition.
+    let uneven = format!("cluster = {{ brokers = 4, zones = ['a', 'a', 'a', 'b'] }}\n{text}");
+    assert_found(&uneven, &[]);
+}

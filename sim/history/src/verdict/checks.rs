@@ -117,7 +117,7 @@ checks! {
     StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance to what the whole ISR holds, or records stay uncommitted without a cause";
     R7 = "R7" "premature-isr-expansion", Times: "a replica joined the ISR although it lacked records, had restarted, or was not \
         proposed by the leader";
-    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, an internal topic has too few replicas, or a new partition spans too few racks or prefers a fenced broker";
+    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, an internal topic has too few replicas, or a new partition spans too few racks, prefers a fenced broker or gets its leader out of turn";
     R9 = "R9" "leader-epoch-conflict", Times: "a leader epoch decreased, had two leaders, or increased without a leader change";
     R10 = "R10" "follower-log-diverges", Times: "a follower truncated too little and appended after records that differ from the leader's";
     R11 = "R11" "illegal-truncation", Times: "a replica truncated committed records, or truncated without a response from the leader";
