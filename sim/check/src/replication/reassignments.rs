@@ -1,6 +1,7 @@
 //! Partitions move between brokers without giving up a copy too early, and without leaving one behind (KIP-455).
 
 use broker_core::config::millis;
+use broker_core::trace::Event;
 
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
@@ -17,6 +18,17 @@ pub(crate) struct Reassignments;
 
 impl Rule for Reassignments {
     const EVIDENCE: Tier = Tier::Brokers;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        // Kafka sorts both lists. Admin clients see that order, and removed replicas are elected in it.
+        if let Event::PartitionReassigning(fact) = event
+            && !(fact.reassignment.adding.is_sorted() && fact.reassignment.removing.is_sorted())
+            && let Some(partition) = model.find(fact.partition)
+        {
+            violation!(scene, partition, Check::R16 => "a reassignment lists its replicas out of order",
+                "metadata offset {} has added or removed replicas that are not sorted by id", fact.offset);
+        }
+    }
 
     fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state) = (change.partition, change.state);

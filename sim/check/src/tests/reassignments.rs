@@ -291,3 +291,25 @@ faults = [
     });
     assert_found(scenario, &[(always_assigned, "although one could lead")]);
 }
+
+#[test]
+fn added_and_removed_replicas_are_sorted_by_id() {
+    let scenario = r#"duration = "4s"
+cluster = { brokers = 2, spare_brokers = 2, dedicated_controllers = 1 }
+topics = [{ name = "orders", replication_factor = 2 }]
+faults = [
+  { at = "1s", add_brokers = 2 },
+  { at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [4, 3] }] } },
+]"#;
+    let added = Altered::Facts(|event| {
+        if let Event::PartitionReassigning(fact) = event {
+            fact.reassignment.adding.reverse();
+        }
+    });
+    let removed = Altered::Facts(|event| {
+        if let Event::PartitionReassigning(fact) = event {
+            fact.reassignment.removing.reverse();
+        }
+    });
+    assert_found(scenario, &[(added, "out of order"), (removed, "out of order")]);
+}

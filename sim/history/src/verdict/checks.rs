@@ -204,7 +204,7 @@ checks! {
     CrashLoop = "crash-loop", Times: "a program is restarted and keeps failing at the same record, or at its start, although no fault is active";
     RebalanceStorm = "rebalance-storm", Groups: "members of a group keep leaving and rejoining, although no fault is active and no program restarts";
     R16 = "R16" "wrong-reassignment", Times: "a reassignment completed before its target was in sync, went on \
-        although it was, or dropped a replica without a new leader epoch";
+        although it was, listed its replicas out of order, or dropped a replica without a new leader epoch";
     StrayReplica = "stray-replica", Times: "a broker kept a replica or its files after a reassignment had removed it, or \
         deleted one that is in sync";
     RateAboveLimit = "rate-above-limit", Times: "a broker let a client exceed its quota, or a replica that is out of sync exceed a \
