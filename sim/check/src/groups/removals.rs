@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::{GroupProtocol, millis};
-use broker_core::protocol::{Request, Response};
+use broker_core::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, GroupState, HeartbeatTaken, MemberRemoved, RemovalCause};
 use broker_core::types::{GroupEpoch, MemberId};
@@ -154,6 +154,8 @@ fn despite_running(
 pub(crate) struct MissedRemovals {
     /// For each member that is overdue: when it was told to revoke, and how many heartbeats were accepted since.
     overdue: SortedMap<(usize, MemberId), (SimTime, u32)>,
+    /// For each member whose revocation a new coordinator has loaded: that term, and when a response first showed it.
+    loaded: SortedMap<(usize, MemberId), (u32, SimTime)>,
 }
 
 impl Rule for MissedRemovals {
@@ -181,6 +183,14 @@ impl Rule for MissedRemovals {
             {
                 (&leave.group, Some(&leave.member))
             }
+            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body)) => {
+                if let Some(group) = model.groups.named(&heartbeat.group.0)
+                    && group.members.coordinator == exchange.server
+                {
+                    self.note_loaded_revocation(scene.at.time, group, heartbeat, body);
+                }
+                return;
+            }
             _ => return,
         };
         if let Some((group, member)) = model.groups.named(&id.0).zip(member)
@@ -201,11 +211,44 @@ impl Rule for MissedRemovals {
 }
 
 impl MissedRemovals {
+    /// A coordinator does not trace the members that it loads, so only its responses show whether it has a revocation.
+    fn note_loaded_revocation(
+        &mut self,
+        now: SimTime,
+        group: &Group,
+        request: &ConsumerGroupHeartbeatRequest,
+        response: &ConsumerGroupHeartbeatResponse,
+    ) {
+        let (Some(owned), Some(assigned)) = (&request.owned, &response.assignment) else {
+            return;
+        };
+        let members = &group.members;
+        let is_unrevoked = |partition| owned.contains(partition) && !assigned.contains(partition);
+        if members.traced(&request.member).is_none() && members.last_revoking(&request.member).iter().any(is_unrevoked)
+        {
+            let loaded = self.loaded.entry((group.index, request.member.clone())).or_default();
+            if loaded.0 != members.term {
+                *loaded = (members.term, now);
+            }
+        }
+    }
+
+    /// A time by which the newest coordinator had started a member's rebalance timeout, if that is still running.
+    fn revoking_since(&self, group: &Group, id: &MemberId) -> Option<SimTime> {
+        if let Some(member) = group.members.traced(id) {
+            return (!member.revoking.is_empty()).then_some(member.changed);
+        }
+        let (term, since) = self.loaded.get(&(group.index, id.clone()))?;
+        (*term == group.members.term).then_some(*since)
+    }
+
     fn heartbeat_accepted(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &HeartbeatTaken) {
         /// The coordinator's timer may fire just after a heartbeat that was held up for as long as it was.
         const HEARTBEATS: u32 = 3;
-        let member = group.members.traced(&fact.member);
-        let Some(member) = member.filter(|member| !group.members.is_classic && !member.revoking.is_empty()) else {
+        let Some(told) = self
+            .revoking_since(group, &fact.member)
+            .filter(|_| !group.members.is_classic)
+        else {
             return;
         };
         let workers = model.groups.workers.of_group(&group.id);
@@ -213,7 +256,7 @@ impl MissedRemovals {
             .map(|of| millis(of.consumer.max_poll_interval_ms))
             .max()
             .unwrap_or(Duration::MAX);
-        let waited = scene.nodes.clocks.elapsed(scene.node, member.changed, scene.at.time);
+        let waited = scene.nodes.clocks.elapsed(scene.node, told, scene.at.time);
         // A removal that cannot be written gets the whole timeout again.
         let could_write = group.log(model).is_none_or(|log| {
             let (state, min_isr) = (log.state.as_ref(), log.effective_min_isr());
@@ -224,7 +267,8 @@ impl MissedRemovals {
             return;
         }
         let (since, count) = self.overdue.entry((group.index, fact.member.clone())).or_default();
-        (*since, *count) = (member.changed, if *since == member.changed { *count + 1 } else { 1 });
+        *count = if *since == told { *count + 1 } else { 1 };
+        *since = told;
         if *count == HEARTBEATS {
             let name = group.owners.name(scene.nodes, &fact.member);
             scene.violation(Check::G6, "a member that does not revoke its partitions was not removed", &group.notes, || {

@@ -248,3 +248,16 @@ producers = [{ name = "shop", topic = "orders", rate = 2, record_size = 500, sch
     let one_fetch = Altered::Scenario("bytes\" = 500", "bytes\" = 5000000");
     assert_found(scenario, &[(one_fetch, "a commit was delayed")]);
 }
+
+#[test]
+fn a_new_coordinator_removes_a_member_that_does_not_revoke() {
+    let scenario = r#"duration = "24s"
+cluster = { dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "orders", partitions = 2 }]
+workers = [{ name = "billing", count = 2, stagger = "3s", topics = ["orders"], consumer = { "group.protocol" = "consumer", "max.poll.interval.ms" = 14001, "request.timeout.ms" = 1000 } }]
+faults = [
+  { at = "2s", drop = { from = "all", to = "client billing/1", api = "ConsumerGroupHeartbeat", response = true } },
+  { at = "6s", stop = "the coordinator of billing" },
+]"#;
+    assert_found(scenario, &[(Altered::Scenario("14001", "5000"), "does not revoke")]);
+}

@@ -14,7 +14,7 @@ use crate::history::{At, SimTime};
 pub(crate) struct Members {
     /// The number of the newest coordinator's term.
     pub term: u32,
-    coordinator: NodeId,
+    pub coordinator: NodeId,
     /// What the newest coordinator has traced, if anything.
     pub status: Option<Status>,
     /// The last state, also if an earlier coordinator traced it.
@@ -106,6 +106,11 @@ impl Members {
     pub fn certain(&self) -> impl Iterator<Item = (&MemberId, &Member)> {
         let all = self.all.iter();
         all.filter(|(_, member)| member.term == self.term && member.removed.is_none())
+    }
+
+    /// The partitions that the last coordinator to trace a member told it to revoke.
+    pub fn last_revoking(&self, member: &MemberId) -> &[TopicPartition] {
+        self.all.get(member).map_or(&[], |member| &member.revoking)
     }
 
     pub fn is_static(&self, member: &MemberId) -> bool {
