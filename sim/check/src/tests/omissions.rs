@@ -250,6 +250,18 @@ producers = [{ name = "shop", topic = "orders", rate = 2, record_size = 500, sch
 }
 
 #[test]
+fn the_offsets_of_an_empty_group_expire() {
+    let scenario = r#"duration = "75s"
+cluster = { brokers = 1, config = { "offsets.retention.minutes" = 2, "offsets.retention.check.interval.ms" = 1000, "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 2, stop = "4s" }]
+workers = [{ name = "billing", topics = ["orders"], stop = "6s" }]"#;
+    let shorter = Altered::Scenario("minutes\" = 2", "minutes\" = 1");
+    assert_found(scenario, &[(shorter, "did not expire")]);
+    assert_found(&scenario.replace("minutes\" = 2", "minutes\" = 1"), &[]);
+}
+
+#[test]
 fn a_new_coordinator_removes_a_member_that_does_not_revoke() {
     let scenario = r#"duration = "24s"
 cluster = { dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1 } }

@@ -167,7 +167,7 @@ checks! {
     G3 = "G3" "wrong-commit-fencing", Times: "a commit or heartbeat was accepted from a non-member or rejected from a current \
         member, or a commit for a deleted topic was accepted";
     G4 = "G4" "assigned-before-revoked", Times: "a partition was assigned before its previous owner had revoked it";
-    G5 = "G5" "early-offset-expiration", Times: "a committed offset expired too early, or its coordinator kept it when its topic was deleted";
+    G5 = "G5" "early-offset-expiration", Times: "a committed offset expired too early, or its coordinator kept it beyond its retention or its topic's deletion";
     G6 = "G6" "wrong-member-removal", Times: "a live member was removed from its group, or a silent or late one was kept";
     G7 = "G7" "unfair-assignment", Times: "an assignment breaks its assignor's guarantees: subscribed topics only, complete, balanced and, where promised, sticky";
     L1 = "L1" "no-single-controller", Times: "the cluster has no single active controller after the faults ended, or a replaced controller does not resign";
