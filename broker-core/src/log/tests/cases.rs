@@ -404,10 +404,13 @@ fn bytes_from_before_a_cut_are_not_the_logs() {
 
 #[test]
 fn timestamps_lead_to_batches() {
-    let mut rig = Rig::new(LogConfig {
-        segment_bytes: 150,
-        ..LAZY
-    });
+    // Each batch has its own segment, or all share one.
+    check_lookups_by_timestamp(150);
+    check_lookups_by_timestamp(LAZY.segment_bytes);
+}
+
+fn check_lookups_by_timestamp(segment_bytes: u64) {
+    let mut rig = Rig::new(LogConfig { segment_bytes, ..LAZY });
     for timestamps in [[100, 110], [300, 200], [250, 260], [400, 410]] {
         let mut builder = BatchBuilder::new();
         for timestamp in timestamps {

@@ -499,3 +499,16 @@ fn a_segment_stays_usable_when_a_truncation_ends_the_pass_that_emptied_its_index
     rig.truncate(1);
     assert_eq!(rig.log.log_end_offset(), Offset::ZERO);
 }
+
+#[test]
+fn a_replaced_segment_keeps_its_disk_space_until_its_file_is_deleted() {
+    let mut rig = Rig::new(LogConfig {
+        defers_deletion: true,
+        ..COMPACTED
+    });
+    rig.lead(&keyed("a a"), 0).unwrap();
+    rig.lead(&keyed("b"), 0).unwrap();
+    rig.clean();
+    assert_eq!(rig.offsets(), [1, 2]);
+    assert_eq!(rig.log.take_deleted_files().count(), 1);
+}

@@ -277,7 +277,7 @@ fn a_segment_is_closed_when_it_has_aged() {
     assert_eq!(segments(config, &[0, HOUR + 1]), 2);
     assert_eq!(segments(config, &[0, HOUR + 1, 2 * HOUR + 1, 2 * HOUR + 2]), 3);
     assert_eq!(segments(config, &[2 * HOUR, 0]), 1, "an old record closes nothing");
-    // With jitter not before an hour less the most of it, and not later than after an hour.
+    // Jitter closes a segment early, by at most `segment.jitter.ms`.
     let jitter = HOUR / 3;
     let config = LogConfig {
         segment_jitter_ms: jitter as u64,
@@ -285,7 +285,7 @@ fn a_segment_is_closed_when_it_has_aged() {
     };
     let first = HOUR + 1;
     assert_eq!(segments(config, &[0, first, first + HOUR - jitter]), 2);
-    assert_eq!(segments(config, &[0, first, first + HOUR + 1]), 3);
+    assert_eq!(segments(config, &[0, first, first + HOUR]), 3);
 }
 
 /// Batches of a quarter of `index.interval.bytes`, in segments whose indexes have room for so many bytes.
