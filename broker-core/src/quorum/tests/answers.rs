@@ -5,8 +5,9 @@ use core::time::Duration;
 use super::cluster::Cluster;
 use crate::protocol::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, ErrorCode, FetchMetadata, FetchPartition, FetchPartitionResponse,
-    FetchRequest, FetchingReplica, IsolationLevel, Response, VoteRequest,
+    FetchRequest, FetchResponse, FetchingReplica, IsolationLevel, Response, VoteRequest,
 };
+use crate::trace::QuorumRole;
 use crate::types::{DirectoryId, EpochEndOffset, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, TopicPartition};
 
 /// Voters 1 to 3 whose leader has entries of epoch 1 in 0..4 and of epoch 2 in 4..6, all committed.
@@ -301,13 +302,9 @@ fn epochs_begin_and_end_by_their_leaders_word() {
         preferred_successors: alloc::vec![first, leader],
     };
     for (request, error, role) in [
-        (
-            end(4, follower),
-            ErrorCode::FencedLeaderEpoch,
-            crate::trace::QuorumRole::Follower,
-        ),
+        (end(4, follower), ErrorCode::FencedLeaderEpoch, QuorumRole::Follower),
         // The first successor stands at once.
-        (end(5, follower), ErrorCode::None, crate::trace::QuorumRole::Prospective),
+        (end(5, follower), ErrorCode::None, QuorumRole::Prospective),
     ] {
         let name = alloc::format!("{request:?}");
         let Response::EndQuorumEpoch(response) = cluster.ask(follower, request) else {
@@ -316,5 +313,34 @@ fn epochs_begin_and_end_by_their_leaders_word() {
         assert_eq!((response.error, response.epoch), (error, LeaderEpoch(5)), "{name}");
         cluster.run_for(Duration::from_millis(1));
         assert_eq!(cluster.quorum(follower).role.kind(), role, "{name}");
+    }
+}
+
+#[test]
+fn a_prospective_voter_follows_its_leader_again_after_begin_quorum_epoch() {
+    let (mut cluster, leader, follower) = two_epochs();
+    cluster.isolate(follower);
+    let role = |cluster: &Cluster| cluster.quorum(follower).role.kind();
+    cluster.run_until(10, |cluster| role(cluster) == QuorumRole::Prospective);
+    let epoch = LeaderEpoch(2);
+    cluster.post(follower, BeginQuorumEpochRequest { leader, epoch });
+    assert_eq!(role(&cluster), QuorumRole::Follower);
+}
+
+#[test]
+fn a_follower_appends_no_batch_of_a_later_epoch_than_its_own() {
+    let (mut cluster, leader, follower) = two_epochs();
+    cluster.isolate(follower);
+    let offset = cluster.append(leader).expect("it leads");
+    cluster.run_for(Duration::from_millis(50));
+    let fetched = fetch(&mut cluster, leader, 2, offset.0, 2);
+    for (epoch, end) in [(3, offset), (2, offset.next())] {
+        let mut body = fetched.clone();
+        body.records[0] = body.records[0].stamped(offset, LeaderEpoch(epoch));
+        let response = FetchResponse::of_all([body].into());
+        cluster.with(follower, |quorum, ctx| {
+            quorum.on_fetch_response(ctx, leader, offset, &response)
+        });
+        assert_eq!(cluster.quorum(follower).log.log_end_offset(), end);
     }
 }

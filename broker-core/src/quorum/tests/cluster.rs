@@ -390,7 +390,7 @@ impl Cluster {
         }
     }
 
-    fn with(&mut self, id: NodeId, call: impl FnOnce(&mut Quorum, &mut Context<'_>)) {
+    pub fn with(&mut self, id: NodeId, call: impl FnOnce(&mut Quorum, &mut Context<'_>)) {
         let node = self.nodes.get_mut(&id).expect("a node");
         let running = node.running.as_mut().expect("the node runs");
         let mut ctx = Context::new(Now::at(self.now), &mut running.rng, &mut running.out);
