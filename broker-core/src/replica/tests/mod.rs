@@ -2,6 +2,7 @@
 
 mod limits;
 mod offsets;
+mod removal;
 mod selector;
 mod sessions;
 mod stories;

@@ -477,6 +477,22 @@ fn a_proposal_that_may_have_been_committed_stays_in_the_maximal_isr() {
 }
 
 #[test]
+fn a_rejection_from_an_earlier_leader_epoch_does_not_end_the_current_proposal() {
+    let mut trio = Trio::new(min_isr(1), Quirks::default());
+    for _ in 0..2 {
+        trio.elect(1, &[1, 2], &[1, 2, 3]);
+        trio.pass(3 * FETCH_WAIT);
+    }
+    // Without further fetches of broker 3, the leader cannot propose it again.
+    trio.cut.insert((3, 1));
+    let (from, id, stale) = trio.proposals.remove(0);
+    assert!(stale.partitions[0].leader_epoch < trio.state.leader_epoch);
+    trio.answer_proposal(from, id, ErrorCode::IneligibleReplica);
+    let (_, _, current) = trio.proposals.pop().expect("the current proposal is sent");
+    assert_eq!(current.partitions[0].leader_epoch, trio.state.leader_epoch);
+}
+
+#[test]
 fn a_retry_of_an_idempotent_batch_is_answered_with_the_first_offset() {
     let mut trio = Trio::new(min_isr(1), Quirks::default());
     let batch = batch().with_producer(ProducerId(7), ProducerEpoch(0), Sequence(0));
