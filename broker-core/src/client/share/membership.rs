@@ -178,3 +178,19 @@ impl Membership {
         self.assignment.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_leaves_only_if_its_new_subscription_is_empty() {
+        let mut member = Membership::new("crew".into(), &mut Random::new(1, "member"));
+        member.subscribe(["jobs".into()].into());
+        member.polled(Instant(1));
+        member.subscribe(["mail".into()].into());
+        assert_eq!(member.heartbeat(None).subscribed_topics, Some(["mail".into()].into()));
+        member.subscribe(Vec::new());
+        assert_eq!(member.heartbeat(None).member_epoch, GroupEpoch::NONE);
+    }
+}

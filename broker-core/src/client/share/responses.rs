@@ -167,3 +167,41 @@ fn fails_poll(error: ErrorCode) -> bool {
         ErrorCode::TopicAuthorizationFailed | ErrorCode::InvalidTopic | ErrorCode::CorruptMessage
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::acknowledgements::Acknowledgements;
+    use super::super::session::Pending;
+    use super::*;
+    use crate::config::ConsumerConfig;
+    use crate::random::Random;
+    use crate::types::TopicId;
+
+    #[test]
+    fn a_commit_is_retried_until_its_deadline() {
+        let broker = NodeId(1);
+        let rng = Random::new(1, "consumer");
+        let mut consumer = ShareConsumer::new("crew".into(), ConsumerConfig::default(), [].into(), rng);
+        consumer.sessions.entry(broker).or_default().enqueue(Pending {
+            partition: TopicPartition::new(TopicId(100), 0),
+            acknowledgements: Acknowledgements::default(),
+            sending: Sending::Sync,
+            deadline: Instant(10),
+            failures: 0,
+        });
+        let response = ShareAcknowledgeResponse {
+            error: ErrorCode::CoordinatorNotAvailable,
+            acquisition_lock_timeout_ms: 0,
+            partitions: [].into(),
+        };
+        for (now, result) in [(9, None), (10, Some(ErrorCode::RequestTimedOut))] {
+            consumer
+                .sessions
+                .entry(broker)
+                .or_default()
+                .begin_request(Sending::Sync);
+            consumer.acknowledged(Instant(now), broker, &response);
+            assert_eq!(consumer.commit_result(), result);
+        }
+    }
+}

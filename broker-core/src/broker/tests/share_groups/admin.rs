@@ -157,3 +157,24 @@ fn any_request_is_answered_and_leaves_logs_that_can_be_loaded() {
     bench.fail_over(coordinators[1]);
     assert_eq!(bench.offsets(), before);
 }
+
+#[test]
+fn a_partition_that_its_topic_lacks_gets_no_state() {
+    let mut bench = Bench::new(Quirks::NONE);
+    bench.heartbeat("a", -1, None).unwrap();
+    let unknown = TopicPartition::new(bench.jobs.topic, 7);
+    let alter = AlterShareGroupOffsetsRequest {
+        group: GROUP.into(),
+        partitions: [(unknown, Offset(1))].into(),
+    };
+    assert_eq!(bench.ask(alter).errors(), [ErrorCode::UnknownTopicOrPartition]);
+    let initialize = InitializeShareGroupStateRequest {
+        group: GROUP.into(),
+        partitions: [(unknown, STATE_EPOCH, None)].into(),
+    };
+    let coordinator = bench.share_coordinator();
+    assert_eq!(
+        bench.cluster.ask(coordinator, initialize).errors(),
+        [ErrorCode::UnknownTopicOrPartition]
+    );
+}

@@ -314,3 +314,19 @@ fn a_load_delivers_the_offsets_between_stored_ranges() {
         assert_eq!(bench.fetch("a"), expected);
     }
 }
+
+#[test]
+fn a_full_window_does_not_grow_to_the_end_of_its_last_batch() {
+    let mut bench = Bench::new(&[200]);
+    bench.policy.max_locks = 100;
+    bench.load(0, &[stored(0, 99, RecordState::Available, 1)], Quirks::NONE);
+    assert_eq!(bench.fetch("a"), [(0, 99, 2)]);
+}
+
+#[test]
+fn an_acquisition_does_not_run_to_the_end_of_a_compacted_range() {
+    let mut bench = Bench::new(&[1]);
+    let compacted = RecordBatch::placeholder(Offset(1)..Offset(10_000), LeaderEpoch(0), Timestamp(0));
+    bench.log.push(compacted);
+    assert_eq!(bench.fetch("a"), [(0, 499, 1)]);
+}
