@@ -117,4 +117,13 @@ mod tests {
             assert_eq!(placed.iter().filter(|replicas| replicas.contains(&broker)).count(), 6);
         }
     }
+
+    #[test]
+    fn any_broker_may_get_the_first_partition_of_a_topic() {
+        let mut rng = Random::new(1, "placement");
+        let placed: Vec<_> = (0..100).flat_map(|_| place(&mut rng, racks(&[(2, 2)]), 1, 3)).collect();
+        for replicas in [[0, 1, 5], [0, 1, 6], [1, 0, 5], [1, 0, 6]] {
+            assert!(placed.contains(&replicas.map(NodeId).into()), "{replicas:?}");
+        }
+    }
 }
