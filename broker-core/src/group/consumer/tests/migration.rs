@@ -415,3 +415,17 @@ fn an_upgrade_frees_what_a_cooperative_member_has_yet_to_revoke() {
     assert_eq!(crew.sync_with(&mut old, kept.into()), ErrorCode::None);
     assert_eq!(crew.join("n1", "t").assignment, Some(partitions("t2 t3")));
 }
+
+#[test]
+fn a_classic_member_with_an_id_cannot_join_as_an_unknown_instance() {
+    let mut crew = Crew::new();
+    crew.join("a", "t");
+    for (member, errors) in [(Some("old"), &[ErrorCode::UnknownMemberId][..]), (None, &[])] {
+        let request = JoinGroupRequest {
+            member: member.map(MemberId::from),
+            instance: Some("unknown".into()),
+            ..join_request(&Old::new())
+        };
+        assert_eq!(crew.bench.ask(Request::from(request)).unwrap().errors(), errors);
+    }
+}
