@@ -39,16 +39,11 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
         let text = fs::read(root.join(name)).expect("the file is there");
         write_if_new(&copy.join(name), &planted(name, &text, mutants));
     }
-    let mut cargo = Command::new("cargo");
-    cargo.args(["build", "--profile", profile, "--bin", "trial"]);
+    let mut cargo = cargo(root, copy, "build");
+    cargo.args(["--profile", profile, "--bin", "trial"]);
     // Tests have built the dependencies with the features of the whole workspace.
     cargo.args(is_dev.then_some("--workspace"));
-    // The copy is inside the repository, so cargo would add the flags of both.
-    cargo.env("RUSTFLAGS", "--cfg madsim");
-    // Its files are not executable.
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", "");
-    cargo.args(["--message-format", "short", "--target-dir", "build"]);
-    let cargo = cargo.current_dir(copy).output().expect("cargo is there");
+    let cargo = cargo.output().expect("cargo is there");
     if cargo.status.success() {
         return Ok(output.join("trial"));
     }
@@ -56,6 +51,42 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
     let broken: BTreeSet<String> = messages.lines().filter_map(|line| blamed(line, mutants)).collect();
     assert!(!broken.is_empty(), "the build failed:\n{messages}");
     Err(broken)
+}
+
+/// The unit tests of the core that fail in the built `copy`, with this mutant or without any.
+pub fn failing_tests(root: &Path, copy: &Path, switch: Option<usize>) -> Vec<String> {
+    let output = cargo(root, copy, "test")
+        .args(["--package", "broker-core", "--package", "test-features", "--lib"])
+        .env(
+            "TRIAL_MUTANT",
+            switch.map_or(String::new(), |switch| switch.to_string()),
+        )
+        .env("PROPTEST_MAX_SHRINK_ITERS", "0")
+        .env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1")
+        .output()
+        .expect("cargo is there");
+    let failed: Vec<String> = String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .filter_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"))
+        .map(str::to_owned)
+        .collect();
+    assert!(
+        output.status.success() || !failed.is_empty(),
+        "the unit tests did not run:\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    failed
+}
+
+fn cargo(root: &Path, copy: &Path, subcommand: &str) -> Command {
+    let mut cargo = Command::new("cargo");
+    cargo.args([subcommand, "--message-format", "short", "--target-dir", "build"]);
+    // The copy is inside the repository, so cargo would add the flags of both.
+    cargo.env("RUSTFLAGS", "--cfg madsim");
+    // The copy of the wrapper is not executable.
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", root.join(".cargo/rustc-wrapper"));
+    cargo.current_dir(copy);
+    cargo
 }
 
 /// Starts from the repository's own build. Cargo rebuilds the workspace's crates, because their copies are newer.

@@ -8,11 +8,12 @@ mod draw;
 mod hunt;
 mod score;
 mod sites;
+mod survivors;
 
 use std::path::Path;
 
 use clap::Parser;
-use hunt::Hunter;
+use hunt::{End, Hunter};
 
 /// Draws mutants of `broker-core`, and runs `trial hunt` on each
 #[derive(Parser)]
@@ -44,6 +45,12 @@ struct Arguments {
     /// Draw half of the mutants from the code for moves, quotas, throttles and zones
     #[arg(long)]
     operations: bool,
+    /// Also plant the harmful mutants of survivors.txt. With a count of 0, plant only those
+    #[arg(long)]
+    survivors: bool,
+    /// Run the core's unit tests on each mutant that survives its hunt
+    #[arg(long)]
+    unit_tests: bool,
     /// Build in the dev profile, which builds sooner and runs slower
     #[arg(long)]
     dev: bool,
@@ -77,7 +84,10 @@ fn main() {
         arguments.seed
     );
     let (program, mutants) = loop {
-        let mutants = draw::draw(&sites, arguments.seed, arguments.count.into(), arguments.operations);
+        let mut mutants = draw::draw(&sites, arguments.seed, arguments.count.into(), arguments.operations);
+        if arguments.survivors {
+            survivors::add_harmful(&sites, &mut mutants);
+        }
         match copy::build(&root, &folder, arguments.dev, &mutants) {
             Ok(program) => break (program, mutants),
             Err(broken) => {
@@ -86,6 +96,10 @@ fn main() {
             }
         }
     };
+    if arguments.unit_tests {
+        let failed = copy::failing_tests(&root, &folder, None);
+        assert!(failed.is_empty(), "unit tests fail without a mutant: {failed:?}");
+    }
     let hunter = Hunter {
         program,
         folder,
@@ -104,6 +118,12 @@ fn main() {
                 site.line,
                 site.change
             );
+            if arguments.unit_tests && !matches!(end, End::Found { .. }) {
+                match copy::failing_tests(&root, &hunter.folder, Some(switch)).first() {
+                    Some(test) => println!("    fails the unit test {test}"),
+                    None => println!("    PASSES the unit tests"),
+                }
+            }
             results.push((site, end));
         }
     }

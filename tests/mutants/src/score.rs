@@ -2,13 +2,7 @@
 
 use crate::hunt::End;
 use crate::sites::Site;
-
-/// Whether `survivors.txt` labels a mutant as one that breaks no guarantee.
-fn is_harmless(site: &Site) -> bool {
-    let mut lines = include_str!("../survivors.txt").lines();
-    let label = lines.find_map(|line| line.strip_prefix(&site.id)?.split_whitespace().next());
-    matches!(label, Some("equivalent" | "guard" | "cost"))
-}
+use crate::survivors::is_harmless;
 
 /// How many mutants of each kind were found.
 pub fn table(results: &[(&Site, End)]) -> String {
