@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::answers;
 use super::shard::{Host, Shard};
 use crate::coordinator::by_name;
-use crate::group::GroupRecord;
 use crate::group::offsets::Offsets;
+use crate::group::{GroupRecord, Topics};
 use crate::machine::{Context, ReplyTo};
 use crate::protocol::{ErrorCode, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse};
 use crate::trace::{self, Event};
@@ -21,7 +21,7 @@ impl Shard {
         request: &OffsetCommitRequest,
     ) {
         if !host.quirks.zombie_offset_commit
-            && let Err(error) = self.groups.validate_commit(request)
+            && let Err(error) = self.groups.validate_commit(&with_current_ids(request, host.topics))
         {
             let error = match error {
                 ErrorCode::GroupIdNotFound if self.is_simple(&request.group) => ErrorCode::UnknownMemberId,
@@ -133,4 +133,14 @@ pub(super) fn refusal(request: &OffsetCommitRequest, error: ErrorCode) -> Event 
         epoch: request.generation_id_or_member_epoch,
         error,
     })
+}
+
+/// A commit with the topic ids under which it would be stored. A member that still holds a partition of a deleted topic
+/// does not hold that of the recreated one.
+pub(super) fn with_current_ids(request: &OffsetCommitRequest, topics: &dyn Topics) -> OffsetCommitRequest {
+    let mut request = request.clone();
+    for (partition, _) in &mut request.partitions {
+        *partition = by_name(topics, *partition).unwrap_or(*partition);
+    }
+    request
 }

@@ -4,7 +4,7 @@
 
 use alloc::boxed::Box;
 
-use super::commits::refusal;
+use super::commits::{refusal, with_current_ids};
 use super::shard::{CompletionId, Host, Shard, Waiter};
 use crate::config::millis;
 use crate::coordinator::client_error;
@@ -38,7 +38,9 @@ impl Shard {
             is_classic_only: false,
         };
         if !host.quirks.zombie_offset_commit
-            && let Err(error) = self.groups.validate_transactional_commit(&commit)
+            && let Err(error) = self
+                .groups
+                .validate_transactional_commit(&with_current_ids(&commit, host.topics))
         {
             let error = match error {
                 ErrorCode::GroupIdNotFound if self.is_simple(&commit.group) => ErrorCode::UnknownMemberId,

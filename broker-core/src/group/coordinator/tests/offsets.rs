@@ -3,6 +3,8 @@
 use alloc::string::String;
 
 use super::*;
+use crate::config::KafkaVersion;
+use crate::protocol::ConsumerGroupHeartbeatResponse;
 
 fn word_of(bytes: usize) -> OffsetAndMetadata {
     OffsetAndMetadata {
@@ -218,4 +220,40 @@ fn a_commit_goes_by_the_name_of_its_topic() {
         desk.fetch(GROUP),
         Ok([(TopicPartition::new(TopicId(102), 0), 7)].into())
     );
+}
+
+#[test]
+fn an_older_member_epoch_cannot_commit_for_a_recreated_topic() {
+    let config = BrokerConfig {
+        group_consumer_assignment_interval_ms: 0,
+        ..BrokerConfig::of(KafkaVersion::V4_4)
+    };
+    let mut desk = Desk::idle(config, Quirks::NONE, TopicConfig::default());
+    desk.lead(&[1], &[1]);
+    let mut subscribe = |member_epoch, topics: &[&str]| {
+        let response = desk.ask(ConsumerGroupHeartbeatRequest {
+            group: GROUP.into(),
+            member: "a".into(),
+            member_epoch,
+            instance: None,
+            rebalance_timeout: Some(Duration::from_secs(60)),
+            subscribed_topics: Some(topics.iter().map(|topic| TopicName::from(*topic)).collect()),
+            subscribed_topic_regex: None,
+            server_assignor: None,
+            owned: Some(Vec::new()),
+        });
+        ConsumerGroupHeartbeatResponse::try_from(response).unwrap().member_epoch
+    };
+    let older = subscribe(GroupEpoch::ZERO, &["orders"]);
+    assert!(subscribe(older, &["orders", "offers"]) > older);
+    let commit = OffsetCommitRequest {
+        member: Some("a".into()),
+        generation_id_or_member_epoch: older,
+        ..commit_of(GROUP, &[(orders(0), OffsetAndMetadata::at(Offset(7)))])
+    };
+    assert_eq!(desk.ask(commit.clone()).errors(), []);
+
+    desk.set_orders(None);
+    desk.set_orders(Some(TopicId(102)));
+    assert_eq!(desk.ask(commit).errors(), [ErrorCode::StaleMemberEpoch]);
 }
