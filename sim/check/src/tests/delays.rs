@@ -198,3 +198,33 @@ fn replica_fetch_min_bytes_excuses_only_one_fetch_wait() {
     let found = evidence(&batching_followers(), waits_twice, Check::StalledHighWatermark);
     assert!(found.contains(DELAYED_COMMIT), "{found}");
 }
+
+/// A batch's first copy commits while its retry is waiting for a verification of its own.
+const UNVERIFIED_RETRY: &str = r#"
+duration = "12s"
+cluster = { config = { "transaction.version" = 2, "transaction.state.log.num.partitions" = 1 } }
+topics = [{ name = "orders" }]
+producers = [{ name = "job", topic = "orders", rate = 1, start = "3s", config = { "transactional.id" = "job", "request.timeout.ms" = 3000 }, transactions = { duration = "1s" } }]
+faults = [
+  { at = "2s", for = "6s", hold = { from = "all", to = "all", api = "AddPartitionsToTxn", response = true } },
+  { at = "7s", for = "2s", hold = { from = "all", to = "all", api = "AddPartitionsToTxn" } },
+]
+"#;
+
+#[test]
+fn the_response_to_a_duplicate_waits_for_its_verification() {
+    assert_eq!(evidence(UNVERIFIED_RETRY, Altered::Nothing, Check::LateResponse), "");
+}
+
+#[test]
+fn the_verification_of_another_partition_does_not_excuse_a_late_response() {
+    let elsewhere = Altered::Returned(|response| {
+        if let Response::AddPartitionsToTxn(body) = response {
+            for (id, _) in body.transactions.iter_mut().flat_map(|(_, partitions)| partitions) {
+                id.partition.0 += 1;
+            }
+        }
+    });
+    let found = evidence(UNVERIFIED_RETRY, elsewhere, Check::LateResponse);
+    assert!(found.contains("its batches were committed"), "{found}");
+}

@@ -13,7 +13,6 @@ use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, Link, SimTime};
 use crate::model::nodes::Nodes;
-use crate::model::transactions::Status;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Partition, Scene};
@@ -63,6 +62,8 @@ pub(crate) struct RecordDelays {
     slow: Vec<Slow>,
     /// Their batches: the partition, the base offset, and the bytes that count towards the minimum of a fetch.
     batches: Vec<(TopicPartition, Offset, u64)>,
+    /// When each broker last got a transaction coordinator's verification for each partition.
+    verified: SortedMap<(NodeId, TopicPartition), SimTime>,
 }
 
 struct Slow {
@@ -75,7 +76,8 @@ struct Slow {
 
 #[derive(Clone, Copy)]
 enum WaitsFor {
-    Acks(Acks),
+    /// A duplicate of a transaction's batch is recognised only after its verification, whenever the first copy commits.
+    Acks { acks: Acks, verified: SimTime },
     Bytes {
         min: u32,
         is_of_consumer: bool,
@@ -90,6 +92,14 @@ const MISSED_WAKE_UP: Duration = Duration::from_millis(100);
 impl Rule for RecordDelays {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    fn control_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
+        if let Response::AddPartitionsToTxn(body) = response {
+            for (partition, _) in body.transactions.iter().flat_map(|(_, partitions)| partitions) {
+                self.verified.insert((scene.node, *partition), scene.at.time);
+            }
+        }
+    }
+
     fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         let link = exchange.link;
         if scene.at.time < exchange.turn + MISSED_WAKE_UP {
@@ -103,7 +113,14 @@ impl Rule for RecordDelays {
                     .iter()
                     .filter_map(|of| Some((of.partition, of.base_offset?, 0)));
                 self.batches.extend(batches);
-                WaitsFor::Acks(*acks)
+                let verifications = body
+                    .partitions
+                    .iter()
+                    .filter_map(|result| self.verified.get(&(link.server, result.partition)));
+                WaitsFor::Acks {
+                    acks: *acks,
+                    verified: verifications.copied().max().unwrap_or_default(),
+                }
             }
             (Asked::Fetch(fetch), Response::Fetch(body)) if !fetch.is_of_metadata => {
                 let timed_out = waited >= fetch.max_wait;
@@ -161,22 +178,15 @@ impl Slow {
         };
         let deadline = |excuses, due, budget| Deadline::new(Who::Node(server), excuses, due, budget);
         match self.waits_for {
-            WaitsFor::Acks(acks) => {
-                let (mut due, mut may_flush) = (self.turn, false);
+            WaitsFor::Acks { acks, verified } => {
+                let mut due = self.turn.max(verified);
+                let mut may_flush = false;
                 for &(id, offset, _) in batches {
                     let (partition, _) = led(id)?;
                     may_flush |= partition.promise.may_flush_each || partition.promise.flush_messages < NEVER;
                     if acks == Acks::All {
                         due = due.max(partition.committed_by(server, offset, nodes)?);
                     }
-                }
-                // A duplicate of a transaction's batch is recognised only after its verification.
-                let is_transactional = |&(id, offset, _): &(_, _, _)| {
-                    let record = model.find(id).and_then(|partition| partition.ledger.at(offset));
-                    record.is_some_and(|record| record.status != Status::Plain)
-                };
-                if due == self.turn && batches.iter().any(is_transactional) {
-                    return None;
                 }
                 let deadline = match acks {
                     Acks::All if !may_flush => Deadline::timer(server, due, Duration::ZERO),
