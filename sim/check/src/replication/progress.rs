@@ -6,15 +6,15 @@ use core::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{ReplicaRole, TruncationCause};
+use broker_core::trace::{BrokerChanged, ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, SimTime};
 use crate::model::{
-    Append, FollowerFetch, Leading, Model, Noted, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene,
-    Watermark, bytes, count_below,
+    Append, FollowerFetch, Leading, Model, Noted, PerReplica, Proposal, Registration, ReplicaRef, ReplicaSet,
+    RoleChange, Scene, Watermark, bytes, count_below,
 };
 use crate::rule::{Contract, Rule, Tier, violation};
 use crate::units::show_seconds;
@@ -267,6 +267,8 @@ pub(crate) struct ReplicationLatency {
     batching: Duration,
     /// The most bytes of a partition that a follower gets in one response.
     fetch_bytes: u64,
+    /// When each broker last registered. After a restart, it begins to catch up only then.
+    registered: SortedMap<NodeId, SimTime>,
 }
 
 impl Rule for ReplicationLatency {
@@ -281,6 +283,12 @@ impl Rule for ReplicationLatency {
             fetch_bytes: u64::from(contract.config.replica_fetch_max_bytes)
                 .min(contract.config.replica_fetch_response_max_bytes.into()),
             ..ReplicationLatency::default()
+        }
+    }
+
+    fn broker_changed(&mut self, scene: &mut Scene<'_>, _: &Model, fact: &BrokerChanged, before: Option<Registration>) {
+        if before.is_none_or(|before| before.epoch != fact.broker_epoch) {
+            self.registered.insert(fact.broker, scene.at.time);
         }
     }
 
@@ -320,8 +328,15 @@ impl Rule for ReplicationLatency {
             excess if excess > fetch_wait / 2 => slack::RECOVERY + delay,
             _ => return,
         };
-        // The followers of a new leader may have fetched too early, and back off.
-        if scene.is_overdue(Deadline::of_servers(leading.since, needed)) {
+        // The followers of a new leader may have fetched too early, and back off. A leader also waits for a restarted
+        // follower that has caught up in this partition, while that follower's fetcher is busy with others.
+        let since = leader
+            .partition
+            .replicas
+            .iter()
+            .filter_map(|replica| self.registered.get(&replica.node).copied())
+            .fold(leading.since, SimTime::max);
+        if scene.is_overdue(Deadline::of_servers(since, needed)) {
             violation!(scene, leader, Check::StalledHighWatermark => "a commit was delayed without a fault",
                 "took {} ms to commit offset {} without a fault", delay.as_millis(), change.before);
         }

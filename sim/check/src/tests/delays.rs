@@ -228,3 +228,21 @@ fn the_verification_of_another_partition_does_not_excuse_a_late_response() {
     let found = evidence(UNVERIFIED_RETRY, elsewhere, Check::LateResponse);
     assert!(found.contains("its batches were committed"), "{found}");
 }
+
+#[test]
+fn a_commit_may_wait_for_a_restarted_broker_that_registers_late() {
+    let scenario = r#"duration = "18s"
+cluster = { dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 14000, "replica.fetch.wait.max.ms" = 100, "replica.lag.time.max.ms" = 2000, "replica.fetch.max.bytes" = 20000 } }
+topics = [{ name = "orders" }, { name = "prices", partitions = 3, config = { "flush.messages" = 1, "segment.bytes" = 1024 } }]
+producers = [{ name = "shop", topic = "orders", rate = 50 }, { name = "feed", topic = "prices", rate = 60, record_size = 600 }]
+faults = [{ at = "1s", restart = "a follower of orders/0" }]"#;
+    assert_eq!(evidence(scenario, Altered::Nothing, Check::StalledHighWatermark), "");
+}
+
+#[test]
+fn a_restart_does_not_excuse_a_late_commit_long_after_the_registration() {
+    let scenario =
+        batching_followers().replace("25s", "35s") + r#"faults = [{ at = "1s", restart = "a follower of orders/0" }]"#;
+    let found = evidence(&scenario, Altered::Scenario("99999", "1"), Check::StalledHighWatermark);
+    assert!(found.contains(DELAYED_COMMIT), "{found}");
+}
