@@ -247,7 +247,8 @@ impl Rule for IsrShrinking {
                     .append_at(end)
                     .is_none_or(|at| scene.at.time.since(at) < max / 2)
             };
-            if reached.is_some_and(is_recent) && scene.is_overdue(recovery) {
+            // A restarted broker opens its logs only once it is registered, however long that takes.
+            if reached.is_some_and(is_recent) && leader.peer(slot).is_live(scene) && scene.is_overdue(recovery) {
                 violation!(scene, leader, Check::L4 => "a leader proposed to remove a replica that keeps up",
                     "proposed to remove {name} from the ISR, which lags by less than half of replica.lag.time.max.ms");
             }

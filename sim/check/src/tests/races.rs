@@ -457,3 +457,23 @@ fn a_producer_without_a_marker_in_a_recreated_topic_must_be_in_sequence() {
     let scenario = MARKER_IN_RECREATED_TOPIC.replace(r#"stop = "8500ms""#, r#"start = "7100ms", stop = "8s""#);
     assert_out_of_sequence_is_found(&scenario);
 }
+
+/// The L4 violations if broker 3 restarts, does this, and is dropped from the ISR much later.
+fn violations_of_shrink_after_restart(steps: &str) -> u64 {
+    let script = format!("{BEGIN}send a b; commit a; kill 3; start 3; {steps} wait 100; 1 appends b; 1 proposes 1,2");
+    let findings = judge(&script.replace(';', "\n"), super::ONE).findings;
+    findings.violations(Check::L4)
+}
+
+#[test]
+fn a_restarted_follower_that_has_not_opened_its_log_may_leave_the_isr() {
+    assert_eq!(violations_of_shrink_after_restart(""), 0);
+}
+
+#[test]
+fn a_restarted_follower_that_keeps_up_stays_in_the_isr() {
+    assert_eq!(
+        violations_of_shrink_after_restart("3 recovers; 3 follows; 3 fetches;"),
+        1
+    );
+}
