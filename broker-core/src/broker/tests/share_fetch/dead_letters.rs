@@ -126,3 +126,20 @@ fn the_broker_may_create_the_topic_and_by_default_writes_only_headers() {
     queue.cluster.pass(3 * SECOND);
     assert_eq!(queue.dead_letters(), ["jobs 0 0 workers 1 Offset rejected by client."]);
 }
+
+#[test]
+fn a_lost_request_times_out_and_is_retried() {
+    let mut queue = Queue::with_dead_letter_topic(&[ENABLED]);
+    let (_, destination) = queue.locate(TOPIC);
+    // The first attempt is refused, so that the acknowledgement is stored before the link fails.
+    queue.refuse(ApiKey::Produce, ErrorCode::NotLeaderOrFollower);
+    queue.reject_one();
+    queue.cluster.forger = None;
+    queue.cluster.cut.insert((queue.leader, destination));
+    queue.cluster.pass(3 * SECOND);
+    queue.cluster.cut.clear();
+    queue.cluster.pass(10 * SECOND);
+    assert_eq!(queue.dead_letters().len(), 0);
+    queue.cluster.pass(60 * SECOND);
+    assert_eq!(queue.dead_letters().len(), 1);
+}
