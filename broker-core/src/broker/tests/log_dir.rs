@@ -1,6 +1,8 @@
 //! A disk that fails, or has less than its files say.
 
 use super::*;
+use crate::protocol::{IsolationLevel, ListOffsetsRequest, OffsetSpec};
+use crate::types::Timestamp;
 
 /// The broker ends, and the controller gives its leadership to a follower: nobody is ejected by a leader that cannot serve
 /// the others.
@@ -74,4 +76,40 @@ fn the_vote_of_an_open_election_is_stored_again_after_a_restart() {
     cluster.start(first);
     cluster.pass(SECOND / 10);
     assert_eq!(voter(&cluster), Some(first));
+}
+
+/// A broker trusts an indexed segment when it starts, so it would halt over the same damage again.
+#[test]
+fn a_broker_that_halts_over_a_damaged_segment_removes_its_index() {
+    let config = BrokerConfig {
+        trial_verify_reads: true,
+        // Retention would delete the record, whose timestamp is 0.
+        log_initial_task_delay_ms: 3_600_000,
+        ..BrokerConfig::default()
+    };
+    let mut cluster = Cluster::with(config, Quirks::default(), 1);
+    let partition = cluster.create_topic("orders");
+    let leader = cluster.describe(1, "orders").leader.expect("it has one").0;
+    assert_eq!(cluster.produce(leader, partition), ErrorCode::None);
+    let base_offset = Offset::ZERO;
+    for broker in BROKERS {
+        cluster.stop(broker).expect("it stops");
+        let files = &mut cluster.nodes.get_mut(&broker).unwrap().files;
+        let segment = files.get_mut(&FileName::Segment { partition, base_offset }).unwrap();
+        *segment.last_mut().unwrap() ^= 1;
+        cluster.start(broker);
+        cluster.pass(20 * SECOND);
+    }
+    let leader = cluster.describe(1, "orders").leader.expect("it has one").0;
+    let index = FileName::SegmentIndex { partition, base_offset };
+    assert!(cluster.nodes[&leader].files.contains_key(&index));
+
+    let lookup = ListOffsetsRequest {
+        isolation: IsolationLevel::ReadUncommitted,
+        partitions: [(partition, None, OffsetSpec::AtTimestamp(Timestamp(0)))].into(),
+    };
+    cluster.send(leader, lookup);
+    cluster.pass(SECOND);
+    assert!(cluster.nodes[&leader].machine.is_none());
+    assert!(!cluster.nodes[&leader].files.contains_key(&index));
 }

@@ -322,6 +322,9 @@ impl Cluster {
                 reason: HaltReason::Stopped | HaltReason::LogDirOffline(_),
             } => self.kill(from),
             Output::Halt {
+                reason: HaltReason::DamagedLog(_),
+            } if self.config.trial_verify_reads => self.kill(from),
+            Output::Halt {
                 reason: HaltReason::RegistrationTimeout,
             } if self.may_fail_to_register => self.kill(from),
             Output::Halt { reason } if self.forger.is_some() => {
