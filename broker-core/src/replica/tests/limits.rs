@@ -283,3 +283,21 @@ fn a_fetch_does_not_wait_for_more_than_it_may_return() {
         assert_eq!(Bench::new(&config, &[1]).fetch(request).is_none(), waits);
     }
 }
+
+#[test]
+fn a_session_still_owes_the_high_watermark_that_a_throttled_response_left_out() {
+    let mut bench = Bench::new(&BrokerConfig::default(), &[1]);
+    let fetch = |session_id, epoch, offset| FetchRequest {
+        metadata: FetchMetadata { session_id, epoch },
+        ..consumer_fetch(offset, BATCH)
+    };
+    let session = bench.fetch(fetch(0, 0, 6)).unwrap().session_id;
+    bench.produce(Acks::Leader);
+    bench.set_quota(QuotaKind::Fetch, 1);
+    let throttled = bench.fetch(fetch(session, 1, 6)).unwrap();
+    assert!(throttled.throttle_time_ms > 0 && throttled.partitions.is_empty());
+
+    bench.set_quota(QuotaKind::Fetch, 1 << 20);
+    let at_end = bench.fetch(fetch(session, 2, 7)).unwrap();
+    assert_eq!(at_end.partitions[0].high_watermark, Offset(7));
+}

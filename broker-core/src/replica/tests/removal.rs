@@ -125,3 +125,9 @@ fn a_waiting_delete_records_request_fails_when_its_replica_is_removed() {
     });
     assert_eq!(response(outputs).unwrap().errors(), [ErrorCode::NotLeaderOrFollower]);
 }
+
+#[test]
+fn a_partition_that_the_broker_never_had_is_not_removed() {
+    let outputs = outputs(0, |replicas, ctx| replicas.remove(ctx, partition(0)));
+    assert!(outputs.is_empty(), "{outputs:?}");
+}
