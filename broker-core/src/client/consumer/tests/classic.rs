@@ -590,6 +590,9 @@ fn a_static_member_joins_without_being_asked_for_an_id() {
 #[test]
 fn another_subscription_is_another_join() {
     let mut bench = Bench::member(config(), 1);
+    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
+    bench.consumer.polled(bench.now());
+    assert_eq!(bench.consumer.rebalance(), None, "the subscription is the same");
     bench.consumer.subscribe(bench.now(), vec!["t".into(), "u".into()]);
     bench.consumer.polled(bench.now());
     assert_eq!(bench.consumer.rebalance(), Some(&revoked([0])));
