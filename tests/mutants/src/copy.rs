@@ -57,6 +57,9 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
 pub fn failing_tests(root: &Path, copy: &Path, switch: Option<usize>) -> Vec<String> {
     let output = cargo(root, copy, "test")
         .args(["--package", "broker-core", "--package", "test-features", "--lib"])
+        // A mutant may make a test spin.
+        .args(["--config", r#"target.'cfg(all())'.runner = "timeout --verbose 300""#])
+        .env("LC_ALL", "C")
         .env(
             "TRIAL_MUTANT",
             switch.map_or(String::new(), |switch| switch.to_string()),
@@ -65,15 +68,18 @@ pub fn failing_tests(root: &Path, copy: &Path, switch: Option<usize>) -> Vec<Str
         .env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1")
         .output()
         .expect("cargo is there");
-    let failed: Vec<String> = String::from_utf8_lossy(&output.stdout)
+    let messages = String::from_utf8_lossy(&output.stderr);
+    let mut failed: Vec<String> = String::from_utf8_lossy(&output.stdout)
         .lines()
         .filter_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"))
         .map(str::to_owned)
         .collect();
+    if messages.contains("timeout: sending signal") {
+        failed.push("(one that does not end)".to_owned());
+    }
     assert!(
         output.status.success() || !failed.is_empty(),
-        "the unit tests did not run:\n{}",
-        String::from_utf8_lossy(&output.stderr)
+        "the unit tests did not run:\n{messages}"
     );
     failed
 }
