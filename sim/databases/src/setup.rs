@@ -17,9 +17,9 @@ use reports::escape::terminal;
 use sim_scenario::scenario::Database;
 use tempfile::{NamedTempFile, TempDir};
 
+use crate::error::{Error, shown};
 use crate::installation::Installation;
 use crate::scripts::Script;
-use crate::{Error, shown};
 
 /// How long one step may take.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);

@@ -2,21 +2,10 @@
 
 use broker_core::protocol::Record;
 use serde_json::Value;
+pub(crate) use sim_databases::rows::{Id, field_id};
 use sim_schemas::Registry;
 
 use crate::scenario::Match;
-
-pub(crate) type Id = Box<[u8]>;
-
-/// MongoDB's Extended JSON wraps a value in an object with one of these keys.
-const WRAPPERS: [&str; 6] = [
-    "$oid",
-    "$uuid",
-    "$numberInt",
-    "$numberLong",
-    "$numberDouble",
-    "$numberDecimal",
-];
 
 /// The part of a record that `matches` names, as text where it is JSON.
 #[must_use]
@@ -123,21 +112,6 @@ pub(super) fn json_of(value: &[u8]) -> Option<Value> {
         .into_iter()
         .flatten();
     candidates.find_map(|bytes| serde_json::from_slice(bytes).ok())
-}
-
-pub(super) fn field_id(json: &Value, path: &[String]) -> Option<Id> {
-    // Kafka Connect's JsonConverter puts the value in an envelope.
-    let enveloped = json.get("schema").and(json.get("payload"));
-    let field = [json].into_iter().chain(enveloped).find_map(|root| {
-        path.iter().try_fold(root, |value, step| {
-            value.get(step).or_else(|| value.get(step.parse::<usize>().ok()?))
-        })
-    })?;
-    match WRAPPERS.iter().find_map(|key| field.get(key)).unwrap_or(field) {
-        Value::Null => None,
-        Value::String(text) => Some(text.as_bytes().into()),
-        other => Some(other.to_string().as_bytes().into()),
-    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ mod owed;
 mod pipelines;
 pub(crate) mod reads;
 mod resets;
-mod rows;
 mod sends;
 mod transactions;
 

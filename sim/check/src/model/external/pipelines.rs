@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::digest::digest_of;
 use broker_core::protocol::Record;
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
+use sim_databases::rows;
 use sim_schemas::Registry;
 
 use super::ids::{Id, id_with, value_with};
-use super::rows;
 use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};

@@ -1,6 +1,6 @@
 //! Finds the header of a table, and the columns that a pipeline names.
 
-use super::super::ids::Id;
+use super::field::Id;
 use super::table::{Row, Table, is_name};
 
 /// Makes the first row the header if there is evidence for that: it names a wanted column, it repeats the command's

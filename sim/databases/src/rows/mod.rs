@@ -7,6 +7,7 @@
 mod aligned;
 mod columns;
 mod delimited;
+mod field;
 mod html;
 mod json;
 mod results;
@@ -15,17 +16,18 @@ mod table;
 mod tests;
 mod vertical;
 
+use sim_scenario::scenario::Match;
+
+pub use self::field::{Id, field_id};
 use self::results::QueryResult;
 use self::table::Line;
-use super::ids::Id;
-use crate::scenario::Match;
 
 /// The cells of each row in these fields or columns: its id, and then the value of an aggregate.
 /// `command` is the text of the command that printed `output`.
 ///
 /// # Errors
 /// What cannot be read, as the end of a sentence about the command.
-pub(super) fn read(command: &str, output: &str, columns: &[&Match]) -> Result<Vec<Vec<Id>>, String> {
+pub fn read(command: &str, output: &str, columns: &[&Match]) -> Result<Vec<Vec<Id>>, String> {
     let paths = Vec::from_iter(columns.iter().map(|column| match column {
         Match::Json(path) => path.clone(),
         Match::Header(name) => vec![name.clone()],

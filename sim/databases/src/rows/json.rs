@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::super::ids::{Id, field_id};
+use super::field::{Id, field_id};
 use super::table::{Line, joined};
 
 pub(super) fn rows(lines: &[Line<'_>], paths: &[Vec<String>]) -> Result<Vec<Vec<Id>>, String> {

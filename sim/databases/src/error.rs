@@ -1,0 +1,50 @@
+//! Errors in finding and setting up a server.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use reports::escape::terminal;
+
+/// Why a server cannot be started.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// An executable was not found.
+    #[error("`{executable}` is not installed\n  hint: install {package}, or add its folder to PATH")]
+    Missing {
+        /// Its name.
+        executable: &'static str,
+        /// What provides it.
+        package: &'static str,
+    },
+    /// An entry of `init` is unusable.
+    #[error(
+        "cannot use {}: {cause}\n  hint: `init` lists `.{extension}` files, or folders of them",
+        shown(path)
+    )]
+    Script {
+        /// The file or folder.
+        path: PathBuf,
+        /// What is wrong with it.
+        cause: io::Error,
+        /// The extension of this server's scripts.
+        extension: &'static str,
+    },
+    /// A step of the setup failed.
+    #[error("{step} failed:\n{output}\n  hint: check the program's `init`, `args` and `env`")]
+    Step {
+        /// The tool or the script.
+        step: String,
+        /// The last lines that it printed.
+        output: String,
+    },
+    /// The template cannot be stored.
+    #[error("cannot write to the cache: {0}\n  hint: set XDG_CACHE_HOME to a folder that you can write to")]
+    Cache(io::Error),
+    /// The host refused a temporary file or a process.
+    #[error("{0}")]
+    Io(#[from] io::Error),
+}
+
+pub(crate) fn shown(path: &Path) -> String {
+    terminal(&path.to_string_lossy())
+}

@@ -1,0 +1,82 @@
+//! Starts installed database servers on fresh state, for the `database` key of a program.
+//!
+//! Creating a database takes seconds, so that happens once, outside of any trial, and the result is cached as an
+//! archive: the template. Every trial, the first included, runs the same command, which unpacks the template into
+//! `TRIAL_STATE` and executes the server.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use sim_scenario::scenario::{Database, DatabaseKind};
+
+use crate::installation::Installation;
+use crate::{Error, scripts, servers, setup, template};
+
+/// Takes the template and the server's command. Only a complete folder gets its final name, so a kill while it is
+/// unpacked does no harm. A killed server leaves its process id behind, which another process may have by now.
+const LAUNCHER: &str = r#"set -e
+data=$TRIAL_STATE/databases/$TRIAL_PROGRAM
+if [ ! -d "$data" ]; then
+    mkdir -p "$data.new"
+    tar -x -m -b 2048 -f "$1" -C "$data.new"
+    mv "$data.new" "$data"
+else
+    rm -f "$data"/*.pid
+fi
+cd "$data"
+shift
+exec "$@""#;
+
+/// A server that is ready to be started.
+pub struct Prepared {
+    /// The command of each instance.
+    pub argv: Vec<OsString>,
+    /// The archive that the command unpacks.
+    pub template: PathBuf,
+    /// The scripts that went into the template.
+    pub scripts: Vec<PathBuf>,
+}
+
+/// Finds the server, and builds its template unless that is cached. `variables` is the program's `env`, and
+/// `directory` is where its `init` paths start.
+///
+/// # Errors
+/// When the server is not installed, or its setup fails.
+pub fn prepare(database: &Database, variables: &BTreeMap<String, String>, directory: &Path) -> Result<Prepared, Error> {
+    let server = servers::of(database.kind);
+    let recipe = setup::Recipe {
+        database,
+        variables,
+        scripts: scripts::read(&database.init, directory, server.extension)?,
+        installation: Installation::find(server.executables, server.package)?,
+    };
+    let template = template::get(&recipe, server)?;
+    let mut argv = Vec::from(["sh", "-c", LAUNCHER, database.kind.word()].map(OsString::from));
+    argv.push(template.clone().into());
+    argv.extend((server.command)(&recipe)?);
+    argv.extend(database.args.iter().map(OsString::from));
+    let scripts = recipe.scripts.into_iter().map(|script| script.path).collect();
+    Ok(Prepared {
+        argv,
+        template,
+        scripts,
+    })
+}
+
+/// Looks for a server without starting it.
+///
+/// # Errors
+/// What to install.
+pub fn check_installed(kind: DatabaseKind) -> Result<(), Error> {
+    let server = servers::of(kind);
+    Installation::find(server.executables, server.package).map(drop)
+}
+
+/// Reads an entry of `init` without running it.
+///
+/// # Errors
+/// Why it cannot be used.
+pub fn check_scripts(kind: DatabaseKind, path: &str) -> Result<(), Error> {
+    scripts::read(&[path.to_owned()], Path::new(""), servers::of(kind).extension).map(drop)
+}
