@@ -1,7 +1,7 @@
 //! The `trial` command.
 //!
 //! [`args`] parses the command line, and [`plan`] turns it into cases. Each verb has a module, which runs its cases on
-//! the sweep engine of `sim-engine`. `search` chooses the cases of a hunt.
+//! the sweep engine of `sim-engine`.
 #![forbid(unsafe_code)]
 
 mod acls;
@@ -39,8 +39,6 @@ mod replay;
 mod report;
 mod resume;
 mod run;
-#[doc(hidden)]
-pub mod search;
 mod shard;
 mod signals;
 mod summary;
@@ -63,6 +61,8 @@ use clap::error::ErrorKind;
 use args::{CommandLine, Verb};
 pub use exit::Exit;
 pub use line::TrialLine;
+#[doc(hidden)]
+pub use sim_engine::search;
 pub use sim_engine::sweep::{Came, Ruled, judge};
 pub use sim_world::panics::Panic;
 pub use trial::Runner;

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 
 use super::{Profile, PublishArgs, Seed, time};
@@ -33,6 +34,7 @@ pub struct HuntArgs {
     pub real_time: bool,
     /// Also send unusual records to the service: all kinds, or only the given ones
     #[arg(long, requires = "exec", value_name = "KINDS", num_args = 0.., require_equals = true, value_delimiter = ',')]
+    #[arg(value_parser = odd_kind())]
     pub odd_inputs: Option<Vec<Odd>>,
     /// Search for this long, such as `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
@@ -85,4 +87,22 @@ pub struct HuntArgs {
     /// Print only the summary
     #[arg(long, short)]
     pub quiet: bool,
+}
+
+fn odd_kind() -> impl TypedValueParser<Value = Odd> {
+    PossibleValuesParser::new(Odd::ALL.map(odd_value)).map(|name| {
+        let kind = Odd::ALL.into_iter().find(|kind| odd_value(*kind).get_name() == name);
+        kind.expect("the parser accepts only these names")
+    })
+}
+
+fn odd_value(kind: Odd) -> PossibleValue {
+    let (name, help) = match kind {
+        Odd::Tombstones => ("tombstones", "Records without a value"),
+        Odd::MissingKeys => ("missing-keys", "Records without a key"),
+        Odd::Duplicates => ("duplicates", "Copies of a record"),
+        Odd::Unparsable => ("unparsable", "Values that are cut in half, empty or not UTF-8"),
+        Odd::Large => ("large", "Values of 990,000 bytes"),
+    };
+    PossibleValue::new(name).help(help)
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use reports::faults::FaultTable;
-use sim_engine::runner::Outcome;
 use sim_history::verdict::{Check, Ruling};
 
 use super::kinds::Action;
 use super::{Derived, Search};
+use crate::runner::Outcome;
 
 const COLUMNS: [(Action, &str); 7] = [
     (Action::Kill, "kill"),

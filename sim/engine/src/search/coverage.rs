@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 use serde::{Deserialize, Serialize};
-use sim_engine::observers::reached::{Mark, Order, Reached};
 use sim_history::history::SimTime;
 use twox_hash::XxHash3_64;
+
+use crate::observers::reached::{Mark, Order, Reached};
 
 /// An order's id, and the time and node of its first occurrence in a trial.
 pub type NewOrder = (u64, SimTime, NodeId);

@@ -24,13 +24,13 @@ use std::collections::VecDeque;
 use broker_core::random::Random;
 
 pub use corpus::Corpus;
-use sim_engine::runner::Outcome;
-use sim_engine::sweep::story;
-use sim_engine::sweep::tally::Tally;
 use sim_scenario::faults::PlannedFault;
 use sim_scenario::scenario::{Scenario, cost};
 use sim_world::world;
 
+use crate::runner::Outcome;
+use crate::sweep::story;
+use crate::sweep::tally::Tally;
 use corpus::{Case, Finding};
 use coverage::Moment;
 use derived::{Derived, Search};
@@ -250,7 +250,7 @@ impl<'a> Hunt<'a> {
 }
 
 /// The signature of a trial's failure, if it failed.
-pub(crate) fn signature(Outcome { judgement, .. }: &Outcome) -> Option<&str> {
+pub fn signature(Outcome { judgement, .. }: &Outcome) -> Option<&str> {
     judgement
         .signature
         .as_deref()

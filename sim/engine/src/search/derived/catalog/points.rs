@@ -4,13 +4,13 @@ use core::cmp::Reverse;
 use core::time::Duration;
 
 use broker_core::protocol::ApiKey;
-use sim_engine::observers::observation::{Call, Step};
 use sim_scenario::faults::drop::Drop;
 use sim_scenario::faults::hold::Hold;
 use sim_scenario::faults::trigger::Counted;
 use sim_scenario::faults::{Calls, Ends, ExchangeFault, Fate, Fault, Messages, PlannedFault, Target, Trigger};
 
 use super::{Catalog, lasting};
+use crate::observers::observation::{Call, Step};
 use crate::search::derived::attempt::Importance;
 use crate::search::derived::subjects::Subject;
 

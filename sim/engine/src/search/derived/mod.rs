@@ -24,9 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::random::Random;
 use reports::faults::FaultTable;
-use sim_engine::observers::observation::Observation;
 use sim_scenario::scenario::{Restart, Scenario};
 
+use crate::observers::observation::Observation;
 use attempt::Attempt;
 use kinds::Area;
 pub use odd::Odd;

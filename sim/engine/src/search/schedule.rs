@@ -7,7 +7,8 @@ use super::derived::Search;
 
 /// What a corpus stores of a scenario's search.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Searched {
+pub struct Searched {
+    /// How often each derived fault was tried.
     pub table: FaultTable,
     /// The fingerprint of the programs in the latest hunt.
     programs: Option<String>,

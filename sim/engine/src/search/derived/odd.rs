@@ -11,7 +11,7 @@ pub(super) const ODD_SPAN: Duration = seconds(10);
 const ODD_RECORDS: f64 = 12.0;
 
 /// A kind of unusual record.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Odd {
     /// Records without a value
     Tombstones,

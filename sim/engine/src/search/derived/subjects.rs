@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{ShareGroupConfig, millis};
 use broker_core::protocol::ApiKey;
-use sim_engine::observers::observation::{Client, Observation, Step};
 use sim_history::history::SimTime;
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
@@ -13,6 +12,7 @@ use sim_scenario::scenario::DatabaseKind;
 use sim_scenario::scenario::{ProgramGroup, Scenario};
 
 use super::seconds;
+use crate::observers::observation::{Client, Observation, Step};
 
 /// How long the programs work before the first fault.
 const WARM_UP: Duration = seconds(2);

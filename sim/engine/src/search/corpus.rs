@@ -7,9 +7,6 @@ use std::{fs, io};
 
 use reports::whole;
 use serde::{Deserialize, Serialize};
-use sim_engine::runner::Outcome;
-use sim_engine::sweep::story;
-use sim_engine::sweep::tally::Tally;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::write::to_toml;
@@ -17,6 +14,9 @@ use sim_scenario::scenario::write::to_toml;
 use super::coverage::{Coverage, Moment};
 use super::envelope::Envelope;
 use super::schedule::Searched;
+use crate::runner::Outcome;
+use crate::sweep::story;
+use crate::sweep::tally::Tally;
 
 /// The name of the file in a hunt's folder.
 pub const FILE: &str = "hunt.json";
@@ -42,7 +42,7 @@ pub struct Hunted {
     /// A hash of its text, the quirks and the build. The tally and the findings are of those.
     pub key: String,
     /// Its trials.
-    pub(crate) tally: Tally,
+    pub tally: Tally,
     /// The first failure of each signature.
     pub findings: BTreeMap<String, Finding>,
     /// The findings of other hunts, builds, quirks or texts of the scenario. They are never dropped.
@@ -52,7 +52,7 @@ pub struct Hunted {
     pub cases: Vec<Case>,
     /// Its derived faults. Like the cases, they outlast changes of the build and of the programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) derived: Option<Searched>,
+    pub derived: Option<Searched>,
 }
 
 /// A finding from before the hunt's build, quirks or scenario changed.
@@ -210,7 +210,7 @@ impl Hunted {
     }
 
     /// Moves the findings to the earlier ones.
-    pub(crate) fn retire_findings(&mut self) {
+    pub fn retire_findings(&mut self) {
         for (signature, finding) in core::mem::take(&mut self.findings) {
             self.remember(Earlier {
                 signature,
@@ -253,7 +253,8 @@ impl Hunted {
 }
 
 impl Finding {
-    pub(crate) fn new(scenario: &Scenario, outcome: &Outcome, signature: &str) -> Finding {
+    /// The finding of a failed trial, not yet shrunk.
+    pub fn new(scenario: &Scenario, outcome: &Outcome, signature: &str) -> Finding {
         let seed = outcome.seed;
         let scenario = Scenario {
             seeds: seed..seed.saturating_add(1),
@@ -269,7 +270,7 @@ impl Finding {
     }
 
     /// The text of its smallest file.
-    pub(crate) fn text(&self) -> &str {
+    pub fn text(&self) -> &str {
         self.shrunk.as_ref().unwrap_or(&self.scenario)
     }
 }

@@ -1,11 +1,11 @@
 use broker_core::protocol::ApiKey;
-use sim_engine::observers::observation::{Call, Client, Step};
 use sim_history::history::SimTime;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::write::to_toml;
 
 use super::kinds::{Kind, Weight};
 use super::*;
+use crate::observers::observation::{Call, Client, Step};
 
 const SCENARIO: &str = r#"
 duration = "20s"
