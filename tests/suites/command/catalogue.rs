@@ -136,7 +136,7 @@ fn list_explain_and_lint(place: &Place) {
         lint.err
     );
     assert!(
-        lint.err.contains("warning: the scenario does not say what it teaches"),
+        lint.err.contains("warning: no record is ever sent") && !lint.err.contains("teaches"),
         "{}",
         lint.err
     );

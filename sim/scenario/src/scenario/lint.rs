@@ -142,13 +142,6 @@ impl Lint<'_> {
 
     fn expectation(&mut self) {
         let scenario = self.scenario;
-        if scenario.teaches.trim().is_empty() {
-            self.add(
-                "teaches",
-                "the scenario does not say what it teaches",
-                "add `teaches = \"…\"`, one sentence",
-            );
-        }
         if self.expects_anything() && self.is_calm() {
             self.add(
                 "expect",

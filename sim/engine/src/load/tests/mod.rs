@@ -23,6 +23,7 @@ fn the_shipped_scenarios_are_valid_have_no_warnings_and_read_back() {
     for found in found {
         let loaded = load(&found).unwrap_or_else(|error| panic!("{}", error.render(false)));
         assert_eq!(warnings(&loaded.scenario, &loaded.marks), [], "{}", found.name);
+        assert_ne!(loaded.scenario.teaches.trim(), "", "{} needs `teaches`", found.name);
         let mut notes = notes(&loaded.scenario, &loaded.marks).into_iter();
         // A warning about a difference from Kafka is no fault of the file.
         let is_avoidable = |note: &Note| note.level.is_warning() && !note.to_string().contains("docs/kafka.md");
