@@ -19,6 +19,7 @@ use sim_engine::follow;
 use sim_engine::load::shipped;
 use sim_history::verdict::{Check, Clause, Weakness};
 use sim_scenario::nearest::nearest;
+use sim_scenario::scenario::keys::ALIASES;
 
 use super::columns::columns;
 use super::exit::Exit;
@@ -56,6 +57,8 @@ pub fn explain(name: &str) -> Exit {
 fn explanation(name: &str) -> Result<String, String> {
     // One of them is looked for as well as all.
     let name = if name == "measure" { "measures" } else { name };
+    let aliased = ALIASES.iter().find(|(alias, _)| *alias == name);
+    let name = aliased.map_or(name, |(_, key)| *key);
     let mut texts = Vec::new();
     texts.extend(glossary::named(name));
     texts.extend(absent::named(name));

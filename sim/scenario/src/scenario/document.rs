@@ -1,5 +1,6 @@
 //! Parses the texts of a scenario into one TOML document.
 
+use toml::Spanned;
 use toml::de::DeTable;
 
 use super::{TOP, keys};
@@ -20,6 +21,7 @@ pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
                 .map(|error| Problem::new(error.span().unwrap_or(0..0), error.message().trim().replace('\n', ", "))),
         );
         let mut document = document.into_inner();
+        resolve_aliases(&mut document, &mut problems);
         join_keys(&mut document, &TOP, &mut problems);
         let include = document.remove(keys::INCLUDE);
         if let Some(include) = include.filter(|_| depth + 1 == sources.texts().len()) {
@@ -32,4 +34,16 @@ pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
     }
     problems.dedup();
     if problems.is_empty() { Ok(whole) } else { Err(problems) }
+}
+
+fn resolve_aliases(document: &mut DeTable<'_>, problems: &mut Vec<Problem>) {
+    for &(alias, name) in keys::ALIASES {
+        let Some((key, value)) = document.remove_entry(alias) else {
+            continue;
+        };
+        if document.insert(Spanned::new(key.span(), name.into()), value).is_some() {
+            let problem = Problem::new(key.span(), format!("`{alias}` and `{name}` are the same key"));
+            problems.push(problem.hint("use one of the two names throughout the file"));
+        }
+    }
 }

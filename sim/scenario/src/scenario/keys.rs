@@ -23,6 +23,9 @@ pub fn sections() -> Vec<&'static Section> {
 /// The key of the file that a scenario differs from.
 pub const INCLUDE: &str = "include";
 
+/// Other names of top-level keys, each with the key that it stands for.
+pub const ALIASES: &[(&str, &str)] = &[("simulated_services", "services")];
+
 /// The keys that speak of a whole run, and that no seed can draw.
 pub const OF_ALL_SEEDS: [&str; 8] = [
     "teaches",

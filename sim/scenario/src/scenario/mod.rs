@@ -238,7 +238,7 @@ section! {
         key("groups", Tables(&groups::GROUP), Value("[]"), "group configs, set before the load begins");
     services: Vec<Service> => tables(|table| Some(Service::read(table)), Service::write),
         key("services", Tables(&service::SERVICE), Value("[]"),
-            "simulated dependencies that workers call, such as a payment API. Real services go in `programs`");
+            "simulated dependencies of workers; also written `simulated_services`. Real services go in `programs`");
     programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
         key("programs", Tables(&programs::PROGRAM), Value("[]"),
             "groups of identical real processes, which only `trial exec` and `--exec` start");

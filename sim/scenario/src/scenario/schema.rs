@@ -6,7 +6,7 @@
 use broker_core::config::{GroupConfig, Quirks, Setting, SettingType};
 use serde_json::{Map, Value, json};
 
-use super::keys::{INCLUDE, TOP};
+use super::keys::{ALIASES, INCLUDE, TOP};
 use super::measures::that_pattern;
 use crate::faults::{APIS, target};
 use crate::toml_file::draws::{SOMETIMES, SOMETIMES_MEANS};
@@ -30,6 +30,12 @@ pub fn schema() -> Value {
     // Of a file that includes another, only both together are a whole.
     top.insert("if".to_owned(), json!({ "required": [INCLUDE] }));
     top.insert("else".to_owned(), demands(&TOP).expect("a scenario needs topics"));
+    for &(alias, name) in ALIASES {
+        schema["properties"][alias] = schema["properties"][name].clone();
+        if let Some(demands) = schema["else"]["properties"].get(name).cloned() {
+            schema["else"]["properties"][alias] = demands;
+        }
+    }
     schema
 }
 
