@@ -22,6 +22,16 @@ pub const SCENARIOS: &str = "scenarios";
 /// is known everywhere. With filters only the scenarios that they mean are listed.
 pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
     let mut voice = Voice::new(false, false);
+    // A folder of scenarios may have the name of a list.
+    if let ([path], []) = (paths, filters)
+        && let Some((_, text)) = built_in_lists()
+            .into_iter()
+            .find(|(title, _)| path.as_os_str() == *title)
+        && find(paths).is_err()
+    {
+        voice.say(text);
+        return voice.end(Exit::AsExpected);
+    }
     let found = match paths {
         [] => find(&[PathBuf::from(SCENARIOS)]),
         paths => find(paths),
@@ -59,6 +69,16 @@ pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
         .iter()
         .map(|loaded| (loaded.scenario.name.as_str(), loaded.scenario.teaches.as_str()))
         .collect();
+    let mut parts = Vec::from_iter((!borrowed.is_empty()).then(|| columns("scenarios", &borrowed)));
+    if filters.is_empty() {
+        parts.extend(built_in_lists().map(|(_, text)| text));
+    }
+    voice.say(parts.join("\n"));
+    voice.end(exit)
+}
+
+/// The title and the text of each list that needs no files.
+fn built_in_lists() -> [(&'static str, String); 3] {
     let checks: Vec<(String, &str)> = Check::ALL
         .iter()
         .map(|check| (check.title(), check.meaning()))
@@ -68,20 +88,12 @@ pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
         .iter()
         .map(|entry| (entry.key.name, entry.key.meaning))
         .collect();
-    let parts = [
-        ("scenarios", borrowed.as_slice()),
-        ("checks", &checks),
+    let lists = [
+        ("checks", checks.as_slice()),
         ("quirks", Quirks::ALL),
         ("faults", &faults),
     ];
-    let parts: Vec<String> = parts
-        .into_iter()
-        .filter(|(title, _)| filters.is_empty() || *title == "scenarios")
-        .filter(|(_, entries)| !entries.is_empty())
-        .map(|(title, entries)| columns(title, entries))
-        .collect();
-    voice.say(parts.join("\n"));
-    voice.end(exit)
+    lists.map(|(title, entries)| (title, columns(title, entries)))
 }
 
 /// Prints the JSON Schema of scenario files.

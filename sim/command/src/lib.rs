@@ -144,7 +144,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         Verb::Schema => catalogue::schema(),
         Verb::Quirks(args) => quirks::quirks(args, &host),
         Verb::Capacity(args) => capacity::capacity(args, &host),
-        Verb::Lint { paths } => lint::lint(paths),
+        Verb::Lint { paths, json } => lint::lint(paths, *json),
     };
     exit.into()
 }

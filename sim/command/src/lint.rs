@@ -2,24 +2,40 @@
 
 use std::path::PathBuf;
 
+use serde::Serialize;
 use sim_engine::load::files::{Survey, load, survey};
 use sim_engine::sweep::failures::counted;
 use sim_scenario::scenario::lint::warnings;
 use sim_scenario::scenario::notes::{Level, notes};
-use sim_scenario::toml_file::error::{Problem, Severity, render_problems};
+use sim_scenario::toml_file::error::{Problem, ScenarioError, Severity, render_problems};
+use sim_scenario::toml_file::sources::Sources;
 
 use super::exit::Exit;
 use super::plan::PlanError;
 use super::voice::Voice;
 
+const SCHEMA_VERSION: u32 = 1;
+
+/// A line of `--json`. An error about a whole file has no position, and names the file in its message.
+#[derive(Default, Serialize)]
+struct Diagnostic<'a> {
+    schema_version: u32,
+    severity: &'a str,
+    message: &'a str,
+    hint: Option<&'a str>,
+    file: Option<&'a str>,
+    line: Option<usize>,
+    column: Option<usize>,
+}
+
 /// Validates the scenarios of `paths`: all that there are, whatever is wrong with other paths.
-pub fn lint(paths: &[PathBuf]) -> Exit {
-    let mut voice = Voice::new(false, false);
+pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
+    let mut voice = Voice::new(json, false);
     let Survey { found, errors } = survey(paths);
     let unusable = errors.len() as u64;
     let mut exit = Exit::AsExpected;
     for error in errors {
-        voice.report(error.render(voice.terminal));
+        report_error(&error, &mut voice);
         exit = exit.or_worse(PlanError::from(error).exit());
     }
     if found.is_empty() {
@@ -40,13 +56,14 @@ pub fn lint(paths: &[PathBuf]) -> Exit {
                 for (problems, severity) in [(doubts, Severity::Warning), (notes, Severity::Note)] {
                     if !problems.is_empty() {
                         voice.report(render_problems(&loaded.sources, &problems, severity, voice.terminal));
+                        print_json(&loaded.sources, &problems, severity, &mut voice);
                     }
                 }
             }
             Err(error) => {
                 wrong += 1;
                 exit = exit.or_worse(Exit::Usage);
-                voice.report(error.render(voice.terminal));
+                report_error(&error, &mut voice);
             }
         }
     }
@@ -59,4 +76,38 @@ pub fn lint(paths: &[PathBuf]) -> Exit {
         counted(found.len() as u64, "scenario")
     ));
     voice.end(exit)
+}
+
+fn report_error(error: &ScenarioError, voice: &mut Voice) {
+    voice.report(error.render(voice.terminal));
+    if let ScenarioError::Invalid { sources, problems } = error {
+        print_json(sources, problems, Severity::Error, voice);
+    } else {
+        voice.json(&Diagnostic {
+            schema_version: SCHEMA_VERSION,
+            severity: "error",
+            message: &error.to_string(),
+            ..Diagnostic::default()
+        });
+    }
+}
+
+fn print_json(sources: &Sources, problems: &[Problem], severity: Severity, voice: &mut Voice) {
+    let severity = match severity {
+        Severity::Error => "error",
+        Severity::Warning => "warning",
+        Severity::Note => "note",
+    };
+    for problem in problems {
+        let (file, line, column) = sources.position(&problem.span);
+        voice.json(&Diagnostic {
+            schema_version: SCHEMA_VERSION,
+            severity,
+            message: &problem.message,
+            hint: problem.hint.as_deref(),
+            file: Some(file),
+            line: Some(line),
+            column: Some(column),
+        });
+    }
 }

@@ -152,7 +152,7 @@ pub enum Verb {
     Man,
     /// List scenarios, checks, faults and quirks (known bugs that can be planted)
     List {
-        /// Scenario files or folders [default: scenarios, if it exists]
+        /// Scenario files or folders, or one of `checks`, `faults` and `quirks` [default: scenarios, if it exists]
         paths: Vec<PathBuf>,
         /// Use the built-in scenarios; PATHS then select them by name or folder
         #[arg(long)]
@@ -179,6 +179,9 @@ pub enum Verb {
         /// Scenario files or folders
         #[arg(required = true)]
         paths: Vec<PathBuf>,
+        /// Print one JSON object per error, warning or note to stdout; all else goes to stderr
+        #[arg(long)]
+        json: bool,
     },
 }
 

@@ -82,7 +82,7 @@ pub fn excerpt(path: &str, text: &str, span: &Range<usize>, fancy: bool) -> Stri
 }
 
 /// The number of the line (from 0) that a byte is in, and what of that line is before the byte.
-fn place(text: &str, byte: usize) -> (usize, &str) {
+pub(super) fn place(text: &str, byte: usize) -> (usize, &str) {
     let last = text.char_indices().next_back().map_or(0, |(at, _)| at);
     let before = &text[..text.floor_char_boundary(byte.min(last))];
     let start = before.rfind('\n').map_or(0, |at| at + 1);

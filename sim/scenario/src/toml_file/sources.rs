@@ -4,7 +4,7 @@ use core::ops::Range;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::excerpt::excerpt;
+use super::excerpt::{excerpt, place};
 
 /// The texts of a file and of those that it includes, each behind the one that names it.
 ///
@@ -103,8 +103,19 @@ impl Sources {
     /// The lines around a place, for people.
     #[must_use]
     pub fn excerpt(&self, span: &Range<usize>, fancy: bool) -> String {
-        let at = self.files.partition_point(|file| file.start <= span.start) - 1;
-        let Source { path, start, text } = &self.files[at];
+        let Source { path, start, text } = self.file_of(span);
         excerpt(path, &text[*start..], &(span.start - start..span.end - start), fancy)
+    }
+
+    /// The path, line and column at which a span begins. Lines and columns count from 1.
+    #[must_use]
+    pub fn position(&self, span: &Range<usize>) -> (&str, usize, usize) {
+        let Source { path, start, text } = self.file_of(span);
+        let (line, before) = place(&text[*start..], span.start - start);
+        (path, line + 1, before.chars().count() + 1)
+    }
+
+    fn file_of(&self, span: &Range<usize>) -> &Source {
+        &self.files[self.files.partition_point(|file| file.start <= span.start) - 1]
     }
 }
