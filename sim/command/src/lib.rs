@@ -114,6 +114,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
     let exit = match &line.verb {
         Verb::Init(args) if args.exec => init::init_service(args, &host.command),
         Verb::Init(args) => init::init(&args.path, &args.from, args.client.as_deref(), &args.profile),
+        Verb::Run(args) if args.exec => live::run_programs(args, &host),
         Verb::Run(args) => run::run(args, &host),
         Verb::Replay(args) => replay::replay(args, &host),
         Verb::Shrink(args) => diagnose::shrink(args, &host),

@@ -22,7 +22,7 @@ use super::shard::Shard;
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.
     pub scenarios: Vec<(Loaded, Range<u64>)>,
-    /// How many were left out because they [need `trial exec`](needs_exec).
+    /// How many were left out because they [need `--exec`](needs_exec), or have no programs for it to run.
     pub skipped: usize,
     /// Which seeds these are.
     pub mode: Mode,
@@ -78,6 +78,12 @@ impl RunPlan {
         self.trials() >= FEW.min(self.verify_every) && self.verify_every > 0 && place.is_multiple_of(self.verify_every)
     }
 
+    /// Whether one seed of one scenario was asked for.
+    #[must_use]
+    pub fn is_single_trial(&self) -> bool {
+        self.mode == Mode::One && self.scenarios.len() <= 1
+    }
+
     /// How many trials there are.
     #[must_use]
     pub fn trials(&self) -> u64 {
@@ -91,9 +97,9 @@ impl RunPlan {
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     /// A scenario with programs or pipelines says nothing without them.
-    #[error("{} has programs or pipelines, which only `trial exec` runs", reports::escape::printable(.0))]
+    #[error("{} has programs or pipelines, which run only with `--exec`", reports::escape::printable(.0))]
     NeedsExec(String),
-    /// `trial exec` has neither a command nor programs.
+    /// There is neither a command nor a program to run.
     #[error("there is nothing to run")]
     NothingToExec,
     /// `--exec` runs programs in virtual time only.
@@ -180,18 +186,16 @@ impl PlanError {
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
-            PlanError::NeedsExec(_) => {
-                "use `trial exec FILE`, or give `hunt`, `shrink`, `why`, `confirm` or `replay` the flag `--exec`"
-                    .to_owned()
-            }
-            PlanError::RealTime(_) => "remove `time = \"real\"`, or use `trial exec`".to_owned(),
+            PlanError::NeedsExec(_) => "add the flag, as in `trial run FILE --exec`".to_owned(),
+            PlanError::RealTime(_) => "remove `time = \"real\"`, or use `trial run FILE --exec`".to_owned(),
             PlanError::RecordedInRealTime => {
-                "replay it without `--exec`, or find the failure again with `trial exec --virtual-time`".to_owned()
+                "replay it without `--exec`, or find the failure again in virtual time: `trial run FILE --exec`"
+                    .to_owned()
             }
             PlanError::Directory(_) => "set it to where the programs are, relative to the scenario file".to_owned(),
             PlanError::NotUnicode(_) => "rename it, or run the trial in real time".to_owned(),
             PlanError::Host(_) => return format!("error: {self}\n"),
-            PlanError::Recording(_) => "give the trial's folder as `serve` or `exec` wrote it".to_owned(),
+            PlanError::Recording(_) => "give the trial's folder as `serve` or `run --exec` wrote it".to_owned(),
             PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
             PlanError::NoneSelected { hint, .. } => hint.clone(),
             PlanError::Place(_) => "choose another place with `--out DIR`".to_owned(),
@@ -219,9 +223,45 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
     if let (Some(first), []) = (skipped.first(), &selected[..]) {
         return Err(PlanError::NeedsExec(first.scenario.name.clone()));
     }
-    let shrink_for = args.shrink_for.or(args.sweep.profile.map(|_| CI_SHRINK_TIME));
     Ok(RunPlan {
         skipped: skipped.len(),
+        ..run_plan(args, selected, seeds)
+    })
+}
+
+/// What `trial run --exec` is to run, given the scenarios that have programs.
+///
+/// # Errors
+/// When a seed is wrong.
+pub fn plan_programs(
+    args: &RunArgs,
+    mut selected: Vec<Loaded>,
+    seed_variable: Option<&str>,
+) -> Result<RunPlan, PlanError> {
+    // Real programs are slow and have output to show, so the default is one trial: that of a finding, if it is one.
+    for Loaded { scenario, marks, .. } in &mut selected {
+        if let Some(failure) = &scenario.failure {
+            scenario.seeds = only(Seed(failure.seed));
+        } else if !marks.contains_key("seeds") {
+            scenario.seeds = only(Seed(scenario.seeds.start));
+        }
+    }
+    let mut seeds = asked_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
+    if let ((Mode::Own, _), [Loaded { scenario, .. }]) = (&seeds, &selected[..])
+        && scenario.seeds.end - scenario.seeds.start == 1
+    {
+        seeds = (Mode::One, None);
+    }
+    Ok(RunPlan {
+        // The executor reruns failures itself.
+        verify_every: 0,
+        ..run_plan(args, selected, seeds)
+    })
+}
+
+fn run_plan(args: &RunArgs, selected: Vec<Loaded>, seeds: Seeds) -> RunPlan {
+    let shrink_for = args.shrink_for.or(args.sweep.profile.map(|_| CI_SHRINK_TIME));
+    RunPlan {
         jobs: threads(args.jobs),
         overrides: args.overrides.clone(),
         keep: args.keep,
@@ -233,7 +273,7 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
         wall_limit: args.wall_limit,
         shrink_for: shrink_for.unwrap_or_default(),
         ..sweep_plan(selected, seeds, &args.sweep, args.out.clone())
-    })
+    }
 }
 
 /// What `trial exec` or `serve` is to run: one seed, unless more are asked for.
@@ -269,6 +309,9 @@ fn asked_seeds(
     seeds: Option<&SeedRange>,
     variable: Option<&str>,
 ) -> Result<Seeds, PlanError> {
+    if let Some(trials) = sweep.trials {
+        return Ok((Mode::Sweep, Some(0..trials)));
+    }
     Ok(match (sweep.time, seed, seeds) {
         (Some(time), ..) => (Mode::For(time), None),
         (_, Some(seed), _) => (Mode::One, Some(only(seed))),

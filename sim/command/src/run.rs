@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use reports::escape::terminal;
 use reports::numbers::counted;
 use reports::record::RunRecord;
+use sim_engine::diagnose::Trials;
 use sim_engine::observers::reached::Reach;
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::engine::{Engine, Execute, Job, Swept};
@@ -48,7 +49,7 @@ pub fn run(args: &RunArgs, host: &Host) -> Exit {
         if plan.skipped > 0 {
             let skipped = counted(plan.skipped as u64, "scenario");
             voice.remark(format!(
-                "skipped {skipped} with programs or pipelines, which only `trial exec` runs"
+                "skipped {skipped} with programs or pipelines, which run only with `--exec`"
             ));
         }
         let run = Run {
@@ -95,7 +96,9 @@ pub struct Run<'a> {
     store: &'a Store,
     /// Once it is set, no further trial starts. Without it, a signal ends the process.
     interrupted: Option<&'a AtomicBool>,
-    is_verbose: bool,
+    pub is_verbose: bool,
+    /// What runs the trials that shrink a failure.
+    pub shrinker: Trials<'a>,
     /// The key of each scenario of the plan.
     keys: Vec<String>,
     /// The notes on each.
@@ -133,6 +136,12 @@ impl<'a> Run<'a> {
         Run {
             notes: notes.collect(),
             keys: keys(&plan),
+            shrinker: Trials {
+                executor,
+                quick: None,
+                programs: &[],
+                threads: plan.jobs,
+            },
             plan,
             executor,
             store,
@@ -165,7 +174,7 @@ impl<'a> Run<'a> {
 
     /// A single trial with real clients shares the terminal with them, and is described in full instead of in a table.
     fn describes_its_trial(&self) -> bool {
-        self.plan.mode == Mode::One && self.executor.runs_programs()
+        self.plan.is_single_trial() && self.executor.runs_programs()
     }
 
     fn is_interrupted(&self) -> bool {
@@ -243,8 +252,13 @@ impl<'a> Run<'a> {
             if self.describes_its_trial() {
                 collected.single = Some(finished.outcome);
             } else if has_lines {
+                let name = if plan.scenarios.len() > 1 {
+                    format!("{}, ", scenario.name)
+                } else {
+                    String::new()
+                };
                 voice.remark(terminal(&format!(
-                    "seed {}: {}",
+                    "{name}seed {}: {}",
                     job.seed,
                     outcome.judgement.headline()
                 )));

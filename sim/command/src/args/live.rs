@@ -1,5 +1,6 @@
 //! The arguments of `serve`, `exec` and `fault`.
 
+use core::time::Duration;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -7,6 +8,7 @@ use std::path::PathBuf;
 use broker_core::config::KafkaVersion;
 use clap::Args;
 use sim_engine::sweep::seed::{Seed, SeedRange};
+use sim_history::units;
 
 use super::SweepArgs;
 use crate::overrides::Overrides;
@@ -64,6 +66,9 @@ pub struct ExecArgs {
     /// Run the programs in real time, even if the file has `time = "virtual"`
     #[arg(long)]
     pub real_time: bool,
+    /// In virtual time, spend up to this long on shrinking one trial of each kind of failure
+    #[arg(long, value_name = "TIME", value_parser = units::duration, default_value = "0s")]
+    pub shrink_for: Duration,
     #[command(flatten)]
     pub sweep: SweepArgs,
     #[command(flatten)]
@@ -121,7 +126,7 @@ pub struct FaultArgs {
     pub control: Option<String>,
 }
 
-fn host(text: &str) -> Result<String, &'static str> {
+pub(super) fn host(text: &str) -> Result<String, &'static str> {
     let is_name = text
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));

@@ -6,6 +6,7 @@ pub mod live;
 
 use core::time::Duration;
 use std::ffi::OsString;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use broker_core::config::Quirks;
@@ -109,7 +110,7 @@ pub struct InitArgs {
 pub enum Verb {
     /// Write a scenario file: a commented example, or one derived from your settings or your service
     Init(InitArgs),
-    /// Run scenario files, or all scenarios in folders
+    /// Run scenario files or folders; with `--exec`, run their real programs too
     Run(RunArgs),
     /// Repeat one trial from its seed or its recording, and print its faults, findings or events
     Replay(ReplayArgs),
@@ -123,9 +124,9 @@ pub enum Verb {
     Hunt(HuntArgs),
     /// Run a cluster in real time that any Kafka client can connect to, until Ctrl-C
     Serve(ServeArgs),
-    /// Run real programs against a simulated cluster under faults, and check their Kafka traffic
+    /// Like `run --exec`, but for one file, and in real time by default
     Exec(ExecArgs),
-    /// Start or end a fault in a running `serve` or `exec`, or print the cluster's state
+    /// Start or end a fault in a running `serve` or `run --exec`, or print the cluster's state
     Fault(FaultArgs),
     /// Combine the results of a run or hunt that was split with `--shard`
     Merge(MergeArgs),
@@ -215,13 +216,26 @@ pub struct RunArgs {
     /// (`check:lost-write`). A leading `!` excludes. If repeated, a scenario must match one filter and no exclusion
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
+    /// Run the scenarios' real programs, or the command after `--`, in virtual time on Linux on x86-64 and in real
+    /// time elsewhere. Without this flag, commands in a file are never run
+    #[arg(long, conflicts_with_all = ["no_keep", "keep_at_most", "verify_every"])]
+    pub exec: bool,
+    /// Run the programs in real time, for example because they use outside servers. A seed then does not repeat a trial
+    #[arg(long, requires = "exec")]
+    pub real_time: bool,
+    /// The address that brokers listen on in real time. There is no authentication unless the scenario has `[security]`
+    #[arg(long, requires = "real_time", value_name = "IP", default_value = "127.0.0.1")]
+    pub bind: IpAddr,
+    /// The host that clients are told to connect to in real time [default: that of --bind]
+    #[arg(long, requires = "real_time", value_name = "HOST", value_parser = live::host)]
+    pub advertise: Option<String>,
     /// One seed for every scenario: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's own seeds]
     #[arg(long, conflicts_with = "seeds", value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Run the seeds from A up to, but not including, B. If it is interrupted, the same command resumes the run
+    /// Run the seeds from A up to, but not including, B. Without `--exec`, the same command resumes an interrupted run
     #[arg(long, value_name = "A..B")]
     pub seeds: Option<SeedRange>,
-    /// Number of trials to run in parallel [default: the number of cores]
+    /// Number of trials to run in parallel [default: the number of cores, or four times that in real time]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
     #[command(flatten)]
@@ -272,6 +286,10 @@ pub struct SweepArgs {
     /// Run only part m of n, such as `2/8`, to split a run over machines; `trial merge` combines the results
     #[arg(long, value_name = "m/n")]
     pub shard: Option<Shard>,
+    /// Run this many trials of each scenario: the same as `--seeds 0..N`
+    #[arg(long, value_name = "N", conflicts_with_all = ["seed", "seeds", "time"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub trials: Option<u64>,
     /// Keep running new seeds of each scenario in turn for this long, such as `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time, conflicts_with_all = ["seed", "seeds"])]
     pub time: Option<Duration>,
@@ -398,7 +416,7 @@ pub struct CapacityArgs {
 /// `trial replay`
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// The scenario file, `shipped:NAME`, or the folder of a trial of `serve` or `exec`
+    /// The scenario file, `shipped:NAME`, or the folder of a trial of `serve` or `run --exec`
     pub file: PathBuf,
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: $TRIAL_SEED, or the seed that `trial shrink`
     /// wrote into the file]

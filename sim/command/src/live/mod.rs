@@ -1,27 +1,30 @@
-//! `trial serve` and `trial exec`: trials with real clients.
+//! `trial run --exec`, `serve` and `exec`: trials with real clients.
 
 mod credentials;
 pub mod fault;
+mod selection;
 mod serving;
 mod trial;
 mod unsupported;
 
+use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use reports::numbers::counted;
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::runner::outcome::{Guests, Unenforced};
-use sim_engine::sweep::executor::Executor;
 use sim_engine::sweep::keep::Store;
 use sim_engine::sweep::summary::Notes;
 use sim_gateway::Echo;
 use sim_scenario::scenario::{Security, Time};
 
-use super::args::SweepArgs;
 use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
+use super::args::{RunArgs, SweepArgs};
 use super::exit::Exit;
 use super::plan::{PlanError, RunPlan, plan_live, threads};
 use super::run::{Run, open};
-use super::signals::interruption;
+use super::signals::{interruption, set_by_signals};
 use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 use super::{Host, databases, portable, programs};
@@ -30,6 +33,8 @@ pub(super) use trial::RealTime;
 
 const BROKER_PORT: u16 = 9092;
 const CONTROL_PORT: u16 = 9091;
+/// A trial in real time mostly waits.
+const REAL_TIME_JOBS_PER_CORE: usize = 4;
 
 /// The cluster of `trial serve` without a file: as fast as the host allows.
 const DEFAULT_SCENARIO: &str = r#"
@@ -38,6 +43,42 @@ brokers = 3
 network = { latency_min = "10us", latency_mean = "10us" }
 hardware = { cpu_per_request = "0s", cpu_per_byte = "0s", fsync = "0s", nic = "100GB/s", disk = "100GB/s" }
 "#;
+
+/// The flags that the three verbs share, besides those of their plan.
+struct Options {
+    bind: IpAddr,
+    advertise: Option<String>,
+    json: bool,
+    is_verbose: bool,
+}
+
+impl Options {
+    fn of(args: &LiveArgs) -> Options {
+        Options {
+            bind: args.bind,
+            advertise: args.advertise.clone(),
+            json: args.json,
+            is_verbose: false,
+        }
+    }
+}
+
+/// `trial run --exec`: runs a command or the scenarios' programs against their clusters.
+pub fn run_programs(args: &RunArgs, host: &Host) -> Exit {
+    let planned = selection::plan(args, host);
+    // Each scenario has its command and its folder by now.
+    let mode = matches!(planned, Ok((_, Time::Real))).then(|| Mode::Exec {
+        command: &[],
+        directory: PathBuf::from("."),
+    });
+    let options = Options {
+        bind: args.bind,
+        advertise: args.advertise.clone(),
+        json: args.json,
+        is_verbose: args.verbose,
+    };
+    run(planned.map(|(plan, _)| plan), mode, &options, &args.sweep, host)
+}
 
 /// Serves a cluster until it is interrupted.
 pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
@@ -65,17 +106,11 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
         serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
         plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
     };
-    run(plan(), Some(mode), Echo::No, &args.common, &sweep, host)
+    run(plan(), Some(mode), &Options::of(&args.common), &sweep, host)
 }
 
-/// Runs a command or the scenario's programs against a cluster.
+/// `trial exec`, which takes one file, and defaults to one seed in real time.
 pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
-    let is_sweep = args.seeds.is_some() || args.sweep.time.is_some();
-    let echo = match (is_sweep || args.sweep.quiet, args.common.json) {
-        (true, _) => Echo::No,
-        (false, true) => Echo::Stderr,
-        (false, false) => Echo::Alike,
-    };
     let plan = |jobs_per_core: usize, loaded: Loaded| {
         let (jobs, variable) = (
             args.jobs.map_or_else(|| threads(None) * jobs_per_core, usize::from),
@@ -83,14 +118,15 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
         );
         let plan = plan_live(loaded, &args.common, &args.sweep, args.seeds.as_ref(), variable)?;
         Ok(RunPlan {
-            jobs: if is_sweep { jobs } else { 1 },
+            jobs,
+            shrink_for: args.shrink_for,
             ..plan
         })
     };
     let time = programs::time_of(&args.file);
     if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
         let plan = programs::load_virtual(&args.file, &args.command).and_then(|loaded| plan(1, loaded));
-        return run(plan, None, echo, &args.common, &args.sweep, host);
+        return run(plan, None, &Options::of(&args.common), &args.sweep, host);
     }
     // Its kept scenario must not claim that a seed repeats it.
     let loaded = files::load_for_real_clients(&args.file, time.map(|_| Time::Real));
@@ -104,15 +140,14 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
             scenario => {
                 databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
                 drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
-                // A trial in real time mostly waits.
-                plan(4, loaded)
+                plan(REAL_TIME_JOBS_PER_CORE, loaded)
             }
         });
     let mode = Mode::Exec {
         command: &args.command,
         directory: programs::base(&args.file),
     };
-    run(plan, Some(mode), echo, &args.common, &args.sweep, host)
+    run(plan, Some(mode), &Options::of(&args.common), &args.sweep, host)
 }
 
 fn detached(mut loaded: Loaded) -> Result<Loaded, PlanError> {
@@ -124,12 +159,11 @@ fn detached(mut loaded: Loaded) -> Result<Loaded, PlanError> {
 fn run(
     plan: Result<RunPlan, PlanError>,
     mode: Option<Mode<'_>>,
-    echo: Echo,
-    args: &LiveArgs,
+    options: &Options,
     sweep: &SweepArgs,
     host: &Host,
 ) -> Exit {
-    let mut voice = Voice::new(args.json, sweep.quiet);
+    let mut voice = Voice::new(options.json, sweep.quiet);
     let ran = plan.and_then(|plan| {
         let (no_verdict, is_managed) = match &mode {
             Some(Mode::Serve { args, .. }) => (args.no_verdict, args.managed),
@@ -149,27 +183,48 @@ fn run(
             serving::stop_on_input(Arc::clone(&interrupted));
         }
         for (loaded, _) in &plan.scenarios {
-            warn(loaded, mode.as_ref(), args, &mut voice);
+            warn(loaded, mode.as_ref(), options.bind, &mut voice);
         }
-        let executor: Box<dyn Executor> = match mode {
-            Some(mode) => Box::new(RealTime {
-                bind: args.bind,
-                advertise: args.advertise.clone(),
-                store: &store,
-                interrupted: Arc::clone(&interrupted),
-                mode,
-                echo,
-            }),
-            None => {
-                let mut executor = VirtualTime::new()?.rerunning(Rerun::Failures);
-                (executor.echo, executor.interrupted) = (echo, Arc::clone(&interrupted));
-                Box::new(executor)
-            }
+        if plan.skipped > 0 {
+            let skipped = counted(plan.skipped as u64, "scenario");
+            voice.remark(format!(
+                "skipped {skipped} without programs: leave out `--exec` to run those"
+            ));
+        }
+        let echo = match mode {
+            Some(Mode::Serve { .. }) => Echo::No,
+            _ if sweep.quiet || !plan.is_single_trial() => Echo::No,
+            _ if options.json => Echo::Stderr,
+            _ => Echo::Alike,
+        };
+        let Some(mode) = mode else {
+            let mut cold = VirtualTime::new()?;
+            let mut executor = cold.rerunning(Rerun::Failures);
+            executor.echo = echo;
+            executor.interrupted = Arc::clone(&interrupted);
+            // `--fail-fast` cancels the sweep's executor, and shrinking comes after that.
+            cold.interrupted = set_by_signals(Arc::default());
+            let warm = cold.warm();
+            let mut run = Run::new(plan, &executor, &store, Some(&cold.interrupted));
+            run.is_verbose = options.is_verbose;
+            run.shrinker.executor = &cold;
+            run.shrinker.quick = Some(&warm);
+            return Ok(run.complete(None, sweep, host, &mut voice));
+        };
+        let executor = RealTime {
+            bind: options.bind,
+            advertise: options.advertise.clone(),
+            store: &store,
+            interrupted: Arc::clone(&interrupted),
+            mode,
+            echo,
         };
         if no_verdict {
-            return Ok(serving::run_unjudged(&plan, &*executor, &interrupted, &mut voice));
+            return Ok(serving::run_unjudged(&plan, &executor, &interrupted, &mut voice));
         }
-        Ok(Run::new(plan, &*executor, &store, Some(&interrupted)).complete(None, sweep, host, &mut voice))
+        let mut run = Run::new(plan, &executor, &store, Some(&interrupted));
+        run.is_verbose = options.is_verbose;
+        Ok(run.complete(None, sweep, host, &mut voice))
     });
     let exit = ran.unwrap_or_else(|error| {
         voice.report(error.render(voice.terminal));
@@ -179,14 +234,14 @@ fn run(
 }
 
 /// Says what should be known before waiting for a trial.
-fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, args: &LiveArgs, voice: &mut Voice) {
+fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, bind: IpAddr, voice: &mut Voice) {
     if matches!(mode, Some(Mode::Serve { .. })) && !loaded.scenario.programs.is_empty() {
-        voice.report("warning: the scenario's programs are not started; only `trial exec` runs them");
+        voice.report("warning: the scenario's programs are not started; `trial run --exec` runs them");
     }
-    if !args.bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {
+    if !bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {
         voice.report(format!(
             "warning: listening on {} with no authentication: anyone who can reach it can read and write every topic",
-            args.bind
+            bind
         ));
     }
     // A client that waits for a coordinator needs the reason now, not in the summary.

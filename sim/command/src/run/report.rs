@@ -43,7 +43,10 @@ impl Run<'_> {
             }
         }
         match &collected.single {
-            Some(outcome) => self.print_trial(outcome, &summary.scenarios[0], &swept, publish, voice),
+            Some(outcome) => {
+                self.print_trial(outcome, &summary.scenarios[0], &swept, publish, voice);
+                self.shrink(&Failures::of(&summary.scenarios), &swept, voice);
+            }
             None => self.print_table(&summary, &swept, collected, publish, voice),
         }
         if let Err(error) = publish.write(&summary, voice) {
@@ -105,7 +108,7 @@ impl Run<'_> {
         if !text.is_empty() {
             voice.say(format!("\n{text}"));
         }
-        self.shrink(&failures, folder, voice);
+        self.shrink(&failures, swept, voice);
         let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
         let only = match &summary.scenarios[..] {
             [ScenarioSummary { row, .. }] => {

@@ -1,7 +1,7 @@
 //! Shrinks the first failure of each signature at the end of a run.
 
 use core::time::Duration;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
@@ -15,31 +15,35 @@ use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
 use super::Run;
+use crate::programs::exec_flag;
 use crate::summary::command;
-use crate::trial::with_trials;
 use crate::voice::Voice;
 use crate::wall::Stopwatch;
 
 impl Run<'_> {
     /// Each kept failure gets an equal share of the time that is left. Trouble here does not change the run's result.
-    pub(super) fn shrink(
-        &self,
-        failures: &Failures<'_>,
-        folder: impl Fn(&str, u64) -> Option<PathBuf>,
-        voice: &mut Voice,
-    ) {
+    pub(super) fn shrink(&self, failures: &Failures<'_>, swept: &Swept, voice: &mut Voice) {
+        if self.plan.shrink_for.is_zero() || self.is_interrupted() {
+            return;
+        }
         // An inconclusive trial has run into a limit, and so would most candidates.
         let firsts = failures
             .each_first()
             .filter(|(_, first)| first.verdict() != Word::Inconclusive);
-        let kept = firsts.filter_map(|(name, first)| Some((self.index_of(name)?, first, folder(name, first.seed)?)));
-        let kept: Vec<_> = kept.filter(|_| !self.plan.shrink_for.is_zero()).collect();
+        let kept = Vec::from_iter(firsts.filter_map(|(name, first)| {
+            let index = self.index_of(name)?;
+            Some((index, first, swept.folders.get(&(index, first.seed))?))
+        }));
         let stopwatch = Stopwatch::start();
         for (done, (index, first, folder)) in kept.iter().enumerate() {
             voice.flush();
             let time = self.plan.shrink_for.saturating_sub(stopwatch.elapsed()) / (kept.len() - done) as u32;
             let scenario = &self.plan.scenarios[*index].0.scenario;
-            let lines = self.shrink_one(scenario, first, folder, time);
+            let lines = if self.executor.is_deterministic() && !swept.unrepeatable.contains(&(*index, first.seed)) {
+                self.shrink_one(scenario, first, folder, time)
+            } else {
+                Err("only its recording repeats it".into())
+            };
             let lines = lines.unwrap_or_else(|error| vec![format!("not shrunk: {}", first.title()), error.to_string()]);
             let lines: Vec<String> = lines.iter().map(|line| terminal(line)).collect();
             voice.say(format!("\n{}", lines.join("\n  ")));
@@ -53,29 +57,29 @@ impl Run<'_> {
         folder: &Path,
         time: Duration,
     ) -> Result<Vec<String>, Box<dyn core::error::Error>> {
-        with_trials(self.executor, self.plan.jobs, |trials| {
-            let stopwatch = Stopwatch::start();
-            let shrinking = diagnose::shrink(trials, scenario, first.seed, &|_| stopwatch.elapsed() < time)?;
-            let files = keep_shrunk(trials, folder, &shrinking, self.store.has_plots())?;
-            let (before, after) = (shrinking.shrunk.before, shrinking.shrunk.after);
-            let unfinished = if shrinking.shrunk.is_minimal {
-                ""
-            } else {
-                ", when the time was up"
-            };
-            Ok(vec![
-                format!("shrunk: {}", first.title()),
-                format!(
-                    "from {} to {}, and from {} to {}{unfinished}",
-                    before.faults,
-                    counted(after.faults, "fault"),
-                    thousands(before.events),
-                    counted(after.events, "event"),
-                ),
-                files.folder.join(REPORT).display().to_string(),
-                command("replay", &files.folder.join(SCENARIO), "", &[]),
-            ])
-        })
+        let stopwatch = Stopwatch::start();
+        let shrinking = diagnose::shrink(self.shrinker, scenario, first.seed, &|_| {
+            stopwatch.elapsed() < time && !self.is_interrupted()
+        })?;
+        let files = keep_shrunk(self.shrinker, folder, &shrinking, self.store.has_plots())?;
+        let (before, after) = (shrinking.shrunk.before, shrinking.shrunk.after);
+        let unfinished = if shrinking.shrunk.is_minimal {
+            ""
+        } else {
+            ", when the time was up"
+        };
+        Ok(vec![
+            format!("shrunk: {}", first.title()),
+            format!(
+                "from {} to {}, and from {} to {}{unfinished}",
+                before.faults,
+                counted(after.faults, "fault"),
+                thousands(before.events),
+                counted(after.events, "event"),
+            ),
+            files.folder.join(REPORT).display().to_string(),
+            command("replay", &files.folder.join(SCENARIO), exec_flag(scenario), &[]),
+        ])
     }
 
     /// The command that shrinks a failure, if its seed repeats it.

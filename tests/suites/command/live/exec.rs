@@ -132,7 +132,7 @@ fn only_exec_runs_the_commands_of_a_file(place: &Place) {
     let scenario = "duration = \"3s\"\nprograms = [{ name = \"job\", command = \"touch ran\" }]";
     place.write("job.toml", scenario);
     let said = place.real("run job.toml --out out").ended(4);
-    assert!(said.err.contains("trial exec"), "{}", said.err);
+    assert!(said.err.contains("trial run FILE --exec"), "{}", said.err);
     place.real("lint job.toml").ended(0);
     let mut server = real(place, "serve job.toml --port 0 --out out");
     let mut server = server.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
