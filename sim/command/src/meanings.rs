@@ -87,11 +87,11 @@ const REAL_CLIENT_NAMES: [&str; 7] = [
 ];
 
 const REAL_CLIENTS: &str = "\
-real clients: any Kafka client can connect to a trial that runs in real time
-  trial serve [FILE]            prints `bootstrap.servers=…`, and judges the traffic after Ctrl-C
-  trial exec FILE -- COMMAND    runs a command, or the file's `programs`, with KAFKA_BOOTSTRAP_SERVERS set
-  trial fault 'kill broker 1'   injects a fault into either
-  With `--virtual-time`, `exec` is faster and repeats from its seed. See docs/virtual-time.md.
+real clients: any Kafka client can connect to a trial
+  trial run FILE --exec [-- COMMAND]  runs the file's `programs`, or a command, with KAFKA_BOOTSTRAP_SERVERS set
+  trial serve [FILE]                  prints `bootstrap.servers=…`, and judges the traffic after Ctrl-C
+  trial fault 'kill broker 1'         injects a fault into either
+  In virtual time, `run --exec` is faster and repeats from its seed. See docs/virtual-time.md.
   Real clients may use topics that the scenario does not declare. See docs/real-clients.md.
 ";
 
@@ -104,7 +104,7 @@ const STREAMS_NAMES: [&str; 5] = [
 ];
 
 const STREAMS: &str = "\
-Kafka Streams: a Streams application runs under `trial exec`, like any program with a real client
+Kafka Streams: a Streams application runs under `trial run --exec`, like any program with a real client
   Both `at_least_once` and `exactly_once_v2` work. `trial explain programs/streams` shows an example.
   `group.protocol=streams` (KIP-1071) is not supported.
 ";
@@ -112,7 +112,7 @@ Kafka Streams: a Streams application runs under `trial exec`, like any program w
 const SCHEMA_NAMES: [&str; 4] = ["schema registry", "avro", "protobuf", "json schema"];
 
 const SCHEMAS: &str = "\
-schema registry: `serve` and `exec` have one, for Avro, Protobuf and JSON Schema
+schema registry: `serve` and `run --exec` have one, for Avro, Protobuf and JSON Schema
   Programs find it in SCHEMA_REGISTRY_URL. It does not check compatibility rules.
   `[[schemas]]` registers files, producers write them with `value_schema`, and `match = \"json:FIELD\"` reads them.
   See docs/schemas.md.

@@ -120,9 +120,7 @@ impl Text {
     }
 
     fn security(&mut self, security: &Security) {
-        self.line(
-            "\n# For real clients, under `trial exec` and `trial serve`. No password, key or certificate was copied.",
-        );
+        self.line("\n# For real clients, under `run --exec` and `serve`. No password, key or certificate was copied.");
         self.line(&format!("[security]\nprotocol = {}", quoted(security.protocol.name())));
         if security.protocol.has_sasl() {
             let names = security.mechanisms.iter().map(|mechanism| quoted(mechanism.name()));

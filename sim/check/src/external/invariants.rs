@@ -48,7 +48,7 @@ impl Rule for Invariants {
             if !self.checked.contains(&index) {
                 self.leave_undecided(
                     &invariant.name,
-                    "only `trial exec` runs it, once the programs have caught up",
+                    "only `trial run --exec` runs it, once the programs have caught up",
                 );
             }
         }

@@ -194,7 +194,7 @@ fn kafka_streams_is_supported_but_its_group_protocol_is_not() {
     for name in ["Kafka Streams", "streams"] {
         let text = said(name);
         assert!(
-            text.contains("runs under `trial exec`") && !text.contains("(absent)"),
+            text.contains("runs under `trial run --exec`") && !text.contains("(absent)"),
             "{text}"
         );
     }

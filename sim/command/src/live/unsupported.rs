@@ -21,7 +21,7 @@ pub(super) fn in_real_time(scenario: &Scenario, seed: u64) -> Vec<String> {
     }
     let warnings = problems
         .iter()
-        .map(|problem| format!("in real time, {problem}; use `--virtual-time`"));
+        .map(|problem| format!("in real time, {problem}; use virtual time"));
     warnings.collect()
 }
 

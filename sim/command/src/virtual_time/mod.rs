@@ -17,7 +17,7 @@ mod trial {
 
     pub(super) fn probe() -> io::Result<()> {
         Err(io::Error::other(
-            "virtual time needs Linux on x86-64\n  hint: use `trial exec` in real time, or a Linux virtual machine",
+            "virtual time needs Linux on x86-64\n  hint: use `trial run FILE --exec --real-time`, or a Linux virtual machine",
         ))
     }
 

@@ -196,7 +196,7 @@ checks! {
     MissingOutput = "missing-output", Records: "a pipeline or a worker moved past an input and has no output for it";
     DuplicateOutput = "duplicate-output", Records: "a pipeline has more outputs than inputs with one id";
     UndeliveredCommit = "undelivered-commit", Commits: "a group member committed an offset beyond anything that its process had received or sought";
-    CommandFailed = "command-failed", Times: "the command or a program of `trial exec` exited with an error";
+    CommandFailed = "command-failed", Times: "the command or a real program exited with an error";
     TimedOutTransaction = "timed-out-txn", Transactions: "a producer that no fault held up left a transaction open for longer \
         than transaction.timeout.ms, and its coordinator aborted it";
     InventedOutput = "invented-output", Records: "a sink has a row that matches no input, or an input that a pipeline's filter drops has an output";

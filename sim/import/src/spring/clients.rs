@@ -47,11 +47,11 @@ const WITHOUT_EFFECT: &str = "bootstrapservers ssl jaas admin template keyserial
 const NOT_READ: [(&str, &str); 4] = [
     (
         "spring.kafka.streams",
-        "`trial exec` runs a Kafka Streams application itself",
+        "`trial run --exec` runs a Kafka Streams application itself",
     ),
     (
         "spring.cloud.stream",
-        "only `spring.kafka` is read; `trial exec` runs the application itself",
+        "only `spring.kafka` is read; `trial run --exec` runs the application itself",
     ),
     (
         "spring.config.import",
@@ -186,7 +186,7 @@ fn bind(key: &str, property: Property, found: &mut Found) -> Option<Bound> {
     }
     let why = match key.split('.').next() {
         Some("listener" | "retry") => {
-            "the scenario's workers stand in for the listener; adjust them, or use `trial exec`"
+            "the scenario's workers stand in for the listener; adjust them, or use `trial run --exec`"
         }
         _ => "Spring Boot does not pass it to the client; Kafka's own names go below `properties`",
     };

@@ -8,7 +8,7 @@ use crate::toml_file::writer::text;
 /// The metadata log, whose leader is the active controller and whose followers stand by.
 const METADATA: &str = "__cluster_metadata/0";
 
-/// The client that stands for the command of `trial exec`, and for all clients of `trial serve`. It has no number.
+/// The client that stands for the command of `--exec`, and for all clients of `trial serve`. It has no number.
 pub const EXTERNAL: &str = "external";
 
 /// Who is meant, decided when the fault begins.
@@ -114,7 +114,7 @@ pub const TARGETS: [(&str, &str); 16] = [
     ),
     (
         "client external",
-        "the command of `trial exec`, or all clients of `trial serve`; only for network and message faults",
+        "the command of `--exec`, or all clients of `trial serve`; only for network and message faults",
     ),
     (
         "zone a",

@@ -9,7 +9,7 @@ section! {
     #[non_exhaustive]
     pub struct Invariant is INVARIANT {
         name: "invariants",
-        meaning: "a command that judges a trial once its programs have caught up; only `trial exec` and `--exec` run it",
+        meaning: "a command that judges a trial once its programs have caught up; only `--exec` runs it",
         rules: &[],
     }
 

@@ -199,7 +199,7 @@ section! {
             "what wall clocks show at time 0, in milliseconds since the Unix epoch; trials in real time set it to \
              the host's");
     time: Option<Time> => value(|value| Time::read(value).map(Some), |time| time.map(Time::write)),
-        key("time", Word(&["real", "virtual"]), Words("`real` for `trial exec`, `virtual` with `--exec`"),
+        key("time", Word(&["real", "virtual"]), Words("`virtual` on Linux on x86-64, else `real`"),
             "the clock that real programs run on; in virtual time a trial repeats from its seed");
     origin: Option<String>,
         key("origin", String, Words("none"),
@@ -241,10 +241,10 @@ section! {
             "simulated dependencies of workers; also written `simulated_services`. Real services go in `programs`");
     programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
         key("programs", Tables(&programs::PROGRAM), Value("[]"),
-            "groups of identical real processes, which only `trial exec` and `--exec` start");
+            "groups of identical real processes, which only `--exec` starts");
     command: Option<MainCommand> => optional(MainCommand::read, MainCommand::write),
         key("command", Table(&programs::COMMAND), Words("none: the programs run for `duration`"),
-            "a real process, such as a test suite, that ends the trial when it exits; `trial exec FILE -- COMMAND` \
+            "a real process, such as a test suite, that ends the trial when it exits; `--exec -- COMMAND` \
              replaces it");
     pipelines: Vec<Pipeline> => tables(|table| Some(Pipeline::read(table)), Pipeline::write),
         key("pipelines", Tables(&pipelines::PIPELINE), Value("[]"),

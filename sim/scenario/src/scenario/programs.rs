@@ -15,7 +15,7 @@ section! {
     /// Identical long-running processes that use real Kafka clients.
     pub struct ProgramGroup is PROGRAM {
         name: "programs",
-        meaning: "a group of identical long-running processes with real Kafka clients; only `trial exec` and `--exec` start them",
+        meaning: "a group of identical long-running processes with real Kafka clients; only `--exec` starts them",
         rules: &[Rule::ExactlyOne(&["command", "database"])],
     }
 

@@ -141,7 +141,7 @@ impl fmt::Display for Unenforced {
             Need::Pipeline => "no pipeline or `transform` worker says which outputs are owed",
             Need::Aggregate => "no pipeline has an `aggregate`",
             Need::TransactionalWorker => "no worker has `commit = \"transaction\"`",
-            Need::RealClients => "only `trial exec` runs commands",
+            Need::RealClients => "only `trial run --exec` runs commands",
             Need::RustOrInvariant => "only a Rust test or `[[invariants]]` can define a check",
             Need::Rust => "only a Rust test has user-defined code",
         };

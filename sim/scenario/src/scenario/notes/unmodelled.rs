@@ -36,7 +36,7 @@ pub(super) fn librdkafka(marks: &Marks) -> Vec<Problem> {
             "a librdkafka {} is simulated by Java's with librdkafka's settings and defaults: {difference}",
             kind.name()
         );
-        Some(Problem::new(table.span, message).hint("`trial exec` tests the real client"))
+        Some(Problem::new(table.span, message).hint("`trial run --exec` tests the real client"))
     });
     warnings.into_iter().flatten().collect()
 }

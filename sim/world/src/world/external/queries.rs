@@ -89,7 +89,7 @@ impl World<'_> {
         let printed = state
             .output
             .take()
-            .ok_or_else(|| "is run only by `trial exec`".to_owned());
+            .ok_or_else(|| "is run only by `trial run --exec`".to_owned());
         let output = failure.map_or(printed, Err);
         match purpose {
             Query::Ready(instance) if has_failed && self.is_awaited(1 + instance) => {
