@@ -188,7 +188,7 @@ fn with_failure(
         let programs = args.exec.then(VirtualTime::new).transpose()?;
         let backend = Backend {
             clients: programs.map_or(Clients::Simulated(host.simulator), Clients::VirtualTime),
-            allows_images: !args.no_images,
+            allows_images: !args.no_snapshots,
             threads: threads(args.jobs),
             stop: Default::default(),
         };

@@ -1,6 +1,7 @@
 //! Command-line arguments.
 
 pub mod diagnose;
+mod help;
 pub mod hunt;
 pub mod live;
 
@@ -15,7 +16,6 @@ use clap::{Args, Parser, Subcommand};
 use sim_engine::follow::Moment;
 use sim_engine::load::shipped;
 
-use super::exit::Exit;
 use super::filter::Filter;
 use super::shard::Shard;
 use super::vary::Vary;
@@ -31,19 +31,11 @@ use live::{ExecArgs, FaultArgs, ServeArgs};
 /// The scenario's file name when `trial init` is given a folder, or nothing.
 pub const SCENARIO_FILE: &str = "scenario.toml";
 
-/// The first commands to try, for the end of `trial --help`.
-const EXAMPLES: &str = "\
-Examples:
-  trial run shipped:tour                  run the built-in tour
-  trial init                              write scenario.toml, to edit
-  trial run scenario.toml --seeds 0..100  run 100 trials of it
-  trial replay scenario.toml --seed 7     look into one of them";
-
 /// Simulates a Kafka cluster under load and faults, and checks Kafka's guarantees. A scenario is a TOML file that
 /// describes the cluster, its clients and the faults. A trial is one run of a scenario with one random seed.
 #[derive(Parser, Debug)]
-#[command(name = "trial", version, disable_help_subcommand = true)]
-#[command(after_help = format!("{EXAMPLES}\n\n{}", Exit::MEANINGS))]
+#[command(name = "trial", version)]
+#[command(help_template = help::template(), after_help = help::epilogue())]
 pub struct CommandLine {
     /// What to do.
     #[command(subcommand)]
@@ -77,7 +69,8 @@ pub struct InitArgs {
     #[arg(long, value_name = "[KIND=]FILE")]
     pub from: Vec<PathBuf>,
     /// The active profiles of Spring and Compose [default: those that the files activate]
-    #[arg(long, requires = "from", value_name = "NAME", value_delimiter = ',')]
+    #[arg(long = "active-profile", visible_alias = "profile")]
+    #[arg(requires = "from", value_name = "NAME", value_delimiter = ',')]
     pub profile: Vec<String>,
     /// The client library that the producer and consumer settings are written for [default: inferred from their names]
     #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true, conflicts_with = "exec")]

@@ -136,8 +136,8 @@ impl<'a> Findings<'a> {
         if self.unconfirmed.insert((scenario.name.clone(), headline.clone())) {
             let folder = self.store.keep_finished(scenario, warm, false)?;
             let warning = format!(
-                "a trial that started from images failed ({headline}), but {COLD_SEEDS} cold ones with its faults \
-                 passed; its recording is in {}, and `--no-images` hunts without them",
+                "a trial that started from snapshots failed ({headline}), but {COLD_SEEDS} cold ones with its faults \
+                 passed; its recording is in {}, and `--no-snapshots` hunts without them",
                 folder.display()
             );
             self.warn(&scenario.name, warning);

@@ -111,7 +111,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         } else {
             Clients::Simulated(host.simulator)
         },
-        allows_images: !args.no_images,
+        allows_images: !args.no_snapshots,
         // A trial in real time mostly waits.
         threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
         stop: interruption(),
@@ -215,7 +215,7 @@ fn derive(
             observed = observe(scenario, &*backend.cold(), args, seed, voice);
             if !matches!(observed, Observed::Failure(_)) {
                 voice.remark(format!(
-                    "note: {name} failed when it was started from images, so this hunt uses none"
+                    "note: {name} failed when it was started from snapshots, so this hunt uses none"
                 ));
                 backend.allows_images = false;
             }

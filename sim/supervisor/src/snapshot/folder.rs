@@ -63,7 +63,9 @@ impl Quota {
         self.used = self.used.saturating_add(bytes as usize);
         if self.used > self.limit {
             let limit = self.limit >> 20;
-            return Err(io::Error::other(format!("its image would be larger than {limit} MiB")));
+            return Err(io::Error::other(format!(
+                "its snapshot would be larger than {limit} MiB"
+            )));
         }
         Ok(())
     }

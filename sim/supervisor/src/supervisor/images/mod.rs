@@ -56,7 +56,7 @@ impl Supervisor {
             match &images.get(&recipe, || rehearsal::rehearse(&recipe)).image {
                 Ok(image) => match self.restore(image, launch, seed, clocks) {
                     Ok(spawned) => return Ok(spawned),
-                    Err(error) => images.note_cold(&launch.name, &format!("its image cannot be restored: {error}")),
+                    Err(error) => images.note_cold(&launch.name, &format!("its snapshot cannot be restored: {error}")),
                 },
                 Err(reason) => images.note_cold(&launch.name, &reason.to_string()),
             }
@@ -71,7 +71,10 @@ impl Supervisor {
             .filter(|program| program.host == launch.host)
             .count();
         if life >= MAX_LIVES {
-            images.note_cold(&launch.name, &format!("only its first {MAX_LIVES} lives have images"));
+            images.note_cold(
+                &launch.name,
+                &format!("only its first {MAX_LIVES} lives have snapshots"),
+            );
             return None;
         }
         // Programs also make ids from the time of their start.

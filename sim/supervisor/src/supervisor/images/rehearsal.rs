@@ -84,7 +84,7 @@ impl Supervisor {
         if rehearsal.file_calls < MIN_FILE_CALLS {
             let contact = rehearsal.contact.as_deref().unwrap_or("waits");
             return Err(io::Error::other(format!(
-                "it does too little before it {contact} to gain from an image"
+                "it does too little before it {contact} to gain from a snapshot"
             )));
         }
         let inodes = [pipes[0].metadata()?.ino(), pipes[1].metadata()?.ino()];

@@ -193,7 +193,7 @@ fn lives_share_no_id(hunt: &Hunt) {
     assert_eq!(ids.len(), 10 * 5, "{lives:#?}");
     assert_eq!(
         hunt.images.take_notes(),
-        ["job/1 starts cold: only its first 8 lives have images"]
+        ["job/1 starts cold: only its first 8 lives have snapshots"]
     );
 }
 
@@ -270,7 +270,7 @@ fn what_cannot_be_saved_starts_cold_with_a_note(hunt: &Hunt) {
     for (service, reason) in [
         ("locks", "it holds a lock on "),
         ("shares", "it has mapped shared memory"),
-        ("large", "its image would be larger than 4 MiB"),
+        ("large", "its snapshot would be larger than 4 MiB"),
         ("quick", "it does too little before it uses the trial's `state`"),
         (
             &format!("reads '{}'", script.path().display()),
