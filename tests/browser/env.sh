@@ -19,12 +19,10 @@ install_chromium() {
 }
 
 step install_chromium
-require npm nodejs 22
+step install_playwright
 export CHROMIUM ROOT=$root
 
-# eslint and tsc look for packages beside the sources.
+# Node looks for packages beside the sources.
 rm -rf "$work"/{*.js,page,reports}
-mkdir -p "$work"
-cp -r "$browser"/{*.js,package.json,package-lock.json} "$root/reports/html/page" "$work"
+cp -r "$browser"/*.js "$root/reports/html/page" "$work"
 cd "$work"
-cmp --silent package-lock.json installed.json || { step npm ci --silent --ignore-scripts && cp package-lock.json installed.json; }
