@@ -1,7 +1,6 @@
 //! Old damage excuses no new defect: a quirk stays a violation after an early loss, reset or recreation.
 //!
-//! The quirk's scenario is postponed, and its clients run through the damage. All quirks run if `TRIAL_FULL_TESTS` is
-//! set.
+//! The quirk's scenario is postponed, and its clients run through the damage. All but a sample are long tests.
 
 use std::time::Duration;
 
@@ -43,17 +42,12 @@ const DAMAGE: [(&str, &str); 5] = [
 ];
 
 pub fn trials() -> Vec<Trial> {
-    let is_full = tests::is_full();
-    let quirks = CAUGHT
-        .into_iter()
-        .filter(|caught| is_full || SAMPLE.contains(&caught.quirk));
-    let trials = quirks.flat_map(|caught| {
+    let trials = CAUGHT.into_iter().flat_map(|caught| {
         DAMAGE.into_iter().filter_map(move |(name, faults)| {
             let text = damaged(caught, faults)?;
-            Some(Trial::test(
-                format!("early_damage::{} after {name}", caught.quirk),
-                move || stays_a_violation(caught, &text),
-            ))
+            let name = format!("early_damage::{} after {name}", caught.quirk);
+            let trial = Trial::test(name, move || stays_a_violation(caught, &text));
+            Some(trial.with_ignored_flag(!SAMPLE.contains(&caught.quirk)))
         })
     });
     trials.collect()

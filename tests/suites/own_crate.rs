@@ -33,7 +33,7 @@ pub fn trials() -> Vec<Trial> {
         a_crate_made_by_the_steps_of_the_guide_passes_its_test();
         Ok(())
     });
-    tests::is_full().then_some(trial).into_iter().collect()
+    vec![trial.with_ignored_flag(true)]
 }
 
 fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {

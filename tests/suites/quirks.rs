@@ -1,5 +1,7 @@
 //! Planted defects: each is caught by its named check within 200 seeds of its story, and the story without it is clean.
 
+use std::ops::Range;
+
 use libtest_mimic::{Failed, Trial};
 use rayon::prelude::*;
 use sim::scenario::files::load_one;
@@ -25,8 +27,12 @@ pub fn trials() -> Vec<Trial> {
         [
             Trial::test(format!("quirks::{}: caught", caught.quirk), move || is_caught(caught)),
             Trial::test(format!("quirks::{}: clean without it", caught.quirk), move || {
-                is_clean(caught)
+                is_clean(caught, 0..1)
             }),
+            Trial::test(format!("quirks::{}: clean in more seeds", caught.quirk), move || {
+                is_clean(caught, 1..SEEDS_WITHOUT)
+            })
+            .with_ignored_flag(true),
         ]
     });
     let from_wire = FROM_WIRE.into_iter().map(|(quirk, by)| {
@@ -69,10 +75,9 @@ fn is_caught(caught: Caught) -> Result<(), Failed> {
     Err(format!("{} was not violated in {SEEDS_WITH} seeds", caught.by.name()).into())
 }
 
-fn is_clean(caught: Caught) -> Result<(), Failed> {
+fn is_clean(caught: Caught, seeds: Range<u64>) -> Result<(), Failed> {
     let scenario = story(caught);
-    let seeds = if tests::is_full() { SEEDS_WITHOUT } else { 1 };
-    let failed = (0..seeds).into_par_iter().find_map_first(|seed| {
+    let failed = seeds.into_par_iter().find_map_first(|seed| {
         let outcome = run(&scenario, seed, Wanted::default());
         (outcome.verdict != Verdict::Pass).then_some((seed, outcome.verdict))
     });

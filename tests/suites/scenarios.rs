@@ -20,20 +20,18 @@ const WANTED: &str = include_str!("scenarios.reached");
 pub const AS_COMMAND: &str = "TRIAL_AS_COMMAND";
 
 pub fn trials() -> Vec<Trial> {
-    let mut trials = vec![Trial::test("scenarios::the tour runs, and alone misses marks", || {
+    let tour = Trial::test("scenarios::the tour runs, and alone misses marks", || {
         let missing = not_reached(&run("scenarios/tour")?);
         assert!(missing.contains("a disk was replaced"), "{missing:?}");
         assert!(!missing.contains("a process was killed"), "{missing:?}");
         Ok(())
-    })];
-    if tests::is_full() {
-        trials.push(Trial::test("scenarios::all run, and reach every mark", || {
-            let missing = not_reached(&run("scenarios")?);
-            assert!(missing.is_empty(), "no shipped scenario reaches {missing:#?}");
-            Ok(())
-        }));
-    }
-    trials
+    });
+    let all = Trial::test("scenarios::all run, and reach every mark", || {
+        let missing = not_reached(&run("scenarios")?);
+        assert!(missing.is_empty(), "no shipped scenario reaches {missing:#?}");
+        Ok(())
+    });
+    vec![tour, all.with_ignored_flag(true)]
 }
 
 fn not_reached(reached: &BTreeSet<String>) -> BTreeSet<String> {

@@ -70,6 +70,7 @@ async fn count(
 }
 
 #[test]
+#[ignore = "long"]
 fn a_count_for_each_poll_in_a_transaction_bills_clicks_once() {
     let agency = without_counters().programs("counter", Instances::of(3), counter);
     agency.sweep(seeds()).assert_pass();

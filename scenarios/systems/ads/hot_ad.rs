@@ -132,6 +132,7 @@ fn minute(spread: Spread) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_hot_ad_is_counted_late_unless_its_clicks_are_spread() {
     let by_ad = ("the ad as key", Spread::ByAd);
     let salted = ("ten keys for the hot ad", Spread::Salted);

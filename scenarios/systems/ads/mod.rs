@@ -206,11 +206,13 @@ fn agency(in_blocks: bool) -> Trial {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_count_for_each_poll_bills_clicks_twice_after_a_crash() {
     first_that_breaks(&agency(false), RIGHT);
 }
 
 #[test]
+#[ignore = "long"]
 fn a_count_for_each_block_of_offsets_bills_them_once() {
     agency(true).sweep(seeds()).assert_pass();
 }

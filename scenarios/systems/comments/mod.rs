@@ -102,6 +102,7 @@ fn at_once(history: &History) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_server_shows_all_comments_and_a_slow_one_delays_nobody() {
     Trial::from_toml(STAGE)
         .keep(keep())
@@ -117,6 +118,7 @@ fn every_server_shows_all_comments_and_a_slow_one_delays_nobody() {
 }
 
 #[test]
+#[ignore = "long"]
 fn servers_that_share_a_group_miss_comments() {
     let trial = Trial::from_toml(STAGE)
         .keep(keep())
@@ -157,6 +159,7 @@ fn cost(servers: u32) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "long"]
 fn what_groups_cost_grows_with_their_number() {
     let groups = cases(&[2, 20][..], &[1, 10, 100, 1_000]);
     let costs: Vec<Vec<f64>> = groups.iter().map(|groups| cost(*groups)).collect();

@@ -203,6 +203,7 @@ pub(super) fn figures(history: &History) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "long"]
 fn pages_of_a_dead_site_are_tried_five_times_and_delay_no_others() {
     with_retry_topics(GroupProtocol::Classic, "")
         .check("a page is tried again later each time", waits_longer_each_time)
@@ -212,6 +213,7 @@ fn pages_of_a_dead_site_are_tried_five_times_and_delay_no_others() {
 
 /// One that dies between handing a page on and committing hands it on twice, and the page is tried more often.
 #[test]
+#[ignore = "long"]
 fn a_crawler_that_dies_loses_no_page() {
     with_retry_topics(GroupProtocol::Classic, CRASH)
         .sweep(seeds())

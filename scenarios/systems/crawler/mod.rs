@@ -99,11 +99,13 @@ fn stored(history: &History) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_crawler_that_commits_before_it_stores_loses_pages() {
     first_that_breaks(&crawl(true), STORED);
 }
 
 #[test]
+#[ignore = "long"]
 fn a_crawler_that_stores_before_it_commits_loses_none() {
     crawl(false).sweep(seeds()).assert_pass();
 }

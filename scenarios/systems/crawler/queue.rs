@@ -135,6 +135,7 @@ fn waits_equally_long(history: &History) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_queue_tries_pages_of_a_dead_site_again_by_itself() {
     with_queue()
         .check("a page is tried again after the same time", waits_equally_long)
@@ -143,6 +144,7 @@ fn a_queue_tries_pages_of_a_dead_site_again_by_itself() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_dead_crawler_delays_its_own_page_in_a_queue_and_all_pages_in_a_group() {
     let of = |trial| {
         let (run, figures) = measured(trial, figures);

@@ -112,6 +112,7 @@ fn last_answer(workers: u32, partitions: u32) -> f64 {
 
 /// Workers without a partition have nothing to do.
 #[test]
+#[ignore = "long"]
 fn four_times_the_workers_need_four_times_the_partitions() {
     let counts = cases(&[6, 24][..], &[6, 24, 96]);
     let of_workers = |workers: &u32| {
@@ -140,6 +141,7 @@ fn four_times_the_workers_need_four_times_the_partitions() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_submission_is_answered_though_workers_die() {
     let faults = r#"{ at = "8s", every = "10s", times = 2, for = "1s", kill = "client worker/1 and client worker/2" }"#;
     contest(5_000, 6, 12, faults).sweep(seeds()).assert_pass();

@@ -12,6 +12,7 @@ use crate::{cases, draw, keep, measured};
 const VIDEO: usize = 20 << 20;
 
 #[test]
+#[ignore = "long"]
 fn a_video_does_not_fit_into_a_record() {
     let run = Trial::from_toml("duration = \"10s\"\ntopics = [{ name = \"uploads\" }]")
         .keep(keep())
@@ -108,6 +109,7 @@ fn likes(size: usize, pause: Duration) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "long"]
 fn videos_in_records_delay_everybody() {
     let link = ("links to the videos", 100, Duration::from_secs(1));
     let videos = |name, millis| (name, VIDEO, Duration::from_millis(millis));

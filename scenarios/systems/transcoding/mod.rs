@@ -146,16 +146,19 @@ fn studio(polls: bool) -> Trial {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_crash_loses_no_resolution() {
     studio(true).sweep(seeds()).assert_pass();
 }
 
 #[test]
+#[ignore = "long"]
 fn a_crash_repeats_work() {
     first_that_breaks(&studio(true).check(ONCE, once), ONCE);
 }
 
 #[test]
+#[ignore = "long"]
 fn who_does_not_poll_while_it_works_loses_its_place() {
     let run = studio(false).run(0);
     assert!(run.findings.violations(Check::SlowPoll) > 0, "{}", run.story());

@@ -243,11 +243,13 @@ fn in_time(history: &History) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_doorman_that_trusts_its_position_lets_people_in_twice() {
     first_that_breaks(&queue(false, 3.0), ONCE);
 }
 
 #[test]
+#[ignore = "long"]
 fn a_doorman_that_looks_who_is_in_lets_everybody_in_once() {
     queue(true, 3.0).sweep(seeds()).assert_pass();
 }
@@ -259,6 +261,7 @@ fn let_in_twice(looks_who_is_in: bool, dies_after: f64) -> f64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_later_a_doorman_dies_the_more_come_in_twice() {
     let times = cases(&[1.0, 4.0][..], &[0.5, 1.0, 2.0, 3.0, 4.0, 5.0]);
     let both = |after: &f64| vec![let_in_twice(false, *after), let_in_twice(true, *after)];

@@ -106,17 +106,20 @@ fn once(history: &History) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn with_events_spread_at_random_a_goal_is_seen_before_the_kick_off() {
     first_that_breaks(&football(100, false, 3), IN_ORDER);
 }
 
 #[test]
+#[ignore = "long"]
 fn with_the_match_as_key_each_is_seen_in_its_order() {
     football(100, true, 3).sweep(seeds()).assert_pass();
 }
 
 /// A board shows 500 events a second.
 #[test]
+#[ignore = "long"]
 fn one_board_cannot_keep_up_with_a_thousand_matches() {
     let until_shown = |boards: &u32| {
         let run = football(1_000, true, *boards).run(0);
@@ -148,6 +151,7 @@ fn one_board_cannot_keep_up_with_a_thousand_matches() {
 }
 
 #[test]
+#[ignore = "long"]
 fn two_boards_without_a_group_count_a_goal_twice() {
     let alone = ConsumerConfig {
         group_id: None,
@@ -164,6 +168,7 @@ fn two_boards_without_a_group_count_a_goal_twice() {
 }
 
 #[test]
+#[ignore = "long"]
 fn topics_keep_sports_apart() {
     let apart = |history: &History| {
         let mut others = history.processed().filter(|(_, sent)| &*sent.topic != "tennis");

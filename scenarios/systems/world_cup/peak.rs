@@ -85,6 +85,7 @@ fn last_round(operations: &str) -> Run {
 }
 
 #[test]
+#[ignore = "long"]
 fn three_more_brokers_carry_the_peak_and_each_match_stays_in_order() {
     let until_shown = |operations| {
         let run = last_round(operations);

@@ -4,12 +4,17 @@ use crate::Test;
 use crate::place::Place;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_hot_key_limits_a_group,
+    #[ignore = "long"]
     direct_runs_confirm_what_is_carried,
+    #[ignore = "long"]
     a_page_cache_does_not_raise_the_capacity,
+    #[ignore = "long"]
     a_tcp_window_limits_a_distant_consumer,
     a_short_load_has_no_steady_state,
     storage_has_a_price,
+    #[ignore = "long"]
     designs_are_compared,
     what_cannot_be_scaled_is_refused,
 ];

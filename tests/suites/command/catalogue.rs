@@ -7,6 +7,7 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     list_explain_and_lint,
+    #[ignore = "long"]
     all_that_is_listed_is_explained,
     without_scenarios_all_else_is_listed,
     lint_judges_all_that_is_there,

@@ -11,8 +11,10 @@ use crate::Test;
 use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     the_shards_of_a_run_are_the_whole,
     a_merge_names_missing_shards,
+    #[ignore = "long"]
     a_merge_gathers_the_files_of_failures,
     a_run_for_a_time_takes_further_seeds,
     a_run_leaves_summaries,

@@ -8,9 +8,12 @@ use crate::Test;
 use crate::place::Place;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_shrunk_file_says_how_its_replay_compares,
     shrink_refuses_what_would_lose_a_file,
+    #[ignore = "long"]
     the_profile_for_ci_shrinks_a_failure,
+    #[ignore = "long"]
     why_names_the_faults_that_a_quirk_needs,
 ];
 

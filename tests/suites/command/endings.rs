@@ -11,6 +11,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     exit_codes,
     a_panic_is_an_internal_error_with_its_seed,
     a_place_that_takes_no_files_is_reported_before_the_first_trial,
+    #[ignore = "long"]
     a_reader_that_is_gone_is_no_error_but_a_full_disk_is,
 ];
 

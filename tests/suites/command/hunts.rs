@@ -15,6 +15,7 @@ use crate::place::{Place, Said, without_wall};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_finding_is_a_shrunk_file_that_replays,
+    #[ignore = "long"]
     a_budget_of_trials_gives_one_hunt_on_any_number_of_threads,
     mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis,
     a_hunt_resumes_without_repeating_trials,

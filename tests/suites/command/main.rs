@@ -4,10 +4,12 @@
 //! whose outcome follows from the scenario's `teaches` line and the seed; so a second process that the command starts
 //! is one too. With `real` it is the command as it is.
 
-/// Tests with their names.
+/// Tests with their names. `#[ignore = "long"]` before a name works as it does on a `#[test]`.
 macro_rules! tests {
-    ($($test:ident,)*) => {
-        &[$((stringify!($test), $test)),*]
+    (@is_ignored) => { false };
+    (@is_ignored $reason:literal) => { true };
+    ($($(#[ignore = $reason:literal])? $test:ident,)*) => {
+        &[$((stringify!($test), crate::Test { run: $test, is_ignored: tests!(@is_ignored $($reason)?) })),*]
     };
 }
 
@@ -22,7 +24,6 @@ mod endings;
 mod hunts;
 mod judging;
 mod live;
-mod long;
 mod names;
 mod operations;
 mod output;
@@ -104,15 +105,17 @@ fn main() -> ExitCode {
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::hunts::TESTS,
     ];
-    let tests = rooms.into_iter().flatten();
-    let selected = tests.filter(|(name, _)| tests::is_full() || !long::NAMES.contains(name));
-    let trials = selected.map(|(name, test)| {
+    let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {
-            test(&Place::new(name));
+            (test.run)(&Place::new(name));
             Ok::<(), Failed>(())
         })
+        .with_ignored_flag(test.is_ignored)
     });
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }
 
-type Test = fn(&Place);
+struct Test {
+    run: fn(&Place),
+    is_ignored: bool,
+}

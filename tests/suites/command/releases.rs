@@ -22,6 +22,7 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     released_flags_keys_and_names_remain,
+    #[ignore = "long"]
     released_commands_write_the_same_files_and_fields,
     released_0_6_files_open_whole,
     released_recording_in_virtual_time_keeps_its_verdict,

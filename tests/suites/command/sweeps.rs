@@ -13,14 +13,18 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_sweep_leaves_files_of_failures_alone,
+    #[ignore = "long"]
     a_killed_sweep_resumes,
+    #[ignore = "long"]
     a_killed_sweep_has_printed_every_trial_that_it_does_not_run_again,
     two_sweeps_in_one_folder_both_end,
+    #[ignore = "long"]
     another_scenario_or_quirk_does_not_resume,
     a_sweep_compares_a_sample_with_a_second_process,
     a_trial_over_the_wall_limit_is_not_finished,
     a_trial_that_nobody_can_end_ends_the_command,
     the_first_failure_has_files_while_others_run,
+    #[ignore = "long"]
     a_sweeps_memory_does_not_grow_with_its_seeds,
 ];
 

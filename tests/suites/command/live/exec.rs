@@ -12,6 +12,7 @@ use crate::place::{Place, Said};
 pub const TESTS: &[(&str, Test)] = tests![
     the_run_ends_with_its_command_and_keeps_its_output,
     a_correct_pipeline_passes_across_a_kill_and_a_pause,
+    #[ignore = "long"]
     a_pipeline_is_held_to_its_guarantee,
     a_program_that_hangs_is_a_stall,
     a_crash_shows_the_last_lines_and_the_record,

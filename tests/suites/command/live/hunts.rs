@@ -15,11 +15,14 @@ use crate::Test;
 use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     hunts_on_one_corpus_repeat_no_fault_despite_a_kill,
+    #[ignore = "long"]
     four_shards_try_what_one_hunt_does_despite_a_kill,
     a_hunt_runs_earlier_findings_first_until_they_are_fixed,
     a_hunt_runs_no_trial_without_a_reason,
     a_hunt_reports_a_finding_that_does_not_repeat,
+    #[ignore = "long"]
     an_interrupted_hunt_reports_what_it_has_tried,
     a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file,
 ];

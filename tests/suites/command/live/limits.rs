@@ -13,6 +13,7 @@ use crate::Test;
 use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     bad_frames_close_only_their_connections_under_a_memory_cap,
     a_server_stops_at_its_limit_and_says_so,
     a_host_that_falls_behind_is_named,

@@ -9,8 +9,10 @@ use crate::Test;
 use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_sink_shows_lost_repeated_and_invented_rows,
     a_sink_may_print_the_table_of_a_database_shell,
+    #[ignore = "long"]
     a_sink_that_cannot_be_read_is_no_pass,
     a_sink_is_read_in_real_time_and_from_the_recording,
     each_id_of_a_source_is_owed_a_record,
@@ -19,11 +21,16 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_restart_is_fine_and_a_crash_loop_is_not,
     load_and_faults_wait_until_programs_are_ready,
     values_come_from_a_file,
+    #[ignore = "long"]
     a_hunt_derives_the_fault_that_shows_a_bug,
+    #[ignore = "long"]
     a_hunt_that_finds_nothing_says_what_it_tried,
+    #[ignore = "long"]
     a_backlog_is_shrunk_and_explained_like_a_fault,
     faults_can_outlast_the_command,
+    #[ignore = "long"]
     odd_inputs_are_sent_on_request,
+    #[ignore = "long"]
     a_hunt_in_real_time_counts_reruns,
     init_says_what_it_could_not_infer,
 ];

@@ -9,6 +9,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     an_invariant_judges_records_in_either_time_and_in_a_replay,
     an_invariant_reads_its_topics_and_the_state,
     an_invariant_that_cannot_run_is_no_pass,
+    #[ignore = "long"]
     a_hunt_shrinks_the_violation_of_an_invariant,
     mistakes_in_aggregates_and_invariants_are_refused,
 ];

@@ -14,6 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_seed_repeats_a_trial_with_its_output,
     a_command_waits_in_virtual_time_and_injects_faults,
     a_clock_fault_reaches_a_program,
+    #[ignore = "long"]
     a_hunt_finds_shrinks_and_explains_a_programs_bug,
     without_exec_no_command_of_a_file_runs,
     a_changed_program_is_reported_as_changed,

@@ -188,22 +188,27 @@ fn swarm(name: &str) -> Scenario {
 }
 
 #[test]
+fn changes_of_a_poll_are_caught() {
+    hunt(&["replication"], 8, |kind| kind == "Polled");
+}
+
+#[test]
+fn changes_of_a_share_partition_are_caught() {
+    hunt(&["share-calm"], 4, |kind| kind == "SharePartitionChanged");
+}
+
+#[test]
+#[ignore = "long"]
 fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
-    match is_full() {
-        true => hunt(&SWARMS, 450, |kind| {
-            !is_of_transactions(kind) && !is_of_operations(kind) && !is_of_settings(kind) && !is_of_share_groups(kind)
-        }),
-        false => hunt(&["replication"], 8, |kind| kind == "Polled"),
-    }
+    hunt(&SWARMS, 450, |kind| {
+        !is_of_transactions(kind) && !is_of_operations(kind) && !is_of_settings(kind) && !is_of_share_groups(kind)
+    });
 }
 
 #[test]
 #[ignore = "long"]
 fn the_same_holds_for_transactions() {
-    match is_full() {
-        true => hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions),
-        false => hunt(&["exactly-once"], 8, |kind| kind == "TxnOffsetApplied"),
-    }
+    hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions);
 }
 
 #[test]
@@ -213,12 +218,9 @@ fn the_same_holds_for_operations() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_same_holds_for_share_groups() {
-    if is_full() {
-        hunt(&["share-calm", "share", "share-state"], 45, is_of_share_groups);
-    } else {
-        hunt(&["share-calm"], 4, |kind| kind == "SharePartitionChanged");
-    }
+    hunt(&["share-calm", "share", "share-state"], 45, is_of_share_groups);
 }
 
 fn is_of_share_groups(kind: &str) -> bool {
@@ -242,11 +244,6 @@ fn is_of_settings(kind: &str) -> bool {
     kind.ends_with("Configured")
         || kind.ends_with("Throttled")
         || ["QuotaChanged", "AclChanged", "AccessDecided"].contains(&kind)
-}
-
-/// Trying every kind of event takes minutes, so only CI does.
-fn is_full() -> bool {
-    std::env::var_os("TRIAL_FULL_TESTS").is_some()
 }
 
 /// Tries the changes of the kinds of steps that are meant, in this many trials of these swarms.
