@@ -7,10 +7,6 @@ permissions:
   contents: read
 jobs:
   gate:
-    strategy:
-      fail-fast: false
-      matrix:
-        stage: [lint, test, interop, packages, kafka]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -21,12 +17,12 @@ jobs:
             ~/.cargo/registry
             ~/.cargo/git
             target
-          key: ${{ runner.os }}-${{ matrix.stage }}-${{ hashFiles('Cargo.lock') }}
-      - run: .ci/run ${{ matrix.stage }}
+          key: ${{ runner.os }}-gate-${{ hashFiles('Cargo.lock') }}
+      - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: trial-runs-${{ matrix.stage }}
+          name: trial-runs
           path: |
             trial-runs
             target/tmp/scenarios

@@ -7,6 +7,8 @@ on:
 permissions:
   contents: read
 jobs:
+  full:
+    uses: ./.github/workflows/full.yml
   packages:
     strategy:
       fail-fast: false
@@ -27,11 +29,11 @@ jobs:
           docker run --rm --network none localhost/trial run shipped:tour
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.runner }}
+          name: packages-${{ matrix.runner }}
           path: target/packages
   draft:
     if: github.ref_type == 'tag'
-    needs: packages
+    needs: [full, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -39,6 +41,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
+          pattern: packages-*
           merge-multiple: true
       - run: sha256sum trial* > SHA256SUMS
       - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --notes "See CHANGELOG.md." ./*

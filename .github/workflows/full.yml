@@ -1,0 +1,35 @@
+# `.ci/run full`, with one job for each stage. It runs every night, and before a release.
+name: full
+on:
+  schedule:
+    - cron: "47 2 * * *"
+  workflow_call:
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  stage:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [lint, test, interop, packages, kafka]
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cargo/git
+            target
+          key: ${{ runner.os }}-${{ matrix.stage }}-${{ hashFiles('Cargo.lock') }}
+      - run: .ci/run ${{ matrix.stage }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: trial-runs-${{ matrix.stage }}
+          path: |
+            trial-runs
+            target/tmp/scenarios
+          if-no-files-found: ignore
