@@ -25,3 +25,5 @@ mod tokio;
 mod traces;
 mod triggers;
 mod verify;
+#[cfg(unix)]
+mod wrapper;
