@@ -111,6 +111,10 @@ const MISTAKES: &[(&str, &str)] = &[
         "[[services]]\nname = \"s\"\nfailure = 0.5",
         "[[services]]\nname = \"s\"\nfailure = \"half\"",
     ),
+    (
+        "[[simulated_services]]\nname = \"s\"",
+        "[[simulated_services]]\nfailure = 0.5",
+    ),
     ("[nemesis]\nstart = \"5s\"", "[[nemesis]]\nstart = \"5s\""),
     ("[[services]]\nname = \"s\"", "[services]\nname = \"s\""),
     (

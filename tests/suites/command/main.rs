@@ -37,6 +37,7 @@ mod selection;
 mod stand_in;
 mod sweeps;
 mod traces;
+mod usage;
 
 use std::process::ExitCode;
 
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         traces::TESTS,
         endings::TESTS,
         catalogue::TESTS,
+        usage::TESTS,
         acls::TESTS,
         capacity::TESTS,
         selection::TESTS,
@@ -92,6 +94,8 @@ fn main() -> ExitCode {
         live::rskafka::TESTS,
         live::serving::TESTS,
         live::sweeps::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::run_exec::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::progress::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

@@ -17,6 +17,8 @@ pub mod recorded;
 pub mod routes;
 pub mod rskafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod run_exec;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod sequences;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod services;

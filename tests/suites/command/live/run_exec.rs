@@ -1,0 +1,83 @@
+//! `trial run --exec`.
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    run_exec_is_one_trial_in_virtual_time,
+    run_exec_takes_folders_and_filters,
+    run_exec_uses_real_time_when_asked,
+    run_exec_and_exec_shrink_a_failure,
+];
+
+const CLUSTER: &str = "duration = \"5s\"\ncluster = { brokers = 1 }\n";
+
+fn job(place: &Place, path: &str, script: &str, more: &str) {
+    place.write(path, &format!("{CLUSTER}command = {{ run = '{script}' }}\n{more}"));
+}
+
+fn run_exec_is_one_trial_in_virtual_time(place: &Place) {
+    place.write("cluster.toml", CLUSTER);
+    let run = place.real("run cluster.toml --exec --json -- date +year-%Y").ended(0);
+    let exec = place
+        .real("exec cluster.toml --virtual-time --json -- date +year-%Y")
+        .ended(0);
+    assert_eq!(run.prints("year-2023").json().len(), 1);
+    assert_eq!(run.json()[0]["digest"], exec.json()[0]["digest"]);
+    place
+        .real("run cluster.toml --exec")
+        .ended(64)
+        .prints("there is nothing to run");
+    place.real("run cluster.toml --real-time").ended(64).prints("--exec");
+}
+
+fn run_exec_takes_folders_and_filters(place: &Place) {
+    job(place, "suite/good/job.toml", "test -f job.toml", "seeds = \"4..6\"");
+    job(place, "suite/bad/job.toml", "exit 3", "");
+    place.write("suite/simulated.toml", CLUSTER);
+    let said = place.real("run suite --exec --json").ended(1);
+    said.prints("skipped 1 scenario without programs")
+        .prints("bad/job, seed 0: violation")
+        .prints("good/job, seed 5: pass");
+    assert_eq!(said.json().len(), 3);
+    assert_eq!(place.real("run suite --exec --seed 9 --json").ended(1).json().len(), 2);
+    assert_eq!(
+        place
+            .real("run suite --exec -E good --trials 3 --json")
+            .ended(0)
+            .json()
+            .len(),
+        3
+    );
+}
+
+fn run_exec_uses_real_time_when_asked(place: &Place) {
+    for (key, flag) in [("time = \"virtual\"", "--real-time"), ("time = \"real\"", "")] {
+        job(place, "suite/job.toml", "test -f job.toml && exit 3", key);
+        let said = place
+            .real(&format!("run suite --exec {flag} --shrink-for 1h --out out"))
+            .ended(1);
+        said.prints("code 3").prints("only its recording repeats it");
+        assert!(place.text("out/job/0/scenario.toml").contains("time = \"real\""));
+    }
+}
+
+fn run_exec_and_exec_shrink_a_failure(place: &Place) {
+    let fault = r#"faults = [{ at = "3s", for = "100ms", pause = "broker 1" }]"#;
+    job(place, "job.toml", "sleep 4; exit 3", fault);
+    for line in [
+        "run job.toml --exec --trials 2 --fail-fast --profile ci",
+        "exec job.toml --virtual-time --shrink-for 1h",
+    ] {
+        let said = place.real(line).ended(1);
+        said.prints("from 1 to 0 faults");
+        let replay = said
+            .out
+            .lines()
+            .find_map(|line| line.strip_prefix("  trial ").filter(|line| line.contains("shrunk")));
+        place
+            .real(replay.expect("the command for the shrunk file"))
+            .ended(1)
+            .prints("reproduced");
+    }
+}

@@ -1,0 +1,117 @@
+//! Help, aliases, and the forms that users expect from other commands.
+
+use serde_json::json;
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    help_has_each_verb_in_one_group,
+    trials_counts_seeds_from_zero,
+    one_list_is_printed_unless_a_folder_has_its_name,
+    lint_prints_each_problem_as_json,
+    simulated_services_are_services,
+    renamed_flags_have_both_names,
+];
+
+fn help_has_each_verb_in_one_group(place: &Place) {
+    let help = place.trial("help").ended(0).out;
+    assert_eq!(help, place.trial("--help").ended(0).out);
+    let (groups, _) = help.split_once("\nOptions:").expect("options follow the verbs");
+    assert!(groups.contains("\nRun trials:\n  run "), "{help}");
+    let mut listed = Vec::from_iter(
+        groups
+            .lines()
+            .filter_map(|line| line.strip_prefix("  ")?.split(' ').next()),
+    );
+    listed.sort_unstable();
+
+    let completions = place.trial("completions fish").ended(0).out;
+    let verbs = completions
+        .lines()
+        .filter_map(|line| line.split_once("needs_command\" -f -a \"")?.1.split('"').next());
+    let mut verbs = Vec::from_iter(verbs.filter(|verb| *verb != "help"));
+    verbs.sort_unstable();
+    assert_eq!(listed, verbs);
+
+    assert_eq!(
+        place.trial("help run").ended(0).out,
+        place.trial("run --help").ended(0).out
+    );
+    place.trial("help walk").ended(64);
+}
+
+fn trials_counts_seeds_from_zero(place: &Place) {
+    place.scenario("a", "nothing", "seeds = \"7..9\"");
+    let trials = place.trial("run scenarios --trials 4 --json").ended(0).json();
+    assert_eq!(
+        Vec::from_iter(trials.iter().map(|trial| trial["seed"].clone())),
+        [0, 1, 2, 3]
+    );
+    for flags in ["0", "2 --seed 1", "2 --seeds 0..2", "2 --for 1s"] {
+        place.trial(&format!("run scenarios --trials {flags}")).ended(64);
+    }
+}
+
+fn one_list_is_printed_unless_a_folder_has_its_name(place: &Place) {
+    let lists = ["checks", "quirks", "faults"].map(|title| place.trial(&format!("list {title}")).ended(0).out);
+    assert!(lists[0].contains("\n  lost-write "), "{}", lists[0]);
+    assert_eq!(lists.join("\n"), place.trial("list").ended(0).out);
+    place.write("faults/mine.toml", "teaches = \"My own.\"");
+    place.trial("list faults").ended(0).prints("mine My own.");
+}
+
+fn lint_prints_each_problem_as_json(place: &Place) {
+    place.scenario("clean", "", "");
+    assert_eq!(place.trial("lint scenarios --json").ended(0).out, "");
+
+    place.write("base.toml", "[cluster]\n  brokres = 3\n");
+    place.write("wrong.toml", "include = \"base.toml\"\n");
+    let problems = place.trial("lint missing.toml wrong.toml --json").ended(64).json();
+    let expected = [
+        json!({ "schema_version": 1, "severity": "error", "message": "missing.toml does not exist",
+                "hint": null, "file": null, "line": null, "column": null }),
+        json!({ "schema_version": 1, "severity": "error", "message": "unknown key `brokres`",
+                "hint": "did you mean `brokers`?", "file": "base.toml", "line": 2, "column": 3 }),
+    ];
+    assert_eq!(problems, expected);
+
+    place.write("idle.toml", "topics = [{ name = \"orders\" }]");
+    assert_eq!(
+        place.trial("lint idle.toml --json").ended(0).json()[0]["severity"],
+        "warning"
+    );
+}
+
+fn simulated_services_are_services(place: &Place) {
+    place.scenario("base", "nothing", "services = [{ name = \"bank\", latency = \"7ms\" }]");
+    let alias = "simulated_services = [{ name = \"bank\", failure = 0.25 }]";
+    place.write("variant.toml", &format!("include = \"scenarios/base.toml\"\n{alias}"));
+    place.trial("run variant.toml --seed 0 --out out").ended(0);
+    let kept = place.text("out/variant/0/scenario.toml");
+    assert!(
+        kept.contains("name = \"bank\"\nlatency = \"7ms\"\nfailure = 0.25"),
+        "{kept}"
+    );
+
+    place.write("both.toml", &format!("services = []\n{alias}"));
+    place.trial("lint both.toml").ended(64).prints("are the same key");
+    place.trial("explain simulated_services").ended(0).prints("ambiguous");
+}
+
+fn renamed_flags_have_both_names(place: &Place) {
+    place.write("application.properties", "spring.kafka.producer.acks=all");
+    place.write("application-fast.properties", "spring.kafka.producer.batch-size=4321");
+    for flag in ["active-profile", "profile"] {
+        place
+            .trial(&format!("init {flag}.toml --from application.properties --{flag} fast"))
+            .ended(0);
+        assert!(place.text(&format!("{flag}.toml")).contains("4321"));
+    }
+    for verb in ["hunt --trials 1", "shrink", "why"] {
+        let said = place
+            .trial(&format!("{verb} a.toml --exec --no-images --no-snapshots"))
+            .ended(64);
+        said.prints("'--no-snapshots' cannot be used multiple times");
+    }
+}
