@@ -71,7 +71,7 @@ fn lint_prints_each_problem_as_json(place: &Place) {
     let expected = [
         json!({ "schema_version": 1, "severity": "error", "message": "missing.toml does not exist",
                 "hint": null, "file": null, "line": null, "column": null }),
-        json!({ "schema_version": 1, "severity": "error", "message": "unknown key `brokres`",
+        json!({ "schema_version": 1, "severity": "error", "message": "unknown key `brokres` in `cluster`",
                 "hint": "did you mean `brokers`?", "file": "base.toml", "line": 2, "column": 3 }),
     ];
     assert_eq!(problems, expected);
