@@ -24,7 +24,7 @@ def page_of(file: Path) -> Path:
     """Where a file of the repository is in the book."""
     if file == DOCS / "README.md":
         return DOCS / "index.md"
-    if file.is_relative_to(DOCS) and file.suffix in (".md", ".png", ".svg"):
+    if file.parent == DOCS and file.suffix in (".md", ".png", ".svg"):
         return file
     # Web servers often hide folders such as .github.
     return APPENDIX / (file.relative_to(ROOT).as_posix().removeprefix(".").removesuffix(".md") + ".md")
