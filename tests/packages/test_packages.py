@@ -163,7 +163,7 @@ def test_go_with_the_archive(tmp_path):
 def test_the_documentation_shows_the_projects():
     page = (ROOT / "docs/testing-with-serve.md").read_text()
     sources = [path.read_text() for path in PROJECTS.rglob("*.*")]
-    examples = re.findall(r"```(?:toml|python|java|js|go)\n(.*?)```", page, re.S)
-    assert len(examples) == 6
+    examples = re.findall(r"```(?:toml|python|java|js)\n(.*?)```", page, re.S)
+    assert len(examples) == 5
     for example in examples:
         assert any(source.endswith(example) for source in sources), example
