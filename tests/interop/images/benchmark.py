@@ -1,4 +1,4 @@
-"""Compares the CPU time of a hunt's trials with that under another binary, on the same faults."""
+"""Compares the CPU time of a hunt's trials with that without snapshots, or under another binary, on the same faults."""
 
 import argparse
 import json
@@ -32,7 +32,7 @@ match = "json:order"
 class Service:
     command: list[str]
     target: float | None
-    """How many times cheaper a trial must be. Without one, its own first trial is the baseline."""
+    """How many times cheaper than in 0.7.0 a trial must be. Without one, its own first trial is the baseline."""
     trials: int
     rest: str = PIPELINE
 
@@ -86,7 +86,7 @@ def cpu_seconds(pid: int) -> float:
     return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
-def hunt(binary: str, scenario: Path, trials: int) -> Cost:
+def hunt(binary: str, scenario: Path, trials: int, *flags: str) -> Cost:
     """Reads the CPU time as each trial is reported, which leaves out whatever the hunt does afterwards."""
     cost = Cost()
     is_done = threading.Event()
@@ -97,7 +97,7 @@ def hunt(binary: str, scenario: Path, trials: int) -> Cost:
 
     command = [binary, "hunt", str(scenario), "--exec", "--jobs", "1", "--json", "--quiet", "--trials", str(trials)]
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
-        command += ["--out", f"{folder}/out"]
+        command += ["--out", f"{folder}/out", *flags]
         with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, "TMPDIR": folder}) as process:
             assert process.stdout is not None
             threading.Thread(target=watch_memory, args=[process.pid]).start()
@@ -123,27 +123,31 @@ def write_scenario(folder: Path, name: str) -> Path:
     return path
 
 
-def compare(folder: Path, name: str, baseline: str) -> bool:
+def compare(folder: Path, name: str, baseline: str | None) -> bool:
     service = SERVICES[name]
     scenario = write_scenario(folder, name)
     new = hunt(TRIAL, scenario, 1 + service.trials)
-    old = hunt(baseline, scenario, service.trials) if service.target else Cost(new.seconds[:1])
+    target = service.target if baseline else None
+    if baseline is None:
+        old = hunt(TRIAL, scenario, service.trials, "--no-snapshots")
+    else:
+        old = hunt(baseline, scenario, service.trials) if target else Cost(new.seconds[:1])
     before = statistics.median(old.seconds)
     after = statistics.median(new.seconds[1:])
     print(
-        f"{name:9} {before:8.2f} {after:7.2f} {before / after:8.2f} {service.target or '-':>7} "
+        f"{name:9} {before:8.2f} {after:7.2f} {before / after:8.2f} {target or '-':>7} "
         f"{new.seconds[0]:12.2f} {old.peak or '-':>13} {new.peak:8}",
         flush=True,
     )
-    return before / after >= (service.target or 0)
+    return before / after >= (target or 0)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("baseline", help="another trial binary, built with the same profile")
+    parser.add_argument("baseline", nargs="?", help="a binary of the same profile (default: this one, started cold)")
     parser.add_argument("--service", action="append", choices=SERVICES, help="repeatable (default: all)")
     args = parser.parse_args()
-    print("CPU seconds per trial. The first trial also makes the images.")
+    print("CPU seconds per trial. The first trial also makes the snapshots.")
     print("service   baseline     now  cheaper  target  first trial  baseline MiB  now MiB", flush=True)
     with tempfile.TemporaryDirectory() as folder:
         results = [compare(Path(folder), name, args.baseline) for name in args.service or SERVICES]
