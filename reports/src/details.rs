@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::checked::Checked;
 use crate::numbers::{counted, decimal, short, size, thousands};
 use crate::permissions::Permissions;
 
@@ -37,6 +38,9 @@ pub struct Details {
     /// What users asked an authorizer for.
     #[serde(skip_serializing_if = "Permissions::is_empty")]
     pub permissions: Permissions,
+    /// Which outputs were compared. It is absent without real programs or pipelines, and in older files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checked: Option<Checked>,
 }
 
 /// How often a known weakness of Kafka showed.
@@ -116,6 +120,9 @@ impl Details {
         add_errors(&mut self.unknown_sends, other.unknown_sends);
         add_errors(&mut self.failed_commits, other.failed_commits);
         self.permissions.merge(other.permissions);
+        if let Some(checked) = other.checked {
+            self.checked.get_or_insert_default().merge(checked);
+        }
         for (topic, batches) in other.compression {
             self.compression.entry(topic).or_default().merge(batches);
         }
@@ -129,6 +136,12 @@ impl Details {
         let count = self.weaknesses.entry(name.to_owned()).or_default();
         count.trials += trials;
         link.clone_into(&mut count.link);
+    }
+
+    /// The line beside the verdict that says what was compared.
+    #[must_use]
+    pub fn checked_line(&self) -> Option<String> {
+        self.checked.as_ref().map(Checked::to_string)
     }
 
     /// One line for each weakness of Kafka.

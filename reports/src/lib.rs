@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | [`record`] | the schema, its checks, and the file `record.json` |
 //! | [`capacity`] | what a search for the capacity of a design finds |
+//! | [`checked`] | which outputs of real programs were compared |
 //! | [`escape`] | users' text, made safe for each output format |
 //! | [`details`] | what explains a verdict: errors with their causes, compression, what was not tested |
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
@@ -24,6 +25,7 @@
 #![forbid(unsafe_code)]
 
 pub mod capacity;
+pub mod checked;
 pub mod details;
 pub mod diagnosis;
 pub mod escape;

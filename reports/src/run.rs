@@ -244,6 +244,8 @@ impl RunSummary {
             } else {
                 ("**", "**")
             };
+            let detail = (!row.detail.is_empty()).then(|| row.detail.clone());
+            let remarks = Vec::from_iter(detail.into_iter().chain(row.details.checked_line()));
             let _ = writeln!(
                 text,
                 "| {} | {mark}{}{unmark} | {} | {} | {:.0} s | {} |",
@@ -252,7 +254,7 @@ impl RunSummary {
                 row.trials,
                 numbers::short(row.records),
                 row.sim_seconds,
-                escape::markdown(&row.detail)
+                escape::markdown(&remarks.join("; "))
             );
         }
         for line in self.weakness_lines() {

@@ -35,6 +35,8 @@ interface ReportData {
   /** The first finding of each check and ruling. The one that decides the verdict comes first. */
   findings: Finding[];
   measures: { text: string; is_met: boolean | null; at: number | null }[];
+  /** Which outputs of real programs were compared. */
+  checked: string | null;
   /** What was not tested, why requests failed, and notes on the scenario. */
   notes: string[];
   /** What this report lacks, and why. */

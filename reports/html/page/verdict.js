@@ -88,8 +88,9 @@ function verdictView() {
   });
   const measures = report.measures.map(({ text, is_met, at }) =>
     html("p", {}, is_met === null ? badge("undecided", "warn") : is_met ? badge("met", "good") : badge("missed"), ` ${text} `, at !== null && timeLink(at)));
+  const checked = report.checked !== null && html("p", { id: "checked" }, report.checked);
   const side = html("div", {}, commandsFor("replay"), trialFacts(), linksTo("index", "shrunk", "original"),
     foldedList("Notes", report.notes), foldedList("Not in this report", report.missing),
     report.links.some((link) => link.kind === "file") && folded("Files", linksTo("file")));
-  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, details, findingButtons(), measures), side);
+  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), measures), side);
 }

@@ -203,6 +203,7 @@ fn details(row: &SummaryRow) -> Vec<String> {
     let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
     detail
         .into_iter()
+        .chain(row.details.checked_line())
         .chain(row.details.weakness_lines())
         .chain(allowed)
         .chain(measures)

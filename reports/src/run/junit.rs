@@ -68,6 +68,9 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
     };
     let mut case = TestCase::new(printable(name), status);
     case.set_classname(printable(&scenario.file));
+    if let Some(checked) = row.details.checked_line() {
+        case.set_system_out(printable(&checked));
+    }
     case.set_time(Duration::from_secs_f64(row.wall_seconds.max(0.0)));
     case
 }

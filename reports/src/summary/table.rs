@@ -64,7 +64,7 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
         for row in rows {
             columns.figures(&mut text, row);
             let lesson = has_lesson(row).then_some(row.teaches.as_str());
-            let (detail, lines) = if !is_brief {
+            let (detail, mut lines) = if !is_brief {
                 (row.detail.clone(), [causes(row), background(row)].concat())
             } else if !row.verdict.is_as_expected() {
                 (row.detail.clone(), causes(row))
@@ -73,6 +73,7 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
             } else {
                 (in_short(row), Vec::new())
             };
+            lines.splice(..0, row.details.checked_line());
             columns.below(&mut text, &detail, lesson, lines);
         }
         text.push('\n');

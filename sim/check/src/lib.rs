@@ -137,6 +137,12 @@ pub struct Judged {
     /// The witnesses of findings about real programs, as values.
     #[doc(hidden)]
     pub sequences: Vec<Sequence>,
+    /// What was compared, for each pipeline.
+    #[doc(hidden)]
+    pub compared: Vec<reports::checked::Counts>,
+    /// Whether each invariant that was run held, by its index. `None` if its command broke.
+    #[doc(hidden)]
+    pub invariants: std::collections::BTreeMap<usize, Option<bool>>,
 }
 
 impl Checks {
@@ -241,6 +247,8 @@ impl Checks {
                 .or(outputs.undecided)
                 .or(invariants.undecided),
             groups: self.model.groups.totals(),
+            compared: outputs.compared,
+            invariants: invariants.held,
             findings: self.findings,
             totals,
             promised,

@@ -149,6 +149,9 @@ impl Recording {
         if let Some(signature) = stored.title.as_ref().or(stored.signature.as_ref()) {
             voice.say(format!("  {}\n  {}", terminal(signature), terminal(&stored.evidence)));
         }
+        if let Some(checked) = stored.details.checked_line() {
+            voice.say(format!("  {}", terminal(&checked)));
+        }
         let draw = || {
             format!(
                 "to draw its report: {}",

@@ -151,6 +151,7 @@ impl Kept {
             detail: record.title.clone().or(record.signature.clone()).unwrap_or_default(),
             sim_seconds: record.sim_seconds,
             records: record.totals.acked,
+            details: record.details.clone(),
             ..SummaryRow::new(name)
         });
         let Some(signature) = record.signature.clone().filter(|_| !record.verdict.is_as_expected()) else {

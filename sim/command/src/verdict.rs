@@ -37,8 +37,10 @@ pub fn verdict_text(scenario: &Scenario, outcome: &Outcome, occasion: Occasion) 
             (_, verdict) => format!("{not_reproduced}{verdict}"),
         },
     };
+    let checked = outcome.details.checked_line().map(|line| terminal(&line) + "\n");
+    let checked = checked.unwrap_or_default();
     format!(
-        "{judged}\n{}, {:.3} simulated s, {} acknowledged, {}{} consumed, digest {:016x}",
+        "{judged}\n{checked}{}, {:.3} simulated s, {} acknowledged, {}{} consumed, digest {:016x}",
         counted(outcome.events, "event"),
         outcome.sim_seconds,
         counted(outcome.records_acked, "record"),

@@ -1,6 +1,6 @@
 //! Turns the results of the scenario's `[[invariants]]` into findings.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::backlog;
 use super::causes::error_line;
@@ -13,7 +13,8 @@ use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct Invariants {
-    checked: BTreeSet<usize>,
+    /// Whether each invariant that was run held, unless its command broke.
+    pub held: BTreeMap<usize, Option<bool>>,
     /// Why an invariant is neither kept nor violated.
     pub undecided: Option<String>,
 }
@@ -25,7 +26,8 @@ impl Rule for Invariants {
         let What::Environment(Environment::InvariantChecked { invariant, violation }) = &entry.what else {
             return;
         };
-        self.checked.insert(*invariant);
+        self.held
+            .insert(*invariant, violation.as_ref().ok().map(Option::is_none));
         let name = &model.contract.invariants[*invariant].name;
         let why = match violation {
             Ok(None) => return,
@@ -45,7 +47,7 @@ impl Rule for Invariants {
 
     fn finish(&mut self, _: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
         for (index, invariant) in model.contract.invariants.iter().enumerate() {
-            if !self.checked.contains(&index) {
+            if !self.held.contains_key(&index) {
                 self.leave_undecided(
                     &invariant.name,
                     "only `trial run --exec` runs it, once the programs have caught up",

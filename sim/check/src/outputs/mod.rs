@@ -8,6 +8,7 @@
 mod pipelines;
 mod workers;
 
+use reports::checked::Counts;
 use reports::numbers::counted;
 
 use crate::Finish;
@@ -24,6 +25,8 @@ use crate::verdict::{Check, Clause, Count, Ruling};
 /// wrong-aggregate, and aborted-read for an input.
 #[derive(Default)]
 pub(crate) struct Outputs {
+    /// What was compared, for each pipeline.
+    pub compared: Vec<Counts>,
     /// What could not be checked.
     pub unchecked: Vec<String>,
     /// Why what was checked does not amount to a pass.
@@ -36,7 +39,10 @@ impl Rule for Outputs {
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
         workers::check(scene, model);
         for pipeline in &model.external.pipelines {
-            self.check_pipeline(scene, model, pipeline, end);
+            let mut counts = self.check_pipeline(scene, model, pipeline, end);
+            let without_id = pipeline.without_id.inputs.iter().filter(|input| !input.is_discarded);
+            counts.without_id = without_id.filter(|input| input.is_committed(model)).count() as u64;
+            self.compared.push(counts);
         }
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::IsolationLevel;
 use broker_core::types::{GroupId, Offset};
+use reports::checked::Counts;
 use reports::numbers::counted;
 
 use super::{Duty, Fate, Matched, Outputs, Service, judge};
@@ -31,7 +32,7 @@ impl Outputs {
         model: &Model,
         pipeline: &Pipelined,
         end: &Finish<'_>,
-    ) {
+    ) -> Counts {
         let (service, spec) = (Pipeline::new(model, pipeline), &pipeline.spec);
         self.unchecked.extend(pipeline.undiscovered(model).map(|partition| {
             format!(
@@ -116,6 +117,11 @@ impl Outputs {
             .filter(|records| !records.outputs.is_empty() || !records.rows.is_empty());
         let has_only_dead_letters =
             results.all(|records| records.rows.is_empty() && records.outputs.iter().all(is_dead_letter));
+        let counts = if unread.is_none() {
+            tally.counts
+        } else {
+            Counts::default()
+        };
         let why = match doubt {
             Some(doubt) if tally.missing > 0 || unread.is_some() => format!("could not be judged: {doubt}"),
             _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
@@ -126,9 +132,10 @@ impl Outputs {
                 "had work left: the run ended with {} not consumed; keep the service running, or `stop` the producers earlier",
                 counted(tally.pending as u64, "input")
             ),
-            _ => return,
+            _ => return counts,
         };
         self.undecided.get_or_insert(format!("the pipeline from {input} {why}"));
+        counts
     }
 }
 
@@ -150,6 +157,7 @@ fn unread(pipeline: &Pipelined) -> Option<String> {
 /// Counts over all ids of a pipeline.
 #[derive(Default)]
 struct Tally {
+    counts: Counts,
     owed: usize,
     /// Owed inputs without an output or an allowed loss.
     missing: usize,
@@ -177,6 +185,15 @@ impl Tally {
         self.owed += owed;
         self.missing += missing;
         self.pending += (owed + pending).saturating_sub(answered + missing);
+
+        let is_due = |duty: Duty| !matches!(duty, Duty::Optional | Duty::Aborted);
+        let due = matched.inputs.iter().filter(|(_, duty)| is_due(*duty)).count();
+        let outputs = matched.outputs.iter().filter(|(_, fate)| *fate == Fate::Stored);
+        let results = outputs.filter(|(output, _)| output.appended.is_none_or(|record| !record.is_discarded));
+        let reached = results.count().min(due);
+        self.counts.total += due as u64;
+        self.counts.matched += reached as u64;
+        self.counts.dead_letters += (stored.min(due) - reached) as u64;
     }
 }
 

@@ -7,6 +7,7 @@ mod arithmetic;
 use std::collections::BTreeMap;
 
 use broker_core::types::Offset;
+use reports::checked::Counts;
 use reports::numbers::counted;
 
 use super::{Duty, Fate, Outputs, Pipeline, distinct, invented, read_at, unread};
@@ -44,20 +45,24 @@ impl Outputs {
         service: &'a Pipeline<'a>,
         aggregate: &'a Aggregate,
         end: &Finish<'_>,
-    ) {
+    ) -> Counts {
+        let mut counts = Counts::default();
         let aggregator = Aggregator { service, aggregate };
         let origin = service.pipeline.spec.origin();
         let mut keys = aggregator.keys();
         if let Some(doubt) = aggregator.doubt(&keys, end) {
             self.undecided
                 .get_or_insert(format!("the pipeline from {origin} could not be judged: {doubt}"));
-            return;
+            return counts;
         }
         if service.groups.is_empty() {
             aggregator.infer_progress(&mut keys);
         }
+        counts.total = keys.len() as u64;
+        counts.matched = counts.total;
         let mut moved = 0;
         for key in keys.iter().filter(|key| !aggregator.is_complete(key)) {
+            counts.matched -= 1;
             let evidence = || aggregator.evidence(key);
             if can_give(
                 aggregate.function,
@@ -91,6 +96,7 @@ impl Outputs {
                 ));
             }
         }
+        counts
     }
 }
 

@@ -1,0 +1,144 @@
+//! What a verdict on real programs rests on: the outputs that were compared with inputs, and the invariants that ran.
+
+use std::fmt;
+
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::numbers::{counted, thousands};
+
+/// The comparisons of one trial, or their sums over several. Its JSON also has its sentence, as `text`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[non_exhaustive]
+pub struct Checked {
+    /// Sorted, so that the order in which trials are merged does not matter.
+    comparisons: Vec<Comparison>,
+}
+
+/// The result of one pipeline or invariant.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// What was compared.
+    #[serde(flatten)]
+    pub subject: Subject,
+    /// How much of it.
+    #[serde(flatten)]
+    pub counts: Counts,
+}
+
+/// What was compared. An `input` is a topic or `accepted ids`, and an `output` is a name such as `payments.order_id`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the enum's comment describes the fields")]
+pub enum Subject {
+    /// The ids of inputs and outputs. It counts inputs.
+    Pipeline { input: String, output: String },
+    /// Each key's result and its inputs. It counts keys.
+    Aggregate { input: String, output: String },
+    /// A user's command. It counts trials.
+    Invariant { name: String },
+}
+
+/// How many inputs, keys or trials were compared, and with which result.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Counts {
+    /// How many were compared.
+    pub total: u64,
+    /// Those of them that have their output or the right result.
+    pub matched: u64,
+    /// Those of them that have only a dead letter.
+    pub dead_letters: u64,
+    /// Further inputs, which could not be compared because they have no id.
+    pub without_id: u64,
+}
+
+impl Checked {
+    /// Empty if the scenario has no pipeline and no invariant.
+    #[must_use]
+    pub fn comparisons(&self) -> &[Comparison] {
+        &self.comparisons
+    }
+
+    /// Adds to the counts of a subject.
+    pub fn add(&mut self, subject: Subject, counts: Counts) {
+        match self.comparisons.binary_search_by(|known| known.subject.cmp(&subject)) {
+            Ok(index) => {
+                let sum = &mut self.comparisons[index].counts;
+                sum.total += counts.total;
+                sum.matched += counts.matched;
+                sum.dead_letters += counts.dead_letters;
+                sum.without_id += counts.without_id;
+            }
+            Err(index) => self.comparisons.insert(index, Comparison { subject, counts }),
+        }
+    }
+
+    /// Adds other trials of the same scenario.
+    pub fn merge(&mut self, other: Checked) {
+        for Comparison { subject, counts } in other.comparisons {
+            self.add(subject, counts);
+        }
+    }
+}
+
+impl Serialize for Checked {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut object = serializer.serialize_struct("Checked", 2)?;
+        object.serialize_field("text", &self.to_string())?;
+        object.serialize_field("comparisons", &self.comparisons)?;
+        object.end()
+    }
+}
+
+impl fmt::Display for Checked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = Vec::from_iter(self.comparisons.iter().map(Comparison::to_string));
+        if parts.is_empty() {
+            f.write_str("no output was checked: the scenario has no pipeline or invariant")
+        } else if self.comparisons.iter().all(|comparison| comparison.counts.total == 0) {
+            write!(f, "no output was checked: {}", parts.join("; "))
+        } else {
+            write!(f, "checked: {}", parts.join("; "))
+        }
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Counts {
+            total,
+            matched,
+            dead_letters,
+            without_id,
+        } = self.counts;
+        let matched = thousands(matched);
+        match &self.subject {
+            Subject::Pipeline { input, output } | Subject::Aggregate { input, output } if total == 0 => {
+                write!(f, "no {input} were compared with {output}")?;
+            }
+            Subject::Pipeline { input, output } => {
+                write!(f, "{matched} of {} {input} reached {output}", thousands(total))?;
+            }
+            Subject::Aggregate { input, output } => {
+                let keys = counted(total, "key");
+                write!(f, "{matched} of {keys} of {input} had the right result in {output}")?;
+            }
+            Subject::Invariant { name } if total == 0 => write!(f, "the invariant `{name}` gave no result")?,
+            Subject::Invariant { name } => {
+                let trials = counted(total, "trial");
+                write!(f, "the invariant `{name}` held in {matched} of {trials}")?;
+            }
+        }
+        if dead_letters > 0 {
+            write!(f, ", {} went to a dead-letter topic", thousands(dead_letters))?;
+        }
+        if without_id > 0 {
+            write!(f, ", {} had no id to compare", counted(without_id, "input"))?;
+        }
+        Ok(())
+    }
+}
