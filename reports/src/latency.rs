@@ -6,7 +6,7 @@ use std::fmt;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// From where to where a record is timed. It begins when its program hands it to the producer.
+/// From where to where a record is timed. Unless stated, it begins when its program hands it to the producer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Span {
@@ -16,10 +16,14 @@ pub enum Span {
     EndToEnd,
     /// To the end of its processing.
     Processed,
+    /// From its Produce request to the acknowledgement, where the wire does not show when it was handed over.
+    RequestToAck,
+    /// From its Produce request to the fetch that returns it, in the same case.
+    RequestToFetch,
 }
 
 impl Span {
-    /// Every span, the shortest first.
+    /// Every span that begins with the call of `send`, the shortest first.
     pub const ALL: [Span; 3] = [Span::Publish, Span::EndToEnd, Span::Processed];
 
     /// What people call the latency.
@@ -29,6 +33,8 @@ impl Span {
             Span::Publish => "publish",
             Span::EndToEnd => "end to end",
             Span::Processed => "processed",
+            Span::RequestToAck => "request to ack",
+            Span::RequestToFetch => "request to fetch",
         }
     }
 }

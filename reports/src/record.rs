@@ -162,7 +162,7 @@ pub struct Measured {
     pub value: Option<f64>,
     /// When it had that value, in seconds; null for what is of the whole time.
     pub at: Option<f64>,
-    /// Whether it is within the bounds; null if a limit ended the trial too early to decide.
+    /// Whether it is within the bounds; null if a limit ended the trial too early, or the wire does not show it.
     #[serde(rename = "met")]
     pub is_met: Option<bool>,
     /// The same in a sentence.

@@ -20,6 +20,8 @@ pub(super) const fn colour(span: Span) -> Colour {
         Span::Publish => Colour::hex(0x1f_77b4),
         Span::EndToEnd => Colour::hex(0xe0_7b14),
         Span::Processed => Colour::hex(0x11_7733),
+        Span::RequestToAck => Colour::hex(0x33_2288),
+        Span::RequestToFetch => Colour::hex(0x88_2255),
     }
 }
 

@@ -19,6 +19,7 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicP
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
+use crate::clocks::NodeClocks;
 use crate::units::show_seconds;
 
 mod exchange;
@@ -750,6 +751,10 @@ pub trait Observer {
 
     /// These segments are on the disk of a node that starts, or has just lost power: each with its log and its base offset, in order.
     fn segments(&mut self, _node: NodeId, _segments: &[(TopicPartition, Offset, Bytes)]) {}
+
+    /// What the clocks of a node show from now on. Called at the start, and whenever a fault changes them.
+    #[doc(hidden)]
+    fn clocks(&mut self, _from: SimTime, _node: NodeId, _clocks: NodeClocks) {}
 
     /// A machine was woken so often within a second, and did nothing.
     fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}

@@ -6,12 +6,13 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Checks;
+use sim_history::clocks::NodeClocks;
 
 use super::own_checks::OwnWatch;
 use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
 use crate::observers::causes::Causes;
 use crate::observers::journey::Journey;
-use crate::observers::metrics::{Metrics, Timer};
+use crate::observers::metrics::{Metrics, SendTimes, Timer};
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 
@@ -19,6 +20,8 @@ use crate::observers::timeline::Recorder;
 pub(super) struct FanOut {
     pub checks: Checks,
     pub timer: Timer,
+    /// In a trial that is judged from the wire.
+    pub send_times: Option<SendTimes>,
     pub causes: Causes,
     pub own: Option<OwnWatch>,
     pub reached: Option<Reached>,
@@ -41,9 +44,9 @@ impl FanOut {
 macro_rules! forward {
     ($(fn $callback:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $callback(&mut self, $($argument: $type),*) {
-            let FanOut { checks, timer, causes, own, reached, metrics, journey, timeline } = self;
+            let FanOut { checks, timer, send_times, causes, own, reached, metrics, journey, timeline } = self;
             forward!(@each $callback ($($argument),*):
-                Some(timer), Some(causes), own, reached, metrics, journey, timeline, Some(checks));
+                Some(timer), send_times, Some(causes), own, reached, metrics, journey, timeline, Some(checks));
             if self.timeline.as_ref().is_some_and(Recorder::is_full) {
                 self.thin_timeline();
             }
@@ -69,6 +72,7 @@ impl Observer for FanOut {
         let FanOut {
             checks,
             timer,
+            send_times,
             causes,
             own,
             reached,
@@ -78,7 +82,7 @@ impl Observer for FanOut {
         } = self;
         let converted = entry.as_consumer_entry();
         let common = converted.as_ref().unwrap_or(entry);
-        forward!(@each entry (common): Some(timer), Some(causes), own, reached, journey, timeline);
+        forward!(@each entry (common): Some(timer), send_times, Some(causes), own, reached, journey, timeline);
         forward!(@each entry (entry): metrics, Some(checks));
         if self.timeline.as_ref().is_some_and(Recorder::is_full) {
             self.thin_timeline();
@@ -96,6 +100,7 @@ impl Observer for FanOut {
         fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
         fn carried(at: At, node: NodeId, received: u64, sent: u64);
         fn congested(at: At);
+        fn clocks(from: SimTime, node: NodeId, clocks: NodeClocks);
         fn node_congested(at: At, node: NodeId, until: SimTime);
     }
 

@@ -7,9 +7,10 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Derived;
+use sim_history::clocks::NodeClocks;
 
 use super::fan_out::FanOut;
-use crate::history::{At, Entry, FIRST_CLIENT, Link, Neglect, Observer, Traffic};
+use crate::history::{At, Entry, FIRST_CLIENT, Link, Neglect, Observer, SimTime, Traffic};
 use crate::observers::observation::Observation;
 
 /// Replaces what clients report of themselves with the history that the checks derive from their traffic.
@@ -44,6 +45,11 @@ impl FromWire {
         for derived in self.observers.checks.take_derived() {
             match derived {
                 Derived::Entry(entry) => self.observers.entry(&entry),
+                Derived::Stamp(partition, timestamp) => {
+                    if let Some(send_times) = &mut self.observers.send_times {
+                        send_times.stamp(partition, timestamp);
+                    }
+                }
                 Derived::Fact(at, node, event) => self.observers.fact(at, node, &event),
             }
         }
@@ -101,6 +107,10 @@ impl Observer for FromWire {
         self.pass_on_derived();
     }
 
+    fn clocks(&mut self, from: SimTime, node: NodeId, clocks: NodeClocks) {
+        self.observers.clocks(from, node, clocks);
+    }
+
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
         if is_server(node) {
             self.observers.spins(at, node, wakes);
@@ -142,7 +152,7 @@ impl Observer for FromWire {
         self.observers.congested(at);
     }
 
-    fn node_congested(&mut self, at: At, node: NodeId, until: crate::history::SimTime) {
+    fn node_congested(&mut self, at: At, node: NodeId, until: SimTime) {
         self.observers.node_congested(at, node, until);
     }
 

@@ -15,12 +15,12 @@ use crate::history::SimTime;
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Length, Metrics, Timer};
+use crate::observers::metrics::{Length, Metrics, SendTimes, Timer};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::program::OwnProgram;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Time};
 use crate::verdict::Check;
 use crate::world::external::{self, Gateway, Site};
 use crate::world::{self, End, Report, Setup};
@@ -188,10 +188,15 @@ pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn G
     let (command, instances) = clients.split_first().expect("the command has a node");
     let mut contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
     contract.has_real_brokers = gateway.has_real_brokers();
-    let mut observers = FromWire::new(FanOut {
+    let mut observers = FanOut {
         checks: Checks::of(&contract),
         ..observers(scenario, Own::NONE, names.clone(), wanted)
-    });
+    };
+    if let Some(send_times) = &mut observers.send_times {
+        let host_start = scenario.wall_clock.filter(|_| scenario.time != Some(Time::Virtual));
+        send_times.set_real_clients(&clients, host_start);
+    }
+    let mut observers = FromWire::new(observers);
     let real = names.iter().filter(|(node, _)| contract.real_clients.contains(node));
     observers.observation = Some(Observation::of(
         real.map(|(node, name)| (*node, name.clone())).collect(),
@@ -248,8 +253,10 @@ fn conclude(
         }
         End::NotSettled(_) | End::Settled => None,
     };
-    let verdict = Verdict::of(&judged.findings, undecided);
-    let times = observers.timer.finish();
+    let (times, untimed) = match observers.send_times {
+        Some(send_times) => send_times.finish(observers.timer.finish()),
+        None => (observers.timer.finish(), Vec::new()),
+    };
     let latencies = times.latencies();
     let series = observers.metrics.map(|metrics| metrics.finish(report.sim_time, times));
     let length = Length {
@@ -261,6 +268,9 @@ fn conclude(
     let measures: Vec<_> = measures
         .filter_map(|measure| Some(series.as_ref()?.measured(measure, length)))
         .collect();
+    let open_measure = measures.iter().find(|measured| measured.is_met.is_none());
+    let open_measure = open_measure.map(|measured| format!("a measure could not be judged: {}", measured.evidence));
+    let verdict = Verdict::of(&judged.findings, undecided.or(open_measure));
 
     let mut warnings = idle_faults(&plan, &report);
     warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
@@ -273,6 +283,7 @@ fn conclude(
     }
     warnings.extend(judged.over_budget.clone().map(Warning::OverBudget));
     warnings.extend(judged.unchecked.into_iter().map(Warning::NotChecked));
+    warnings.extend(untimed.iter().map(|topic| Warning::NotChecked(topic.to_string())));
     warnings.extend(Unenforced::all(scenario, guests).map(Warning::Unenforced));
 
     let reached = observers
@@ -330,14 +341,16 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         .iter()
         .filter_map(|(node, name)| Some((*node, scenario.zone_of(name)?.to_owned())));
     let zones = zones.collect();
+    let warm_up = SimTime::after(scenario.warm_up);
+    let is_from_wire = scenario.is_judged_from_wire();
     FanOut {
         checks: standard_checks(scenario, own.programs, &names),
-        timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
+        timer: Timer::new(warm_up, clients.clone(), has_series || is_from_wire),
+        send_times: is_from_wire.then(|| SendTimes::new(warm_up, clients.clone())),
         causes: Causes::default(),
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
         reached: wanted.reached.then(Reached::default),
-        timeline: (wanted.record && wanted.timeline)
-            .then(|| Recorder::new(names.clone(), !scenario.is_judged_from_wire())),
+        timeline: (wanted.record && wanted.timeline).then(|| Recorder::new(names.clone(), !is_from_wire)),
         metrics: has_series.then(|| {
             Metrics::new(Metrics::BUCKET, clients)
                 .with_names(names)

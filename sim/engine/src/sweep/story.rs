@@ -31,7 +31,7 @@ pub fn story(outcome: &Outcome) -> String {
         let word = match measured.is_met {
             Some(true) => "met",
             Some(false) => "missed",
-            None => "cut off",
+            None => "undecided",
         };
         lines.push(format!("measure {word}: {}", measured.evidence));
     }

@@ -153,6 +153,7 @@ impl<'a> World<'a> {
         }
         for node in &mut nodes {
             node.equip(hardware, &scenario.cluster.config, seed);
+            observer.clocks(SimTime(0), node.id, node.clocks);
         }
         for spare in &mut nodes[scenario.cluster.brokers as usize..scenario.cluster.all_brokers() as usize] {
             spare.membership = Membership::Spare;

@@ -364,6 +364,9 @@ impl World<'_> {
                 ClockChange::WallDrift(ppm) => node.clocks.drift_wall(SimTime(self.now), ppm),
                 ClockChange::MonotonicDrift(ppm) => node.clocks.drift_monotonic(SimTime(self.now), ppm),
             }
+            self.observer
+                .caught_up()
+                .clocks(SimTime(self.now), node.id, node.clocks);
             node.alarms.rate_changed();
             if let Kind::Client(place) = node.kind {
                 self.station.clients[place].clocks = node.clocks;

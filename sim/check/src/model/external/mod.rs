@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use broker_core::machine::RequestId;
 use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::trace::{Event, ReplicaRole};
-use broker_core::types::{NodeId, Offset, TopicPartition};
+use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
 use sim_schemas::Registry;
 
 use super::{Model, Scene};
@@ -44,6 +44,8 @@ use transactions::Transactions;
 pub enum Derived {
     /// A line of the history.
     Entry(Entry),
+    /// The partition and the timestamp of the record whose send is the next entry.
+    Stamp(TopicPartition, Timestamp),
     /// What a consumer would trace about its assignment.
     Fact(At, NodeId, Event),
 }

@@ -293,6 +293,7 @@ impl Sends {
                 self.repeats
                     .insert(uid, self.repeats.get(&earlier).copied().unwrap_or(earlier));
             }
+            out.0.push(Derived::Stamp(partition, record.0.timestamp));
             let (Record { key, value, .. }, fingerprint) = record;
             self.tombstones.extend(value.is_none().then_some(uid));
             let sent = SentRecord {

@@ -129,6 +129,7 @@ impl Wire<'_> {
         for derived in self.0.take_derived() {
             match derived {
                 Derived::Entry(entry) => self.0.entry(&entry),
+                Derived::Stamp(..) => {}
                 Derived::Fact(at, node, event) => self.0.fact(at, node, &event),
             }
         }

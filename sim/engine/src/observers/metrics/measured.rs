@@ -42,7 +42,10 @@ impl Series {
             (None, _) => true,
             (Some(_), _) => false,
         };
+        // Counted from the request, a time is only a lower bound: it can exceed a limit, but not prove that one was kept.
+        let is_lower_bound = self.times.is_from_request(measure.quantity, measure.of.as_deref());
         let is_met = match figure {
+            Some(figure) if is_lower_bound && measure.below.is_none_or(|below| figure.value < below) => None,
             Some(figure) if is_in_bounds(figure.value) => (!may_change).then_some(true),
             Some(_) => (!may_change || is_final).then_some(false),
             None => (!length.is_cut_off).then_some(false),
@@ -52,6 +55,11 @@ impl Series {
         let what = measure.to_string();
         let evidence = match figure {
             None => format!("{what} was never measured, {bounds} wanted{space}{window}"),
+            Some(Figure { value, .. }) if is_lower_bound => format!(
+                "{what} was at least {}, {bounds} wanted{space}{window}; that counts from the Produce request, \
+                 because the records' timestamps do not show when `send` was called",
+                time(value)
+            ),
             Some(Figure { value, at }) => {
                 let shown = |value: f64| match measure.quantity.reading() {
                     Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
@@ -69,6 +77,7 @@ impl Series {
                 format!("{what} was {}{at}{worst}, {bounds} wanted{space}{window}", shown(value))
             }
         };
+        let figure = figure.filter(|_| !is_lower_bound || is_met.is_some());
         Measured {
             what,
             unit: measure.quantity.unit().to_owned(),

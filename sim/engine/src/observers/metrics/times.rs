@@ -74,6 +74,8 @@ struct Part {
     /// Empty for what is the topic's alone.
     program: String,
     topic: String,
+    /// Whether the times begin with the Produce request, and so leave out the wait in the producer.
+    is_from_request: bool,
     /// Those of each process, in the order in which they were done.
     times: Vec<Vec<Time>>,
 }
@@ -125,7 +127,7 @@ impl Timer {
     pub fn entry(&mut self, entry: &Entry) {
         let (now, process) = (entry.at.time, entry.process);
         match &entry.what {
-            What::SendInvoked(record) if !record.is_probe && now >= self.warm_up => self.sent.note(record.uid, now),
+            What::SendInvoked(record) if !record.is_probe => self.sent(record.uid, now),
             What::SendsOk(ok) => self.acknowledged(now, process, ok),
             What::SendFailed(SendFailed { uid, partition, .. })
             | What::SendUnknown(SendUnknown { uid, partition, .. }) => {
@@ -136,6 +138,13 @@ impl Timer {
             What::Polled(records) => self.polled(now, process, records),
             What::ProcessEnded(ended) => self.processed(now, process, ended),
             _ => {}
+        }
+    }
+
+    /// A record was handed to its producer at `time`.
+    pub(super) fn sent(&mut self, uid: Uid, time: SimTime) {
+        if time >= self.warm_up {
+            self.sent.note(uid, time);
         }
     }
 
@@ -197,6 +206,7 @@ impl Timer {
             quantity,
             program,
             topic,
+            is_from_request: false,
             times,
         });
         Times {
@@ -282,18 +292,40 @@ impl Times {
         self.latencies.clone()
     }
 
+    /// Replaces the times of the topics that `is_untimed` selects with those in `from_requests`. Both keep each time.
+    pub(super) fn fall_back(mut self, from_requests: Times, is_untimed: impl Fn(&str) -> bool) -> Times {
+        self.parts.retain(|part| !is_untimed(&part.topic));
+        let substitutes = from_requests.parts.into_iter().filter(|part| is_untimed(&part.topic));
+        self.parts.extend(substitutes.map(|part| Part {
+            is_from_request: true,
+            ..part
+        }));
+        let mut latencies = Latencies::new();
+        for (span, part) in self.spans() {
+            latencies.entry(span).or_default().add(&part.distribution());
+        }
+        Times { latencies, ..self }
+    }
+
     /// The times of a quantity, of one program or topic or of all; none if there never was any.
     pub(super) fn of(&self, quantity: Quantity, of: Option<&str>) -> Option<Vec<Time>> {
-        let parts = self.parts.iter().filter(|part| part.quantity == quantity);
-        let parts = parts.filter(|part| of.is_none_or(|of| part.program == of || part.topic == of));
-        let mut times: Vec<Time> = parts.flat_map(|part| &part.times).flatten().copied().collect();
-        times.sort_by_key(|time| time.at);
-        (!times.is_empty()).then_some(times)
+        in_order(self.parts_of(quantity, of))
+    }
+
+    /// Whether any of those times leaves out the wait in the producer.
+    pub(super) fn is_from_request(&self, quantity: Quantity, of: Option<&str>) -> bool {
+        self.parts_of(quantity, of).any(|part| part.is_from_request)
+    }
+
+    fn parts_of(&self, quantity: Quantity, of: Option<&str>) -> impl Iterator<Item = &Part> {
+        let parts = self.parts.iter().filter(move |part| part.quantity == quantity);
+        parts.filter(move |part| of.is_none_or(|of| part.program == of || part.topic == of))
     }
 
     /// The latencies over time, and their distributions.
     pub(super) fn series(&self, clock: &Buckets, buckets: usize) -> Vec<LatencySeries> {
-        let of_span = |(quantity, span): (Quantity, Span)| {
+        let of_span = |span: Span| {
+            let parts = || self.parts.iter().filter(|part| part.span() == Some(span));
             let mut series = LatencySeries {
                 span,
                 p50: vec![None; buckets],
@@ -301,10 +333,7 @@ impl Times {
                 max: vec![None; buckets],
                 parts: Vec::new(),
             };
-            for in_bucket in self
-                .of(quantity, None)?
-                .chunk_by_mut(|a, b| clock.of(a.at) == clock.of(b.at))
-            {
+            for in_bucket in in_order(parts())?.chunk_by_mut(|a, b| clock.of(a.at) == clock.of(b.at)) {
                 let bucket = clock.of(in_bucket[0].at);
                 in_bucket.sort_unstable_by_key(|time| time.nanos);
                 let figure = |share| Some(rank(in_bucket, share).millis());
@@ -312,22 +341,34 @@ impl Times {
                 series.p99[bucket] = figure(0.99);
                 series.max[bucket] = figure(1.0);
             }
-            let parts = self.spans().filter(|(of, _)| *of == span);
-            series.parts = parts.map(|(_, part)| part.summed_up()).collect();
+            series.parts = parts().map(Part::summed_up).collect();
             Some(series)
         };
-        LATENCIES.into_iter().filter_map(of_span).collect()
+        self.latencies.keys().copied().filter_map(of_span).collect()
     }
 
     /// The parts that are latencies.
     fn spans(&self) -> impl Iterator<Item = (Span, &Part)> {
-        self.parts
-            .iter()
-            .filter_map(|part| Some((span_of(part.quantity)?, part)))
+        self.parts.iter().filter_map(|part| Some((part.span()?, part)))
     }
 }
 
+/// The times of all these parts, in the order in which they were done; none if there are none.
+fn in_order<'a>(parts: impl Iterator<Item = &'a Part>) -> Option<Vec<Time>> {
+    let mut times: Vec<Time> = parts.flat_map(|part| &part.times).flatten().copied().collect();
+    times.sort_by_key(|time| time.at);
+    (!times.is_empty()).then_some(times)
+}
+
 impl Part {
+    fn span(&self) -> Option<Span> {
+        span_of(self.quantity).map(|span| match span {
+            Span::Publish if self.is_from_request => Span::RequestToAck,
+            Span::EndToEnd if self.is_from_request => Span::RequestToFetch,
+            span => span,
+        })
+    }
+
     fn distribution(&self) -> Distribution {
         let mut distribution = Distribution::default();
         self.times
