@@ -77,7 +77,8 @@ impl TryFrom<String> for AutoOffsetReset {
 /// Reads what Java's `Duration.parse` reads of times that are not negative: `P1DT2H3M4.5S`, each part at most once, in
 /// milliseconds.
 fn iso_duration(text: &str) -> Option<Duration> {
-    let text = text.strip_prefix('P')?;
+    let text = text.to_ascii_uppercase();
+    let text = text.strip_prefix('+').unwrap_or(&text).strip_prefix('P')?;
     let (days, time) = match text.split_once('T') {
         Some((_, "")) => return None,
         Some((days, time)) => (days, time),
@@ -94,7 +95,10 @@ fn iso_duration(text: &str) -> Option<Duration> {
         take_part(&mut rest, unit, factor, &mut millis)?;
     }
     if let Some(seconds) = rest.strip_suffix('S') {
-        let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, "0"));
+        let (whole, fraction) = seconds.split_once(['.', ',']).unwrap_or((seconds, "0"));
+        if fraction.len() > 9 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
         let thousandths: u64 = alloc::format!("{fraction:0<3}").get(..3)?.parse().ok()?;
         let whole: u64 = whole.parse().ok()?;
         millis = millis
@@ -132,6 +136,10 @@ mod tests {
             ("by_duration:P1DT2H3M4.5S", ms(93_784_500)),
             ("by_duration:PT0S", ms(0)),
             ("by_duration:PT0.25S", ms(250)),
+            ("by_duration:pt1h", ms(3_600_000)),
+            ("by_duration:+PT0,25s", ms(250)),
+            ("by_duration:PT0.250xS", None),
+            ("BY_DURATION:PT1H", None),
             ("by_duration", None),
             ("by_duration:", None),
             ("by_duration:P", None),

@@ -27,6 +27,8 @@ impl GroupConfig {
     pub const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
     /// The key of [`GroupConfig::assignment_interval_ms`].
     pub const ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms";
+    /// The keys that choose the thread on which Kafka runs an assignor. They are stored, and change nothing here.
+    pub const ASSIGNOR_OFFLOAD: [&str; 2] = ["consumer.assignor.offload.enable", "share.assignor.offload.enable"];
 
     /// The key of every group config.
     pub fn keys() -> impl Iterator<Item = &'static str> {
@@ -35,7 +37,10 @@ impl GroupConfig {
             Self::HEARTBEAT_INTERVAL,
             Self::ASSIGNMENT_INTERVAL,
         ];
-        consumer.into_iter().chain(ShareGroupConfig::KEYS.iter().copied())
+        consumer
+            .into_iter()
+            .chain(ShareGroupConfig::KEYS.iter().copied())
+            .chain(Self::ASSIGNOR_OFFLOAD)
     }
 
     /// The least time between two target assignments, if it is among a group's overrides.
@@ -155,7 +160,7 @@ fn check(broker: &BrokerConfig, key: &str, text: &str) -> Result<(), String> {
         ),
         "share.isolation.level" => (fits, "read_committed or read_uncommitted"),
         "errors.deadletterqueue.topic.name" => (!text.starts_with("__"), "a name that does not begin with __"),
-        _ => (fits, "true or false"),
+        _ => (text.to_ascii_lowercase().parse::<bool>().is_ok(), "true or false"),
     };
     if is_valid {
         Ok(())
@@ -240,6 +245,8 @@ mod tests {
                 ["READ_COMMITTED", ""],
             ),
             ("share.renew.acknowledge.enable", ["TRUE", "false"], ["1", ""]),
+            ("share.assignor.offload.enable", ["TRUE", "false"], ["1", ""]),
+            ("consumer.assignor.offload.enable", ["TRUE", "false"], ["1", ""]),
             ("errors.deadletterqueue.topic.name", ["", "no-prefix"], ["__", "__dlq"]),
         ] {
             assert_eq!(
@@ -249,6 +256,7 @@ mod tests {
             );
             assert_eq!(refused.map(|text| set(&broker, key, text).ok()), [None, None], "{key}");
         }
+        assert!(set(&BrokerConfig::default(), "consumer.assignor.offload.enable", "true").is_err());
         assert!(set(&broker, "retention.ms", "1").is_err());
         assert!(set(&BrokerConfig::default(), "share.delivery.count.limit", "3").is_err());
     }

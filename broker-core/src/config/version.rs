@@ -91,6 +91,7 @@ impl Difference {
         const OF_SHARE_GROUPS: [&str; 3] = ["group.share.", "share.", "errors.deadletterqueue."];
         match key {
             "max.decompressed.message.bytes" => Some(Difference::DecompressedSizeLimit),
+            "consumer.assignor.offload.enable" => Some(Difference::AssignmentInterval),
             _ if key.ends_with(".assignment.interval.ms") => Some(Difference::AssignmentInterval),
             _ if OF_SHARE_GROUPS.iter().any(|prefix| key.starts_with(prefix)) => Some(Difference::ShareGroups),
             _ => None,

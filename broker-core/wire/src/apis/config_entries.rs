@@ -216,6 +216,13 @@ pub(super) fn of_group(group: GroupConfig, overrides: &[(String, String)], broke
             entries.push((entry, overrides.iter().any(|(key, _)| key == setting.key)));
         }
     }
+    for key in GroupConfig::ASSIGNOR_OFFLOAD {
+        if broker.version.has_setting(key) {
+            let set = overrides.iter().find(|(known, _)| known == key);
+            let is_enabled = set.is_none_or(|(_, text)| text.eq_ignore_ascii_case("true"));
+            entries.push((plain_entry(key, &is_enabled.to_string(), BOOLEAN), set.is_some()));
+        }
+    }
     let with_source = |(entry, is_set): (Entry, bool)| {
         let source = if is_set { DYNAMIC_GROUP } else { DEFAULT };
         let synonyms = vec![synonym(&entry.name, entry.value.clone(), source)];
