@@ -109,6 +109,10 @@ fn includes(outer: &Acl, inner: &Acl) -> bool {
 pub(crate) fn host_range(host: &str) -> Option<(IpAddr, u32)> {
     let (network, bits) = host.split_once('/')?;
     let network: IpAddr = network.parse().ok()?;
+    // Java takes an IPv4-mapped address for IPv4, and Kafka then fails to parse the range as such.
+    if network.to_canonical() != network {
+        return None;
+    }
     let most = if network.is_ipv4() { 32 } else { 128 };
     Some((network, bits.parse().ok().filter(|bits| *bits <= most)?))
 }

@@ -97,6 +97,13 @@ fn a_range_of_hosts_needs_a_version_that_has_them() {
     assert_eq!(allowed(&authorizer, "Allow ann All Literal * 127.0.0.0/32"), "");
 }
 
+#[test]
+fn a_range_of_ipv4_mapped_addresses_is_invalid() {
+    assert_eq!(super::host_range("::ffff:10.0.0.0/104"), None);
+    assert_eq!(super::host_range("::ffff:a00:0/8"), None);
+    assert!(super::host_range("2001:db8::/104").is_some());
+}
+
 proptest! {
     #[test]
     fn the_lookup_finds_what_a_scan_finds(
