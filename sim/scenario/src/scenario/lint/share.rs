@@ -3,6 +3,7 @@
 use broker_core::config::millis;
 
 use super::Lint;
+use crate::nearest::nearest;
 use crate::scenario::WorkerGroup;
 use crate::scenario::groups::{DEAD_LETTER_TOPIC, LOCK_DURATION};
 use crate::units::show_duration;
@@ -10,6 +11,7 @@ use crate::units::show_duration;
 impl Lint<'_> {
     pub(super) fn share_groups(&mut self) {
         let scenario = self.scenario;
+        self.unused_groups();
         if self.expects_anything() {
             return;
         }
@@ -20,6 +22,30 @@ impl Lint<'_> {
         }
         for (index, workers) in scenario.workers.iter().enumerate() {
             self.lock_duration(&format!("workers.{index}.processing"), workers);
+        }
+    }
+
+    fn unused_groups(&mut self) {
+        let scenario = self.scenario;
+        let of_workers = scenario.workers.iter().map(|workers| workers.group.as_str());
+        let of_pipelines = scenario
+            .pipelines
+            .iter()
+            .filter_map(|pipeline| pipeline.group.as_deref());
+        let used = Vec::from_iter(of_workers.chain(of_pipelines));
+        let has_no_config = |name: &&str| scenario.groups.iter().all(|group| group.name != *name);
+        for (index, group) in scenario.groups.iter().enumerate() {
+            if used.contains(&group.name.as_str()) {
+                continue;
+            }
+            let hint = match nearest(&group.name, used.iter().copied().filter(has_no_config)) {
+                Some(near) => format!("did you mean `{near}`?"),
+                // Real clients name their groups themselves, and a file without workers may be meant for them.
+                None if scenario.admits_real_clients() || used.is_empty() => continue,
+                None => "name the `group` of some workers, or remove the entry".to_owned(),
+            };
+            let message = format!("nobody in this file uses the group `{}`", group.name);
+            self.add(&format!("groups.{index}.name"), message, hint);
         }
     }
 

@@ -60,6 +60,8 @@ fn impossible_settings_are_refused_at_their_place() {
 #[test]
 fn lost_dead_letters_and_short_locks_get_warnings() {
     for (config, worker, warning) in [
+        ("", "share = {}\ngroup = 'queues'", Some("uses the group `queue`")),
+        ("", "share = {}\ngroup = 'billing'", Some("uses the group `queue`")),
         ("", "share = {}\ncount = 8\nprocessing = '29s'", None),
         ("", "share = {}\nprocessing = '30s'", Some("its lock ends after 30s")),
         ("", "share = { renew = '10s' }\nprocessing = '30s'", None),
