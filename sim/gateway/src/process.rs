@@ -3,6 +3,7 @@
 //! Each command runs in a process group of its own, whose leader is a small shell: the keeper. It waits on a pipe that
 //! only Trial holds, and when that closes, for whatever reason, it kills everything that the command has started.
 
+use std::fs;
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{self, Child, ExitStatus, Stdio};
@@ -29,6 +30,7 @@ pub(crate) struct Process {
     child: Child,
     keeper: Child,
     copiers: Vec<JoinHandle<()>>,
+    is_stopping: bool,
 }
 
 impl Process {
@@ -76,6 +78,7 @@ impl Process {
             child,
             keeper,
             copiers: Vec::new(),
+            is_stopping: false,
         };
         for ((pipe, sink), splitter) in stdout
             .into_iter()
@@ -104,8 +107,30 @@ impl Process {
         let _ = kill_process(keeper, Signal::CONT);
     }
 
+    /// Sends SIGTERM. The run then lasts as long as any of its processes, since a shell dies before its service.
+    pub fn terminate(&mut self) {
+        self.is_stopping = true;
+        self.signal(Signal::TERM);
+    }
+
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().ok()?
+        let status = self.child.try_wait().ok()?;
+        status.filter(|_| !self.is_stopping || !self.has_survivors())
+    }
+
+    /// Whether the group has a live process besides its keeper. Without `/proc`, open output pipes are the sign.
+    fn has_survivors(&self) -> bool {
+        let Ok(processes) = fs::read_dir("/proc") else {
+            return !self.copiers.iter().all(JoinHandle::is_finished);
+        };
+        let keeper = self.keeper.id().to_string();
+        let others = processes.flatten().filter(|entry| entry.file_name() != *keeper);
+        let mut stats = others.filter_map(|entry| fs::read_to_string(entry.path().join("stat")).ok());
+        stats.any(|stat| {
+            let after_name = stat.rsplit(')').next().unwrap_or_default();
+            let fields = Vec::from_iter(after_name.split_whitespace().take(3));
+            matches!(fields[..], [state, _parent, group] if state != "Z" && group == keeper)
+        })
     }
 
     /// Starts killing everything, without waiting for it.

@@ -42,7 +42,7 @@ impl Backend for Processes {
     }
 
     fn terminate(&mut self, client: usize) {
-        self.running[&client].signal(Signal::TERM);
+        self.running.get_mut(&client).expect("it is running").terminate();
     }
 
     fn set_paused(&mut self, client: usize, is_paused: bool) {

@@ -80,7 +80,7 @@ pub(super) struct Thread {
 }
 
 impl Supervisor {
-    /// Sends SIGTERM to every process of a program.
+    /// Sends SIGTERM to every process of a program, which then ends with the last of them.
     pub fn terminate(&mut self, program: ProgramId) {
         self.programs[program.0].is_stopping = true;
         for process in self.processes_where(|process| process.program == program) {
@@ -299,8 +299,14 @@ impl Supervisor {
         self.timers.remove_where(|(process, _)| process == id);
         self.unpolled += 1;
         if self.programs[program.0].root == Some(id) {
-            self.kill(program);
-            self.events.push_back(Event::Exited(program, status));
+            match self.processes_where(|process| process.program == program).first() {
+                // A shell dies of SIGTERM at once, while the service that it has started still shuts down.
+                Some(&oldest) if self.programs[program.0].is_stopping => self.programs[program.0].root = Some(oldest),
+                _ => {
+                    self.kill(program);
+                    self.events.push_back(Event::Exited(program, status));
+                }
+            }
         }
         self.reap_killed();
         self.wake_shared_futexes();

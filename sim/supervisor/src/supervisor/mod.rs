@@ -74,7 +74,7 @@ pub enum Event {
     Readable,
     /// [`Supervisor::take_traffic`] has something.
     Traffic,
-    /// A program's first process has ended. Its other processes have been killed.
+    /// A program's first process has ended, and its others have been killed. After SIGTERM, its last one has ended.
     Exited(ProgramId, ExitStatus),
     /// A thread never gave control back, and its process was killed. The text names the thread.
     Stuck(String),
