@@ -81,6 +81,7 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
     let mut cluster = Cluster::of(&mut files);
     let placement = Placement::of(&mut cluster, &mut files, &mut found);
     let security = security::read(&mut files, &mut found);
+    security::warn_of_authorizer(&files, &mut found);
     let mut summary = found.notes;
     summary.extend(files.iter().flat_map(describe));
     let mut warnings = distinct(

@@ -6,10 +6,17 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::message::Message;
 use super::properties::Property;
+use super::security::NO_AUTHORIZER;
 use super::source::{Found, Settings, Size, Source, count};
 use super::yaml::Node;
 
-const NOT_MODELLED: [(&str, &str); 4] = [
+const NOT_MODELLED: [(&str, &str); 7] = [
+    ("spec.kafka.authorization", NO_AUTHORIZER),
+    (
+        "spec.authorization",
+        "list this user's ACLs as `acls` in `[authorizer]`",
+    ),
+    ("spec.quotas", "add this user's quotas to `[[quotas]]`"),
     (
         "spec.kafka.rack",
         "the racks are labels of Kubernetes nodes; list them as `zones` in `[cluster]`",
@@ -71,6 +78,7 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
         let (kind, mut properties) = match kind {
             "KafkaUser" => {
                 found.users.push(name.to_owned());
+                warn(resource, found);
                 continue;
             }
             // The topic operator used to list Kafka's own topics too.

@@ -40,6 +40,21 @@ const DEFAULT_MECHANISM: &str = "GSSAPI";
 /// Stands in when the files name no user.
 const EXAMPLE_USER: &str = "app";
 
+/// ACLs are not imported, since they would lock out the example clients, which have other users, topics and groups.
+pub(crate) const NO_AUTHORIZER: &str =
+    "the scenario allows every request; add `[authorizer]` with your ACLs and super users";
+
+/// Warns if the brokers check ACLs.
+pub(crate) fn warn_of_authorizer(files: &[File], found: &mut Found) {
+    const KEY: &str = "authorizer.class.name";
+    if let Some(file) = files
+        .iter()
+        .find(|file| file.text(KEY).is_some_and(|class| !class.is_empty()))
+    {
+        found.leave_out(&file.location_of(KEY), &format!("`{KEY}`"), NO_AUTHORIZER);
+    }
+}
+
 /// The `[security]` of the files, unless clients connect in plaintext or in a way that Trial lacks.
 pub(crate) fn read(files: &mut [File], found: &mut Found) -> Option<Security> {
     let brokers = files.iter().filter(|file| file.kind == Kind::Broker && is_broker(file));

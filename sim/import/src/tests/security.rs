@@ -84,3 +84,22 @@ spec: { kafka: { replicas: 3, listeners: [{ tls: true, authentication: { type: s
         assert_eq!(security(1, &[file, ("jaas.conf", jaas)]), expected);
     }
 }
+
+#[test]
+fn an_authorizer_and_its_acls_are_left_out_with_a_warning() {
+    let warnings = |file| lines(&try_import(&[file]).unwrap().warnings).join("\n");
+    let strimzi = "kind: Kafka\nspec: {kafka: {replicas: 3, authorization: {type: simple}}}\n---\n\
+                   kind: KafkaUser\nspec: {authorization: {acls: [{operations: [Read]}]}}\n";
+    let said = warnings(("kafka.yaml", strimzi));
+    assert!(
+        said.contains("kafka.yaml:2: left out `spec.kafka.authorization`"),
+        "{said}"
+    );
+    assert!(said.contains("kafka.yaml:5: left out `spec.authorization`"), "{said}");
+    let said = warnings(("server.properties", "num.partitions=2\nauthorizer.class.name=Standard"));
+    assert!(said.contains("left out `authorizer.class.name`"), "{said}");
+    assert_eq!(
+        warnings(("server.properties", "num.partitions=2\nauthorizer.class.name=")),
+        ""
+    );
+}
