@@ -1,5 +1,7 @@
 //! `${NAME}`, as Compose and Spring replace it.
 
+use sim_security::named;
+
 /// Stands for a value that cannot be resolved. Settings with it are left out.
 pub(crate) const UNRESOLVED: &str = "${}";
 
@@ -71,10 +73,13 @@ impl Resolver<'_, '_> {
         });
         let mut value = (self.lookup)(name);
         let after_colon = rest.strip_prefix(':');
-        if self.syntax == Syntax::ComposeWithStandIns && is_secret(name) {
+        let default = after_colon.unwrap_or(rest).trim_start_matches('-');
+        // A secret is not copied even into a harmless setting.
+        let is_secret = named::is_secret(name, value.unwrap_or(default));
+        if self.syntax == Syntax::ComposeWithStandIns && is_secret {
             let has_default = after_colon.unwrap_or(rest).starts_with('-');
             value = (value.is_some() || !has_default).then_some(STAND_IN);
-        } else if is_secret(name) || value.is_some_and(|value| value.len() > MAX_BYTES) {
+        } else if is_secret || value.is_some_and(|value| value.len() > MAX_BYTES) {
             return None;
         }
         if self.syntax == Syntax::Spring {
@@ -88,15 +93,6 @@ impl Resolver<'_, '_> {
             _ => None,
         }
     }
-}
-
-/// Such a variable is not copied even into a harmless setting.
-pub(crate) fn is_secret(name: &str) -> bool {
-    let name = name.to_lowercase();
-    ["passw", "secret", "token", "credential", "jaas"]
-        .iter()
-        .any(|word| name.contains(word))
-        || ["key", "pass", "pwd"].iter().any(|word| name.ends_with(word))
 }
 
 fn name_length(text: &str) -> usize {

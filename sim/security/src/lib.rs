@@ -8,6 +8,7 @@
 
 mod certificates;
 mod entropy;
+pub mod named;
 mod realm;
 mod redact;
 mod sasl;

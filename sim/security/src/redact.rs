@@ -57,10 +57,17 @@ impl Redactor {
             .flat_map(str::lines)
             .filter(|line| line.trim().len() >= SHORTEST_SECRET)
         {
+            let quoted = line.replace('\\', "\\\\").replace('"', "\\\"");
+            let ascii = unicode_escaped(&quoted, |character| !character.is_ascii());
             secrets.extend([
                 line.to_owned(),
-                line.replace('\\', "\\\\").replace('"', "\\\""),
                 percent_encoded(line),
+                line.as_bytes().escape_ascii().to_string(),
+                // The JSON of Go, PHP and Python.
+                unicode_escaped(&quoted, |character| "<>&".contains(character)),
+                ascii.replace('/', "\\/"),
+                ascii,
+                quoted,
             ]);
         }
         secrets.sort_by_cached_key(|secret| (Reverse(secret.len()), secret.clone()));
@@ -127,6 +134,23 @@ impl Redactor {
             .find(|length| *length >= SHORTEST_INFIX || is_word(*length));
         known.or_else(|| token_length(text).filter(|_| self.hides_tokens))
     }
+}
+
+fn unicode_escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if is_escaped(character) {
+            escaped.extend(
+                character
+                    .encode_utf16(&mut [0; 2])
+                    .iter()
+                    .map(|unit| format!("\\u{unit:04x}")),
+            );
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
 }
 
 fn percent_encoded(text: &str) -> String {

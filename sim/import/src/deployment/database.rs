@@ -1,11 +1,12 @@
 //! The server that stands in for a database's image.
 
 use sim_scenario::scenario::{Database, DatabaseKind};
+use sim_security::named::is_secret;
 
 use super::Program;
 use crate::compose::container::Mount;
 use crate::compose::{Project, Service};
-use crate::placeholders::{UNRESOLVED, is_secret};
+use crate::placeholders::UNRESOLVED;
 use crate::source::{Found, folder};
 use crate::yaml::Node;
 
@@ -71,7 +72,7 @@ pub(super) fn read(
         match name {
             "-p" | "--port" | "port" => database.port = value.trim().parse().unwrap_or(database.port),
             "--requirepass" => drop(program.env.insert("REDIS_PASSWORD".to_owned(), value.trim().to_owned())),
-            _ if !text.starts_with('-') || is_secret(name) || NOT_TAKEN.iter().any(|word| text.contains(word)) => {
+            _ if !text.starts_with('-') || is_secret(name, "") || NOT_TAKEN.iter().any(|word| text.contains(word)) => {
                 let location = service.get("command").map(Node::location).unwrap_or_default();
                 found.leave_out(
                     &location,

@@ -37,6 +37,9 @@ services:
       CACHE_URL: redis://:${CACHE_PASSWORD}@cache:7000
       OTHER: https://me:hunter2@api/?token=hunter2&page=1
       API_KEY: hunter2
+      PAYMENT_KEY: hunter2
+      DSN: shop:hunter2@tcp(mysql:3306)/shop
+      MAX_TOKENS: 512
       REGISTRY: http://registry:8081
       INPUT_TOPIC: orders
 "#;
@@ -86,6 +89,8 @@ fn secrets_stay_behind_and_logins_still_match() {
         worker.env["DATABASE_URL"],
         "postgres://postgres:example@shop-db/postgres"
     );
+    assert_eq!(worker.env["MAX_TOKENS"], "512");
+    assert_eq!(worker.env["DSN"], "shop:trial@tcp(mysql:3306)/shop");
     assert_eq!(worker.env["OTHER"], "https://me:trial@api/?token=trial&page=1");
 }
 

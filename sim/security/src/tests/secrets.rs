@@ -62,3 +62,15 @@ fn a_short_secret_is_a_whole_word_and_other_output_is_not_held_back() {
         assert_eq!(output, b"pytest [redacted] tests [redacted] [redacted] 1 ...");
     }
 }
+
+#[test]
+fn a_secret_is_found_however_json_escapes_it() {
+    for printed in [r"gr\u00fcn/&", r"gr\u00fcn\/&", r"grün/\u0026", r"gr\xc3\xbcn/&"] {
+        let mut redactor = crate::Redactor::default().with(["grün/&"]);
+        assert_eq!(
+            [redactor.push(printed.as_bytes()), redactor.finish()].concat(),
+            b"[redacted]",
+            "{printed}"
+        );
+    }
+}

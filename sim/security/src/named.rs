@@ -1,0 +1,410 @@
+//! What counts as a secret in commands and variables, both when they are imported and in Trial's output.
+
+use core::ops::Range;
+
+use sim_scenario::scenario::Role;
+
+/// A name that has one of these anywhere is a secret's, unless it ends in one of [`ATTRIBUTES`].
+const STEMS: [&str; 4] = ["passw", "passphrase", "secret", "credential"];
+const ATTRIBUTES: [&str; 24] = [
+    "file",
+    "path",
+    "dir",
+    "directory",
+    "location",
+    "url",
+    "uri",
+    "endpoint",
+    "env",
+    "id",
+    "name",
+    "arn",
+    "stdin",
+    "source",
+    "provider",
+    "type",
+    "mode",
+    "enabled",
+    "required",
+    "length",
+    "encryption",
+    "region",
+    "timeout",
+    "ttl",
+];
+/// These are attributes only as a whole word, since `account` ends in `count`.
+const ATTRIBUTE_WORDS: [&str; 18] = [
+    "topic",
+    "queue",
+    "table",
+    "host",
+    "port",
+    "issuer",
+    "audience",
+    "algorithm",
+    "prefix",
+    "size",
+    "count",
+    "limit",
+    "rounds",
+    "ms",
+    "seconds",
+    "minutes",
+    "hours",
+    "days",
+];
+/// A name that ends in one of these is a secret's, with or without separators.
+const ENDINGS: [&str; 7] = [
+    "token",
+    "apikeys",
+    "pwd",
+    "masterauth",
+    "cliauth",
+    "authorization",
+    "userinfo",
+];
+/// So is one that ends in `key`, unless one of these precedes that.
+const PLAIN_KEYS: [&str; 14] = [
+    "partition",
+    "message",
+    "record",
+    "routing",
+    "shard",
+    "sort",
+    "group",
+    "foreign",
+    "unique",
+    "id",
+    "idempotency",
+    "cache",
+    "object",
+    "public",
+];
+/// Values that switch something on or off.
+const SWITCHES: [&str; 10] = ["true", "false", "yes", "no", "on", "off", "none", "null", "0", "1"];
+
+/// How far the `@` of a login is looked for.
+const LONGEST_LOGIN: usize = 4 << 10;
+
+/// A secret in a text.
+pub struct Named {
+    /// In the form of a variable's name: `DB_PASSWORD` for `--db-password`.
+    pub name: String,
+    /// Where its value is.
+    pub range: Range<usize>,
+}
+
+fn words(name: &str) -> impl Iterator<Item = &str> {
+    name.split(|character: char| !character.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty())
+}
+
+fn variable_name(name: &str) -> String {
+    Vec::from_iter(words(name.strip_prefix("-D").unwrap_or(name)))
+        .join("_")
+        .to_ascii_uppercase()
+}
+
+/// Whether a variable, a flag or a field of this name holds a secret. `value` is empty if it is unknown.
+#[must_use]
+pub fn is_secret(name: &str, value: &str) -> bool {
+    let lowercase = name
+        .trim_end_matches(|character: char| character.is_ascii_digit())
+        .to_ascii_lowercase();
+    let words: Vec<&str> = words(&lowercase).collect();
+    let joined = words.concat();
+    let ends_in = |endings: &[&str]| endings.iter().any(|ending| joined.ends_with(ending));
+    match words[..] {
+        _ if SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch)) => false,
+        [] | ["no", ..] => false,
+        ["max" | "min" | "num", ..] if value.is_empty() && joined.ends_with("tokens") || is_quantity(value) => false,
+        [.., "pass" | "pwd" | "pw"] | ["oldpwd"] => name != "PWD" && name != "OLDPWD",
+        [.., last] if ATTRIBUTE_WORDS.contains(&last) || ends_in(&ATTRIBUTES) => false,
+        _ if STEMS.iter().any(|stem| joined.contains(stem)) || ends_in(&ENDINGS) => true,
+        // A Kafka tool's `--key` is that of a record.
+        ["key"] => name == "KEY",
+        [.., kind, "key"] => !PLAIN_KEYS.contains(&kind),
+        [.., last] if last.ends_with("key") => !PLAIN_KEYS.contains(&last.trim_end_matches("key")),
+        [.., last] if last.ends_with("pass") => !ends_in(&["bypass", "compass", "askpass"]),
+        _ if joined.contains("jaas") => value.contains('='),
+        _ => words.iter().any(|word| matches!(*word, "token" | "tokens")) && !is_quantity(value),
+    }
+}
+
+/// Whether a value is a short number, perhaps with a unit: `512`, `15m`.
+fn is_quantity(value: &str) -> bool {
+    let number = value.trim_end_matches(['m', 's', 'h', 'd', 'k']);
+    value.len() <= 10 && number.parse::<f64>().is_ok()
+}
+
+/// The options of a JAAS entry are secrets one by one, so that the entry stays valid without them.
+fn is_jaas(text: &str) -> bool {
+    text.contains("LoginModule")
+}
+
+fn is_in_name(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "_-.".contains(character)
+}
+
+/// The secrets of a text, in order and without overlaps. Some may be references, such as `$PASSWORD`.
+#[must_use]
+pub fn find(role: &Role, text: &str) -> Vec<Named> {
+    let is_flag = |name: &str| name.starts_with('-') && name.chars().all(is_in_name);
+    let whole = match role {
+        Role::Script => None,
+        Role::Variable(name) => Some((name.as_str(), 0)),
+        Role::ArgumentAfter(flag) if is_flag(flag) && is_secret(flag, text) && !text.starts_with('-') => {
+            Some((flag.as_str(), 0))
+        }
+        Role::ArgumentAfter(_) => {
+            let name = text.split_once('=').map(|(name, _)| name).filter(|name| is_flag(name));
+            name.map(|name| (name, name.len() + 1))
+        }
+    };
+    let is_jaas = is_jaas(text);
+    let mut found = Vec::new();
+    if let Some((name, start)) = whole.filter(|(name, start)| !is_jaas && is_secret(name, &text[*start..])) {
+        found.push(Named {
+            name: variable_name(name),
+            range: start..text.len(),
+        });
+    } else {
+        let mut position = 0;
+        while let Some(offset) = text[position..].find(is_in_name) {
+            let start = position + offset;
+            position = end_of(text, start, |character| !is_in_name(character));
+            if let Some(secret) = in_login(text, start..position).or_else(|| after_name(text, start..position, is_jaas))
+            {
+                position = secret.range.end;
+                found.push(secret);
+            }
+        }
+    }
+    found.retain(|secret| {
+        let value = &text[secret.range.clone()];
+        !value.is_empty() && !SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch))
+    });
+    found
+}
+
+fn end_of(text: &str, start: usize, is_end: impl FnMut(char) -> bool) -> usize {
+    text[start..].find(is_end).map_or(text.len(), |length| start + length)
+}
+
+/// The secret in an address that starts with a word: `scheme://user:VALUE@`, `https://VALUE@`, or `user:VALUE@` as in
+/// Go's `user:VALUE@tcp(host)/database`.
+fn in_login(text: &str, word: Range<usize>) -> Option<Named> {
+    let is_delimiter = |character: char| character.is_whitespace() || "\"'".contains(character);
+    let name = &text[word.clone()];
+    let rest = text[word.end..].strip_prefix(':')?;
+    let rest = &rest[..rest.floor_char_boundary(LONGEST_LOGIN)];
+    let rest = rest.split(is_delimiter).next()?;
+    if let Some(address) = rest.strip_prefix("//") {
+        let secret = in_url(name, address)?;
+        let start = word.end + "://".len();
+        return Some(Named {
+            name: format!("{}_PASSWORD", variable_name(name)),
+            range: start + secret.start..start + secret.end,
+        });
+    }
+    let (password, host) = rest.rsplit_once('@')?;
+    let starts_value = text[..word.start]
+        .chars()
+        .next_back()
+        .is_none_or(|before| before == '=' || is_delimiter(before));
+    let is_go = ["tcp(", "unix(", "(", "/"]
+        .iter()
+        .any(|network| host.starts_with(network));
+    // Lists of addresses, images, mail addresses and Kafka's principals have the same shape.
+    let is_other = password.contains(':') || host.starts_with("sha256:") || matches!(name, "mailto" | "User");
+    (starts_value && !password.contains("://") && name != "jdbc" && (is_go || !is_other)).then(|| Named {
+        name: "DSN_PASSWORD".to_owned(),
+        range: word.end + 1..word.end + 1 + password.len(),
+    })
+}
+
+/// Where the secret is in what follows a URL's `scheme://`.
+fn in_url(scheme: &str, address: &str) -> Option<Range<usize>> {
+    let authority = address.split('/').next()?;
+    let first = authority.find([':', '@'])?;
+    let Some(after_colon) = authority[first..].strip_prefix(':') else {
+        let login = &authority[..authority.rfind('@')?];
+        // Web services take a key in the place of the user, and databases do not.
+        let is_key = matches!(scheme, "http" | "https" | "nats") && !login.contains('?');
+        let start = login.find(':').map(|colon| colon + 1).or(is_key.then_some(0))?;
+        return Some(start..login.len());
+    };
+    let is_port = after_colon.split([';', '?', ',']).next()?.parse::<u16>().is_ok();
+    let end = match authority.rfind('@') {
+        Some(_) if is_port && after_colon.contains('=') => return None,
+        None if is_port || authority.contains(['$', '[', '{']) => return None,
+        // A password in Base64 may have a slash.
+        end => end.or_else(|| address.find('@'))?,
+    };
+    Some(first + 1..end)
+}
+
+/// The secret after a word: `NAME=VALUE`, `--name VALUE`, `"name": "VALUE"` or `${NAME:-VALUE}`.
+fn after_name(text: &str, word: Range<usize>, is_jaas: bool) -> Option<Named> {
+    let before = &text[..word.start];
+    let rest = &text[word.end..];
+    let name = &text[word];
+    let offset = |tail: &str| text.len() - tail.len();
+    let is_secret = |value: &str| is_secret(name, value) || is_jaas && name.starts_with("user_");
+    if !is_secret("") || before.ends_with('$') {
+        return None;
+    }
+    let range = if before.ends_with("${") {
+        let start = offset(rest.strip_prefix(":-")?);
+        start..end_of(text, start, |character| character == '}')
+    } else if let Some(value) = rest.strip_prefix('=') {
+        let value = value_at(text, offset(value));
+        // In `cache:6379,password=VALUE,ssl=true`, commas separate the options.
+        let comma = text[value.clone()].find(',').filter(|_| before.ends_with(','));
+        value.start..comma.map_or(value.end, |length| value.start + length)
+    } else if name.starts_with('-') {
+        let value = rest.strip_prefix(' ')?.trim_start_matches([' ', '\\', '\r', '\n']);
+        (!value.starts_with('-')).then(|| value_at(text, offset(value)))?
+    } else {
+        let value = ["\":", "':", ": ", " = "]
+            .iter()
+            .find_map(|separator| rest.strip_prefix(separator))?
+            .trim_start();
+        let credentials = ["Bearer ", "Basic "]
+            .iter()
+            .find_map(|scheme| value.strip_prefix(scheme));
+        value_at(text, offset(credentials.unwrap_or(value)))
+    };
+    // In SQL, `a.order_key = b.order_key` compares two columns.
+    let is_join = rest.starts_with(" = ") && text[range.clone()].ends_with("_key");
+    (!is_join && is_secret(&text[range.clone()])).then(|| Named {
+        name: variable_name(name),
+        range,
+    })
+}
+
+/// A quoted value without its quotes, or a word of the shell.
+fn value_at(text: &str, start: usize) -> Range<usize> {
+    let rest = &text[start..];
+    if let Some(quoted) = rest.strip_prefix("\\\"") {
+        return start + 2..start + 2 + quoted.find("\\\"").unwrap_or(quoted.len());
+    }
+    let quote = rest.chars().next().filter(|character| "\"'".contains(*character));
+    let start = start + usize::from(quote.is_some());
+    let mut is_escaped = false;
+    let end = end_of(text, start, |character| {
+        if std::mem::take(&mut is_escaped) {
+            return false;
+        }
+        is_escaped = character == '\\' && quote != Some('\'');
+        match quote {
+            Some(quote) => character == quote,
+            None => character.is_whitespace() || "\"';&|<>)".contains(character),
+        }
+    });
+    start..end
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(role: &Role, text: &str) -> String {
+        let secrets = find(role, text).into_iter();
+        Vec::from_iter(secrets.map(|secret| format!("{}={}", secret.name, &text[secret.range]))).join(" | ")
+    }
+
+    #[test]
+    fn secrets_are_found_in_scripts() {
+        for (script, expected) in [
+            (
+                "PGPASSWORD=a psql; app --db-password 'b é'&&x",
+                "PGPASSWORD=a | DB_PASSWORD=b é",
+            ),
+            (
+                r#"java -Dapi.key="a\"b" --token=c\ d e"#,
+                r#"API_KEY=a\"b | TOKEN=c\ d"#,
+            ),
+            (
+                "psql postgres://me:p@ss@db/x?sslpassword=b&c=d",
+                "POSTGRES_PASSWORD=p@ss | SSLPASSWORD=b",
+            ),
+            (
+                r#"curl -H 'Authorization: Bearer a' -d '{"clientSecret": "b"}'"#,
+                "AUTHORIZATION=a | CLIENTSECRET=b",
+            ),
+            (
+                r#"app "Module password=\"a\";" ${DB_PASS:-b}"#,
+                "PASSWORD=a | DB_PASS=b",
+            ),
+            (
+                "app --no-password db --password-file f --max-tokens 5 --key id --bypass x",
+                "",
+            ),
+            (
+                "ALLOW_EMPTY_PASSWORD=yes PWD=/x app --password --verbose http://db:80/a@b ${secret:TOKEN}",
+                "",
+            ),
+        ] {
+            assert_eq!(found(&Role::Script, script), expected);
+        }
+    }
+
+    #[test]
+    fn variables_are_judged_by_name_and_shape() {
+        for (variable, expected) in [
+            ("PAYMENT_KEY=abc", "abc"),
+            ("stripeKey=abc", "abc"),
+            ("SENDGRID_KEY=abc", "abc"),
+            ("DBPASS=1234", "1234"),
+            ("API_TOKENS=abc,def", "abc,def"),
+            ("GITHUB_TOKEN_CI=abc", "abc"),
+            ("DSN=shop:a:b@c@tcp(db:3306)/shop", "a:b@c"),
+            ("DSN=shop:abc@/shop", "abc"),
+            ("DSN=https://abc@errors.invalid/1", "abc"),
+            ("DB=postgres://me@corp:abc@db/x", "abc"),
+            ("DB=jdbc:postgresql://me:a/b@db/x", "a/b"),
+            ("DB=jdbc:sqlserver://db:1433;user=me@corp;password=abc", "abc"),
+            ("CACHE=cache:6379,password=abc,ssl=true", "abc"),
+            (
+                "SASL_JAAS_CONFIG=PlainLoginModule required username='me' password='a' user_me='b';",
+                "a b",
+            ),
+            ("MAX_TOKENS=512", ""),
+            ("LLM_OUTPUT_TOKENS=4096", ""),
+            ("TOKEN_EXPIRY=15m", ""),
+            ("TOKENIZER=bert", ""),
+            ("PASSWORD_RESET_TOPIC=resets", ""),
+            ("PARTITION_KEY=customer", ""),
+            ("OLDPWD=/home", ""),
+            ("DB=postgres://shop@db:5432/shop", ""),
+            ("DB=jdbc:oracle:thin:@//db:1521/x", ""),
+            ("IMAGE=postgres:16@sha256:abc", ""),
+            ("QUERY=SELECT 1 FROM a JOIN b ON a.order_key = b.order_key", ""),
+        ] {
+            let (name, text) = variable.split_once('=').unwrap();
+            let secrets = find(&Role::Variable(name.to_owned()), text).into_iter();
+            assert_eq!(
+                Vec::from_iter(secrets.map(|secret| &text[secret.range])).join(" "),
+                expected,
+                "{variable}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_argument_or_a_variable_is_one_value() {
+        let after = |flag: &str| Role::ArgumentAfter(flag.to_owned());
+        assert_eq!(found(&after("--requirepass"), "a; b"), "REQUIREPASS=a; b");
+        assert_eq!(found(&after("app"), "--token=a; b"), "TOKEN=a; b");
+        assert_eq!(found(&after("--token=secret"), "orders"), "");
+        assert_eq!(
+            found(&Role::Variable("SECRET_KEY_BASE".to_owned()), "a b"),
+            "SECRET_KEY_BASE=a b"
+        );
+        assert_eq!(
+            found(&Role::Variable("CACHE".to_owned()), "redis://:a@cache"),
+            "REDIS_PASSWORD=a"
+        );
+    }
+}
