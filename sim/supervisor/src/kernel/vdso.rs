@@ -4,7 +4,7 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -41,8 +41,9 @@ pub struct Page(SharedWords);
 
 impl Page {
     pub fn create(path: &Path) -> io::Result<Page> {
-        let file = File::create_new(path)?;
-        file.set_len(SharedWords::BYTES as u64)?;
+        let mut file = File::create_new(path)?;
+        // On a full file system, the first store into a mapped hole would raise SIGBUS.
+        file.write_all(&[0; SharedWords::BYTES])?;
         // A program may change its user. The folder above keeps others out.
         file.set_permissions(PermissionsExt::from_mode(0o666))?;
         Ok(Page(SharedWords::map(&file)?))
