@@ -7,9 +7,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use reports::escape::terminal;
 use sim_databases::Prepared;
-use sim_scenario::scenario::{ProgramGroup, Scenario};
+use sim_gateway::expand;
+use sim_history::clocks::EPOCH;
+use sim_scenario::scenario::{ProgramGroup, Scenario, Time};
 
-use super::portable;
+use super::{portable, temporary};
 
 /// Each server with the name of its program. `base` is the folder of the scenario's file.
 ///
@@ -17,14 +19,14 @@ use super::portable;
 pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a str, Prepared)>> {
     let attached = portable::attach(scenario);
     let directory = base.join(attached.directory.as_deref().unwrap_or("."));
+    let start = (scenario.time == Some(Time::Virtual)).then(|| wall_clock(scenario));
     let mut servers = Vec::new();
     for (group, attached) in scenario.programs.iter().zip(&attached.programs) {
         if let Some(database) = &attached.database {
-            let variables = attached.env.iter().map(|(name, value)| {
-                let value = sim_gateway::expand(value, |name| std::env::var_os(name));
-                (name.clone(), value.to_string_lossy().into_owned())
-            });
-            let prepared = sim_databases::prepare(database, &variables.collect(), &directory);
+            temporary::check_room()?;
+            let variables = expand::variables(&[], &attached.env)?.into_iter();
+            let variables = variables.map(|(name, value)| (name.display().to_string(), value.display().to_string()));
+            let prepared = sim_databases::prepare(database, &variables.collect(), &directory, start);
             servers.push((
                 group.name.as_str(),
                 prepared.map_err(|cause| failure(group, &cause.to_string()))?,
@@ -32,6 +34,11 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
         }
     }
     Ok(servers)
+}
+
+/// When a trial in virtual time starts, in nanoseconds since the Unix epoch.
+pub fn wall_clock(scenario: &Scenario) -> u64 {
+    scenario.wall_clock.map_or(EPOCH, |millis| millis * 1_000_000)
 }
 
 /// In real time the servers listen on the host's ports, so their trials take turns by holding the guard.

@@ -42,6 +42,7 @@ mod run;
 mod shard;
 mod signals;
 mod summary;
+mod temporary;
 mod trial;
 mod vary;
 mod verdict;

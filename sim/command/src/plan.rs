@@ -156,6 +156,7 @@ impl PlanError {
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
+            PlanError::Host(error) if crate::temporary::is_full(error) => Exit::Internal,
             PlanError::Scenario(ScenarioError::NothingThere { .. })
             | PlanError::NoSeeds(_)
             | PlanError::NeedsExec(_)

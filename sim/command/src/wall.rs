@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use chrono::DateTime;
+use chrono::{DateTime, Utc};
 
 /// Measures from its making.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +51,11 @@ fn show(seconds: u64) -> String {
 pub fn epoch_millis() -> u64 {
     let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     since.as_millis() as u64
+}
+
+/// The time, rounded up to a whole minute.
+pub fn next_minute() -> DateTime<Utc> {
+    DateTime::from_timestamp_millis(epoch_millis().next_multiple_of(60_000) as i64).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -39,15 +39,22 @@ pub struct Prepared {
 }
 
 /// Finds the server, and builds its template unless that is cached. `variables` is the program's `env`, and
-/// `directory` is where its `init` paths start.
+/// `directory` is where its `init` paths start. For virtual time, `start` is the wall clock at time 0 in nanoseconds,
+/// and the scripts run just before it.
 ///
 /// # Errors
 /// When the server is not installed, or its setup fails.
-pub fn prepare(database: &Database, variables: &BTreeMap<String, String>, directory: &Path) -> Result<Prepared, Error> {
+pub fn prepare(
+    database: &Database,
+    variables: &BTreeMap<String, String>,
+    directory: &Path,
+    start: Option<u64>,
+) -> Result<Prepared, Error> {
     let server = servers::of(database.kind);
     let recipe = setup::Recipe {
         database,
         variables,
+        start: start.filter(|_| !database.init.is_empty()),
         scripts: scripts::read(&database.init, directory, server.extension)?,
         installation: Installation::find(server.executables, server.package)?,
     };

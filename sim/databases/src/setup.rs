@@ -3,6 +3,10 @@
 //! Every command runs in the data folder. The server listens only on a Unix socket there, which no other user can
 //! reach.
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod supervised;
+
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -40,6 +44,8 @@ pub(crate) struct Recipe<'a> {
     pub database: &'a Database,
     pub variables: &'a BTreeMap<String, String>,
     pub scripts: Vec<Script>,
+    /// The wall clock at time 0, in nanoseconds, if there are scripts to run in virtual time.
+    pub start: Option<u64>,
     pub installation: Installation,
 }
 
@@ -52,23 +58,57 @@ impl Recipe<'_> {
             .filter(|value| !value.is_empty())
     }
 
+    /// Gives each script to a run of `client`.
+    pub fn steps(&self, client: &[OsString]) -> Vec<Step<'_>> {
+        let scripts = self.scripts.iter();
+        scripts
+            .map(|script| Step::new(&shown(&script.path), client, &script.contents))
+            .collect()
+    }
+
     pub fn args(&self) -> Vec<OsString> {
         self.database.args.iter().map(OsString::from).collect()
     }
 }
 
+/// One run of a server's client.
+pub(crate) struct Step<'a> {
+    /// What errors call it.
+    pub name: String,
+    pub argv: Vec<OsString>,
+    pub input: &'a [u8],
+}
+
+impl<'a> Step<'a> {
+    pub fn new(name: &str, argv: &[OsString], input: &'a [u8]) -> Step<'a> {
+        Step {
+            name: name.to_owned(),
+            argv: argv.to_vec(),
+            input,
+        }
+    }
+}
+
 pub(crate) struct Setup {
     data: TempDir,
+    /// The virtual wall clock at which [`Setup::run_steps`] starts, in nanoseconds. `None` for real time.
+    start: Option<u64>,
+    /// The virtual time that the steps took.
+    pub elapsed: Cell<u64>,
 }
 
 impl Setup {
-    pub fn new() -> io::Result<Setup> {
+    pub fn new(start: Option<u64>) -> io::Result<Setup> {
         // TMPDIR may be too long for the path of a socket, or closed to the user that the server runs as.
         let data = tempfile::Builder::new()
             .prefix("trial-database-")
             .permissions(PermissionsExt::from_mode(0o700))
             .tempdir_in("/tmp")?;
-        Ok(Setup { data })
+        Ok(Setup {
+            data,
+            start,
+            elapsed: Cell::new(0),
+        })
     }
 
     pub fn data(&self) -> &Path {
@@ -83,14 +123,24 @@ impl Setup {
         self.spawn(step, argv, stdin.into())?.finish()
     }
 
-    /// Gives each script to a run of `client`.
-    pub fn run_scripts(&self, client: &[OsString], scripts: &[Script]) -> Result<(), Error> {
-        scripts
-            .iter()
-            .try_for_each(|script| self.run(&shown(&script.path), client, &script.contents))
+    /// Starts a server on the trial's clock, runs the steps once it has printed `ready_line`, and shuts it down.
+    pub fn run_steps(&self, server: &[OsString], ready_line: &str, steps: &[Step<'_>]) -> Result<(), Error> {
+        match self.start {
+            #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+            Some(start) => {
+                self.elapsed
+                    .set(supervised::run(self.data(), start, server, ready_line, steps)?);
+                Ok(())
+            }
+            _ => self.with_server(server, ready_line, || {
+                steps
+                    .iter()
+                    .try_for_each(|step| self.run(&step.name, &step.argv, step.input))
+            }),
+        }
     }
 
-    /// Starts a server, does `work` once it has printed `ready_line`, and shuts it down.
+    /// Starts a server in real time, does `work` once it has printed `ready_line`, and shuts it down.
     pub fn with_server(
         &self,
         server: &[OsString],
@@ -109,14 +159,10 @@ impl Setup {
     fn spawn(&self, step: &str, argv: &[OsString], stdin: Stdio) -> Result<Process, Error> {
         let log = NamedTempFile::new()?;
         let output = File::options().append(true).open(&log)?;
-        // Variables such as PGHOSTADDR would send the scripts to another server.
-        let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "LD_LIBRARY_PATH");
         let spawned = Command::new(&argv[0])
             .args(&argv[1..])
             .env_clear()
-            .envs(inherited)
-            .env("LC_ALL", "C")
-            .env("TZ", "UTC")
+            .envs(environment())
             .current_dir(self.data())
             .stdin(stdin)
             .stdout(output.try_clone()?)
@@ -129,6 +175,13 @@ impl Setup {
             log,
         })
     }
+}
+
+fn environment() -> BTreeMap<OsString, OsString> {
+    // Variables such as PGHOSTADDR would send the scripts to another server.
+    let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "LD_LIBRARY_PATH");
+    let fixed = [("LC_ALL", "C"), ("TZ", "UTC")].map(|(name, value)| (name.into(), value.into()));
+    inherited.chain(fixed).collect()
 }
 
 struct Process {
@@ -165,12 +218,15 @@ impl Process {
     }
 
     fn failure(&self, ending: &str) -> Error {
-        let output = self.output();
-        let lines = output.lines().skip(output.lines().count().saturating_sub(LAST_LINES));
-        let lines = Vec::from_iter(lines.chain([ending]).map(|line| format!("    {}", terminal(line))));
-        Error::Step {
-            step: self.step.clone(),
-            output: lines.join("\n"),
-        }
+        failure(&self.step, &self.output(), ending)
+    }
+}
+
+fn failure(step: &str, output: &str, ending: &str) -> Error {
+    let lines = output.lines().skip(output.lines().count().saturating_sub(LAST_LINES));
+    let lines = Vec::from_iter(lines.chain([ending]).map(|line| format!("    {}", terminal(line))));
+    Error::Step {
+        step: step.to_owned(),
+        output: lines.join("\n"),
     }
 }

@@ -12,6 +12,9 @@ use crate::Error;
 use crate::servers::Server;
 use crate::setup::{Recipe, Setup, argv};
 
+/// How long before a trial in virtual time its setup starts, in nanoseconds.
+const LEAD: u64 = 5_000_000_000;
+
 /// The path of the recipe's template, which is built if it is missing.
 pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error> {
     let folder = cache_folder("databases").map_err(Error::Cache)?;
@@ -20,8 +23,16 @@ pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error
         return Ok(path);
     }
     let archive = NamedTempFile::new_in(&folder).map_err(Error::Cache)?;
-    let setup = Setup::new()?;
-    (server.set_up)(recipe, &setup)?;
+    let build = |lead: u64| -> Result<Setup, Error> {
+        let setup = Setup::new(recipe.start.map(|start| start.saturating_sub(lead)))?;
+        (server.set_up)(recipe, &setup)?;
+        Ok(setup)
+    };
+    let mut setup = build(LEAD)?;
+    // Scripts that sleep must not leave rows that are dated in the trial's future.
+    if setup.elapsed.get() > LEAD {
+        setup = build(LEAD + setup.elapsed.get())?;
+    }
     setup.run("tar", &argv!["tar", "-c", "-f", archive.path(), "."], b"")?;
     // Two builds differ in their random numbers, so a template that another process has stored and used must stay.
     match archive.persist_noclobber(&path) {
@@ -54,7 +65,7 @@ fn key(recipe: &Recipe<'_>) -> io::Result<u64> {
     let mut hasher = DefaultHasher::new();
     (env!("CARGO_PKG_VERSION"), rustix::process::geteuid().as_raw()).hash(&mut hasher);
     (server, executable.len(), executable.mtime()).hash(&mut hasher);
-    (recipe.variables, &recipe.database.args).hash(&mut hasher);
+    (recipe.variables, &recipe.database.args, recipe.start).hash(&mut hasher);
     for script in &recipe.scripts {
         script.contents.hash(&mut hasher);
     }

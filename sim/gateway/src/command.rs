@@ -11,7 +11,7 @@ use std::process::ExitStatus;
 use sim_security::{Realm, Redactor};
 use sim_world::world::external::Arrival;
 
-use crate::expand::expand;
+use crate::expand;
 use crate::tail::{Tail, last_lines};
 
 /// The variable in which a program gets its trial's seed.
@@ -151,29 +151,19 @@ impl Command {
         self.argv.is_empty()
     }
 
-    pub(crate) fn invocation(&self, client: usize, addresses: &Addresses, seed: u64, state: &Path) -> Invocation {
-        let find = |variables: &[(OsString, OsString)], name: &str| {
-            let found = variables.iter().rfind(|(known, _)| known == name);
-            found.map(|(_, value)| value.clone())
-        };
-        let builtin = self.variables(client, addresses, seed, state);
-        let lookup = |name: &str| find(&builtin, name).or_else(|| std::env::var_os(name));
-        let given = self
-            .env
-            .iter()
-            .map(|(name, value)| (name.into(), expand(value, lookup)));
-        let variables: Vec<_> = builtin.iter().cloned().chain(given).collect();
-        // A shell expands its own script, and would take a value that is pasted into it for code.
-        let literal_from = self.argv.windows(2).position(starts_script).unwrap_or(usize::MAX);
-        let argv = self.argv.iter().enumerate().map(|(index, word)| match word.to_str() {
-            Some(word) if index < literal_from => expand(word, |name| find(&variables, name)),
-            _ => word.clone(),
-        });
-        Invocation {
-            argv: argv.collect(),
+    pub(crate) fn invocation(
+        &self,
+        client: usize,
+        addresses: &Addresses,
+        seed: u64,
+        state: &Path,
+    ) -> io::Result<Invocation> {
+        let variables = expand::variables(&self.variables(client, addresses, seed, state), &self.env)?;
+        Ok(Invocation {
+            argv: expand::arguments(&self.argv, &variables)?,
             variables,
             input: None,
-        }
+        })
     }
 
     /// The variables that tell the client about its trial.
@@ -300,13 +290,6 @@ impl Sink {
         }
         let _ = self.echo.write_all(output).and_then(|()| self.echo.flush());
     }
-}
-
-/// Whether two arguments are a shell and an option, such as `sh -c`.
-fn starts_script(words: &[OsString]) -> bool {
-    let name = Path::new(&words[0]).file_name().and_then(|name| name.to_str());
-    matches!(name, Some("sh" | "ash" | "bash" | "dash" | "ksh" | "zsh"))
-        && words[1].as_encoded_bytes().starts_with(b"-")
 }
 
 /// What an invariant reports, unless it failed to run. Interpreters also exit with 1 after an uncaught exception, which

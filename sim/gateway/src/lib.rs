@@ -13,7 +13,7 @@ mod clock;
 mod command;
 mod connection;
 pub mod control;
-mod expand;
+pub mod expand;
 mod lifecycle;
 mod lines;
 mod listener;
@@ -27,7 +27,6 @@ mod tail;
 pub mod virtual_time;
 
 pub use command::{Addresses, Command, Echo, SEED_VARIABLE, Secrets, Watch};
-pub use expand::expand;
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};

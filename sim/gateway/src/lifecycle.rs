@@ -85,7 +85,7 @@ impl Lifecycle {
         }
     }
 
-    pub fn invocation(&self, client: usize) -> Option<Invocation> {
+    pub fn invocation(&self, client: usize) -> Option<io::Result<Invocation>> {
         let command = self.commands[client].as_ref()?;
         Some(command.invocation(client, &self.addresses, self.seed, &self.state))
     }
@@ -126,14 +126,15 @@ impl Lifecycle {
 
     fn start(&mut self, client: usize, number: u32, now: SimTime, backend: &mut impl Backend) {
         self.end(client, backend);
-        let Some((command, mut invocation)) = self.commands[client].as_ref().zip(self.invocation(client)) else {
+        let Some((command, invocation)) = self.commands[client].as_ref().zip(self.invocation(client)) else {
             return self.skip(client, number, None, now);
         };
         if command.is_external() {
             return;
         }
-        invocation.input = self.clients[client].input.take();
-        match backend.start(client, number, command, invocation) {
+        let input = self.clients[client].input.take();
+        let invocation = invocation.map(|invocation| Invocation { input, ..invocation });
+        match invocation.and_then(|invocation| backend.start(client, number, command, invocation)) {
             Ok(tails) => {
                 self.clients[client].running = Some(Run {
                     number,

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
+use chrono::{DateTime, Utc};
 use sim_scenario::scenario::Match;
 use sim_scenario::toml_file::writer::{quoted, text, texts};
 
@@ -19,6 +20,8 @@ pub(super) struct Draft {
     /// Where the programs run, relative to the file, unless that is the file's folder.
     pub directory: Option<String>,
     pub is_real_time: bool,
+    /// When trials in virtual time start.
+    pub wall_clock: DateTime<Utc>,
     pub topics: BTreeSet<String>,
     pub inputs: BTreeSet<String>,
     pub outputs: BTreeSet<String>,
@@ -130,11 +133,17 @@ impl Draft {
         } else {
             "\"share.coordinator.state.topic.num.partitions\" = 3\n"
         };
-        let time = if self.is_real_time { "real" } else { "virtual" };
+        let time = if self.is_real_time {
+            "time = \"real\"".to_owned()
+        } else {
+            let date = self.wall_clock.format("%Y-%m-%d %H:%M UTC");
+            let millis = self.wall_clock.timestamp_millis();
+            format!("time = \"virtual\"\nwall_clock = {millis} # every trial starts on {date}")
+        };
         format!(
             "#:schema ./trial.schema.json\n\
              # It has no faults: `trial hunt --exec` derives them from what the service does.\n\
-             duration = \"{seconds}s\"\nsettle = \"{settle}\"\ntime = \"{time}\"\n{}\n\
+             duration = \"{seconds}s\"\nsettle = \"{settle}\"\n{time}\n{}\n\
              [cluster]\nversion = \"4.4\"\nbrokers = 3\n{}\n\
              # Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.\n\
              [cluster.config]\n\

@@ -59,6 +59,8 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
     Ok(Draft {
         hosts,
         topics,
+        // A certificate that was made a moment ago is then valid.
+        wall_clock: crate::wall::next_minute(),
         ..Draft::default()
     })
 }

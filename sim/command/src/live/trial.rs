@@ -14,7 +14,7 @@ use sim_engine::sweep::executor::{Executor, Finished, Scratch};
 use sim_engine::sweep::keep::{STATE, Store};
 use sim_gateway::control::Token;
 use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
-use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::{Scenario, Time};
 use sim_world::world::external::{self, Site};
 
 use super::credentials::Credentials;
@@ -94,6 +94,7 @@ impl Executor for RealTime<'_> {
         let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &site));
         scenario.wall_clock = scenario
             .wall_clock
+            .filter(|_| scenario.time != Some(Time::Virtual))
             .or(Some(wall::epoch_millis().saturating_sub(boot.as_millis() as u64)));
 
         let header = Header {

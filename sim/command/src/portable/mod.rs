@@ -3,7 +3,6 @@
 //! [`detach`] takes them out when a file is loaded, and [`attach`] puts them back into a copy just before programs
 //! start. Whatever is written in between, be it a finding, a corpus or a report, can be uploaded and runs elsewhere.
 
-mod named;
 mod origin;
 mod secrets;
 
@@ -19,9 +18,11 @@ use reports::escape::{printable, terminal};
 use secrets::Values;
 pub use secrets::inherited as inherited_secrets;
 use sim_engine::load::files::{self, Loaded};
+use sim_gateway::expand;
 use sim_scenario::scenario::Role;
 use sim_scenario::scenario::write::to_toml;
-use sim_scenario::scenario::{MainCommand, Scenario};
+use sim_scenario::scenario::{MainCommand, Ready, Scenario};
+use sim_security::named;
 
 /// What was taken out of the scenarios of one origin.
 #[derive(Clone)]
@@ -75,6 +76,7 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
     fill_placeholders(&texts, &mut secrets)?;
     collect_inherited(scenario, &texts, &mut secrets);
     secrets.collect(&texts);
+    secrets.check_size(&texts)?;
     scenario.rewrite_program_texts(|role, text| match role {
         // Another path might need quotes.
         Role::Script => secrets.conceal(role, text),
@@ -103,7 +105,25 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
         secrets: Values::default(),
     });
     local.secrets.0.extend(secrets.0);
+    drop(locals);
     scenario.origin = Some(name);
+    check_expansions(&attach(scenario))
+}
+
+/// Refuses a program that could not be started with the values of its `${NAME}`s.
+fn check_expansions(attached: &Scenario) -> io::Result<()> {
+    for group in &attached.programs {
+        let refusal = |cause| io::Error::other(format!("in the program `{}`, {cause}", printable(&group.name)));
+        let variables = expand::variables(&[], &group.env).map_err(refusal)?;
+        let probe = match &group.ready {
+            Some(Ready::Command(probe)) => Some(probe),
+            _ => None,
+        };
+        for command in [&group.command].into_iter().chain(probe) {
+            let argv = Vec::from_iter(command.argv().into_iter().map(OsString::from));
+            expand::arguments(&argv, &variables).map_err(refusal)?;
+        }
+    }
     Ok(())
 }
 

@@ -2,13 +2,14 @@
 
 use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::env;
+use std::{env, io};
 
 use sim_scenario::scenario::Role;
-
-use super::named;
+use sim_security::named;
 
 const OPENING: &str = "${secret:";
+/// The most that the placeholders of one scenario may stand for.
+const MAX_REVEALED: usize = 16 << 20;
 
 /// The values of placeholders, by name.
 #[derive(Clone, Default)]
@@ -104,6 +105,19 @@ impl Values {
             }
         }
         concealed + &text[position..]
+    }
+
+    /// Refuses texts that [`Values::reveal`] would make too large.
+    pub fn check_size(&self, texts: &[(Role, String)]) -> io::Result<()> {
+        let parts = texts.iter().flat_map(|(_, text)| text.split(OPENING).skip(1));
+        let values = parts.filter_map(|part| self.0.get(part.split_once('}')?.0));
+        if values.map(String::len).sum::<usize>() <= MAX_REVEALED {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "the commands exceed {} MiB once `${{secret:NAME}}` is replaced\n  hint: pass large values in a file",
+            MAX_REVEALED >> 20
+        )))
     }
 
     pub fn reveal(&self, text: &str) -> String {

@@ -23,7 +23,7 @@ use sim_world::world::external::{Gateway, Site};
 use super::{Rerun, VirtualTime, escapes, fingerprint, hosts, images};
 use crate::recording::RECORDING;
 use crate::wall::Stopwatch;
-use crate::{databases, identity, portable, programs};
+use crate::{databases, identity, portable, programs, temporary};
 
 /// The default of `limits.busy`.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);
@@ -50,6 +50,7 @@ impl Run {
 }
 
 pub(super) fn probe() -> io::Result<()> {
+    temporary::check_room()?;
     let options = Options {
         brokers: 1,
         spare_brokers: 0,
@@ -58,6 +59,7 @@ pub(super) fn probe() -> io::Result<()> {
         topology: Default::default(),
         captured: Vec::new(),
         seed: 0,
+        wall_clock: 0,
         busy_limit: BUSY_LIMIT,
         realm: None,
         images: None,
@@ -69,7 +71,7 @@ pub(super) fn probe() -> io::Result<()> {
 
 fn on_supervisor_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     let (thread, begin) = fresh::prepare(work);
-    on_isolated_thread(thread, begin)
+    on_isolated_thread(thread, begin).map_err(temporary::explain)
 }
 
 pub(super) fn execute(
@@ -242,6 +244,7 @@ fn run_on(
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Path::new("."), folder, echo)?,
         seed,
+        wall_clock: databases::wall_clock(scenario),
         topology: hosts::topology(scenario, executor.is_exploring),
         captured: hosts::captured(scenario),
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
@@ -276,6 +279,9 @@ fn run_on(
             (run(&mut recorder), recorder.finish()?)
         };
         let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
+        if outcome.judgement.word != Word::Pass {
+            temporary::check_room()?;
+        }
         Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
     })?;
     images::print_notes();

@@ -38,7 +38,8 @@ fn command(recipe: &Recipe<'_>) -> Result<Vec<OsString>, Error> {
 
 fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
     let socket = format!("{}/server.sock", setup.data().display());
-    setup.with_server(&listening_on(&socket, recipe), SERVER.kind.ready_line(), || {
+    let server = listening_on(&socket, recipe);
+    setup.with_server(&server, SERVER.kind.ready_line(), || {
         if let Some(user) = recipe.variable("MONGO_INITDB_ROOT_USERNAME") {
             create_root(
                 &socket,
@@ -46,17 +47,16 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
                 recipe.variable("MONGO_INITDB_ROOT_PASSWORD").unwrap_or_default(),
             )?;
         }
-        if recipe.scripts.is_empty() {
-            return Ok(());
-        }
-        let shell = installation::search(None, &["mongosh"], "the MongoDB Shell")?;
-        let database = recipe.variable("MONGO_INITDB_DATABASE").unwrap_or("test");
-        let url = format!("mongodb://{}/{database}", socket.replace('/', "%2F"));
-        setup.run_scripts(
-            &argv![shell, "--quiet", "--norc", url, "--file", "/dev/stdin"],
-            &recipe.scripts,
-        )
-    })
+        Ok(())
+    })?;
+    if recipe.scripts.is_empty() {
+        return Ok(());
+    }
+    let shell = installation::search(None, &["mongosh"], "the MongoDB Shell")?;
+    let database = recipe.variable("MONGO_INITDB_DATABASE").unwrap_or("test");
+    let url = format!("mongodb://{}/{database}", socket.replace('/', "%2F"));
+    let client = argv![shell, "--quiet", "--norc", url, "--file", "/dev/stdin"];
+    setup.run_steps(&server, SERVER.kind.ready_line(), &recipe.steps(&client))
 }
 
 /// Sends `createUser` itself, because the server's packages come without a client.

@@ -7,7 +7,7 @@ use sim_scenario::scenario::DatabaseKind;
 
 use super::Server;
 use crate::Error;
-use crate::setup::{Recipe, Setup, argv};
+use crate::setup::{Recipe, Setup, Step, argv};
 
 pub(super) const SERVER: Server = Server {
     kind: DatabaseKind::Mysql,
@@ -89,11 +89,11 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
         "--default-character-set=utf8mb4"
     ];
     let server = [command(recipe)?, recipe.args(), argv!["--skip-networking", &socket]].concat();
-    setup.with_server(&server, SERVER.kind.ready_line(), || {
-        setup.run("creating the users", &client, accounts(variable).as_bytes())?;
-        client.extend(variable("DATABASE").map(|name| format!("--database={name}").into()));
-        setup.run_scripts(&client, &recipe.scripts)
-    })
+    let accounts = accounts(variable);
+    let mut steps = vec![Step::new("creating the users", &client, accounts.as_bytes())];
+    client.extend(variable("DATABASE").map(|name| format!("--database={name}").into()));
+    steps.extend(recipe.steps(&client));
+    setup.run_steps(&server, SERVER.kind.ready_line(), &steps)
 }
 
 /// The statements that create the users and the database. `root@localhost` stays, and matches only the Unix socket.

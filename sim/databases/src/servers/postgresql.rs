@@ -10,7 +10,7 @@ use rustix::process::geteuid;
 use sim_scenario::scenario::DatabaseKind;
 
 use super::Server;
-use crate::setup::{Recipe, Setup, argv};
+use crate::setup::{Recipe, Setup, Step, argv};
 use crate::{Error, installation};
 
 pub(super) const SERVER: Server = Server {
@@ -124,12 +124,16 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
         ]
     };
     let server = [command(recipe)?, recipe.args(), argv!["-h", "", "-p5432", "-k", data]].concat();
-    setup.with_server(&server, SERVER.kind.ready_line(), || {
-        if database != "postgres" {
-            let statement = format!("CREATE DATABASE \"{}\"", database.replace('"', "\"\""));
-            setup.run("creating the database", &client("postgres"), statement.as_bytes())?;
-        }
-        setup.run_scripts(&client(database), &recipe.scripts)?;
-        setup.run("dropping template0", &client("template1"), DROP_TEMPLATE0)
-    })
+    let creation = format!("CREATE DATABASE \"{}\"", database.replace('"', "\"\""));
+    let mut steps = Vec::new();
+    if database != "postgres" {
+        steps.push(Step::new(
+            "creating the database",
+            &client("postgres"),
+            creation.as_bytes(),
+        ));
+    }
+    steps.extend(recipe.steps(&client(database)));
+    steps.push(Step::new("dropping template0", &client("template1"), DROP_TEMPLATE0));
+    setup.run_steps(&server, SERVER.kind.ready_line(), &steps)
 }

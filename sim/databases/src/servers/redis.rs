@@ -51,7 +51,5 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
     ];
     let server = [persistent(recipe), argv!["--port", "0", "--unixsocket", "socket"]].concat();
     // Versions word this line differently for a Unix socket.
-    setup.with_server(&server, "to accept connections", || {
-        setup.run_scripts(&client, &recipe.scripts)
-    })
+    setup.run_steps(&server, "to accept connections", &recipe.steps(&client))
 }

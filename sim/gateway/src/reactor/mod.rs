@@ -182,6 +182,7 @@ impl Reactor {
     pub fn variables(&self) -> Vec<(OsString, OsString)> {
         self.lifecycle
             .invocation(0)
+            .and_then(Result::ok)
             .map_or(Vec::new(), |invocation| invocation.variables)
     }
 

@@ -48,6 +48,17 @@ pub const HOST: &str = "127.0.0.1";
 /// The folder of `TRIAL_CREDENTIALS`, in the supervisor's.
 const CREDENTIALS: &str = "credentials";
 
+/// How libraries refuse a certificate or a token from the future.
+const NOT_YET_VALID: [&str; 5] = [
+    "not yet valid",
+    "not valid yet",
+    "NotYetValid",
+    "NotValidYet",
+    "NOT_YET_VALID",
+];
+const TOO_EARLY: &str = "a program says that a certificate or a token is not valid yet; the trial's date is `wall_clock`, \
+                         so set that to a later time, such as the output of `date +%s000`";
+
 /// What a trial in virtual time needs.
 pub struct Options {
     /// How many brokers there are; at most 100.
@@ -64,6 +75,8 @@ pub struct Options {
     pub captured: Vec<HostId>,
     /// Decides the order of threads and the programs' random numbers.
     pub seed: u64,
+    /// What wall clocks show at time 0, in nanoseconds since the Unix epoch.
+    pub wall_clock: u64,
     /// The CPU time that a thread may use without letting time pass.
     pub busy_limit: Duration,
     /// What secures the brokers' ports.
@@ -90,6 +103,8 @@ pub struct Supervised {
     interrupted: Arc<AtomicBool>,
     arrivals: VecDeque<(SimTime, Arrival)>,
     is_aborted: bool,
+    /// Whether a program has printed that something is not valid yet.
+    is_too_early: bool,
 }
 
 impl Supervised {
@@ -165,7 +180,13 @@ impl Supervised {
             streams,
             brokers,
             lifecycle,
-            programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed, options.images)?,
+            programs: Programs::new(
+                supervisor,
+                server.registry().try_clone()?,
+                options.seed,
+                options.wall_clock,
+                options.images,
+            )?,
             server,
             addresses,
             origin: Instant::now(),
@@ -173,6 +194,7 @@ impl Supervised {
             interrupted: options.interrupted,
             arrivals: VecDeque::new(),
             is_aborted: false,
+            is_too_early: false,
         })
     }
 
@@ -193,6 +215,7 @@ impl Supervised {
     pub fn finish(mut self, state: &Path) -> Account {
         let mut account = self.programs.supervisor.finish();
         account.warnings.extend(self.server.sockets.take_warnings());
+        account.warnings.extend(self.is_too_early.then(|| TOO_EARLY.to_owned()));
         // The verdict does not depend on it.
         let _ = fs::rename(self.programs.supervisor.folder().join(programs::STATE), state);
         account
@@ -359,6 +382,10 @@ impl Gateway for Supervised {
     }
 
     fn take_output(&mut self) -> Vec<Printed> {
-        self.programs.take_lines()
+        let lines = self.programs.take_lines();
+        self.is_too_early |= lines
+            .iter()
+            .any(|line| NOT_YET_VALID.iter().any(|words| line.text.contains(words)));
+        lines
     }
 }

@@ -56,6 +56,8 @@ pub(super) struct Programs {
     environment: BTreeMap<OsString, OsString>,
     /// By client. Queries have no node, and so no clocks of their own.
     clocks: BTreeMap<usize, Clocks>,
+    /// What their wall clock shows at time 0.
+    wall_clock: u64,
     running: BTreeMap<usize, Run>,
     seed: u64,
     lines: Lines,
@@ -106,6 +108,7 @@ impl Programs {
         supervisor: Supervisor,
         registry: Registry,
         seed: u64,
+        wall_clock: u64,
         images: Option<Arc<Images>>,
     ) -> io::Result<Programs> {
         for folder in [STATE, TEMPORARY].map(|name| supervisor.folder().join(name)) {
@@ -117,6 +120,7 @@ impl Programs {
             supervisor,
             registry,
             clocks: BTreeMap::new(),
+            wall_clock,
             running: BTreeMap::new(),
             seed,
             lines: Lines::default(),
@@ -203,7 +207,7 @@ impl Backend for Programs {
         let seed = Random::new(self.seed, &format!("program {} run {run}", command.name)).next_u64();
         let clocks = self.clocks.get(&client).copied().unwrap_or(Clocks {
             monotonic: Clock::starting_at(0),
-            wall: Clock::starting_at(EPOCH),
+            wall: Clock::starting_at(self.wall_clock),
         });
         let [stdout_lines, stderr_lines] = self.lines.splitters(command);
         let [stdout_sink, stderr_sink] = command.sinks()?;

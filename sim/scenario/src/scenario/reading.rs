@@ -66,8 +66,11 @@ pub(super) fn read_case(
     }
     let notes = Notes::default();
     let read = Scenario::read(&Table::top(&notes, &document, &TOP));
+    // In real time programs read the host's clock, which the brokers must share.
+    let leaves_virtual_time = read.time == Some(Time::Virtual) && imposed.time == Some(Time::Real);
     let mut scenario = Scenario {
         name: name.to_owned(),
+        wall_clock: read.wall_clock.filter(|_| !leaves_virtual_time),
         evidence: imposed.evidence.unwrap_or(read.evidence),
         time: imposed.time.or(read.time),
         ..read
