@@ -350,6 +350,10 @@ impl Observer for Checks {
         self.settled_at(now)
     }
 
+    fn awaits_outputs(&self, now: At) -> bool {
+        outputs::are_awaited(&self.model, &self.nodes, now)
+    }
+
     fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
         self.model.json_lines(&self.model.contract.invariants[invariant])
     }

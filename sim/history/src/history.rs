@@ -800,6 +800,11 @@ pub trait Observer {
         Ok(())
     }
 
+    /// Whether real programs that have caught up should keep running, because outputs may still follow.
+    fn awaits_outputs(&self, _now: At) -> bool {
+        false
+    }
+
     /// The standard input for the invariant with this index in the scenario.
     ///
     /// # Errors

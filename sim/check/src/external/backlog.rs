@@ -34,8 +34,7 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
         .map(|task| task.text)
         .collect();
     // Programs may commit or flush only when they shut down, so they get the chance once `settle` is used up.
-    let has_time = |healed: At| now.time.since(healed.time) + slack::TIMER < model.contract.settle;
-    let has_time = model.external.healed.is_none_or(has_time);
+    let has_time = has_time(model, now);
     for pipeline in model.external.pipelines.iter().filter(|_| is_any_working(model, nodes)) {
         let may_follow = match (&pipeline.source, &pipeline.spec.sink) {
             (_, Some(_)) => has_time && is_unread(model, pipeline),
@@ -61,6 +60,12 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
         );
     }
     waits
+}
+
+/// Whether some of `settle` is left.
+pub(crate) fn has_time(model: &Model, now: At) -> bool {
+    let healed = model.external.healed;
+    healed.is_none_or(|healed| now.time.since(healed.time) + slack::TIMER < model.contract.settle)
 }
 
 /// Whether an input partition has records that no program has received. A service with a sink may keep its offsets
@@ -90,7 +95,7 @@ fn may_be_unknown(model: &Model, partition: &Partition, now: At) -> bool {
 }
 
 /// A dependency outlives the services at the end of a trial, and will not do their work.
-fn is_any_working(model: &Model, nodes: &Nodes) -> bool {
+pub(crate) fn is_any_working(model: &Model, nodes: &Nodes) -> bool {
     let real = &model.contract.real_clients;
     real.is_empty() || !model.are_programs_stopping() && real.iter().any(|node| nodes.is_up(*node))
 }

@@ -15,7 +15,7 @@ pub(crate) mod owners;
 pub(crate) mod producers;
 pub(crate) mod progress;
 mod route;
-mod stalls;
+pub(crate) mod stalls;
 pub(crate) mod storms;
 
 /// What no such trial checks.

@@ -292,7 +292,7 @@ fn rejoin_time(model: &Model, node: NodeId) -> Duration {
 }
 
 /// When the programs last received, committed or produced something new.
-pub(super) fn last_progress(model: &Model) -> Option<At> {
+pub(crate) fn last_progress(model: &Model) -> Option<At> {
     let (external, is_program) = (&model.external, |node| model.contract.is_under_test(node));
     let cursors = external.reads.cursors.iter().filter(|((node, _), _)| is_program(*node));
     let deliveries = cursors.filter_map(|(_, cursor)| Some(cursor.delivered?.1));

@@ -20,6 +20,7 @@ use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
+pub(crate) use pipelines::late::are_awaited;
 
 /// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order,
 /// wrong-aggregate, and aborted-read for an input.

@@ -112,6 +112,10 @@ impl Observer for FanOut {
         Observer::settled(&self.checks, now)
     }
 
+    fn awaits_outputs(&self, now: At) -> bool {
+        self.checks.awaits_outputs(now)
+    }
+
     fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
         self.checks.invariant_input(invariant)
     }

@@ -160,6 +160,10 @@ impl Observer for FromWire {
         self.observers.settled(now)
     }
 
+    fn awaits_outputs(&self, now: At) -> bool {
+        self.observers.awaits_outputs(now)
+    }
+
     fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
         self.observers.invariant_input(invariant)
     }

@@ -238,6 +238,7 @@ pub(super) enum Stage {
     /// The programs have until then to store what they have received.
     Storing(SimTime),
     ReadingSinks,
+    CheckingInvariants,
     /// Some programs have been asked to stop for good. Their dependencies follow after the sinks have been read again.
     Stopping,
     ReadingSinksAgain,

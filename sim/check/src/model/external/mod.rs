@@ -107,6 +107,11 @@ impl External {
         self.handling.environment_changed(at, node, event);
         match event {
             Environment::Listed(listing) => self.pipelines[listing.pipeline].listed(at, listing),
+            Environment::Stopping => {
+                for pipeline in &mut self.pipelines {
+                    pipeline.last_before_stop = pipeline.last_output.max(pipeline.last_change);
+                }
+            }
             // The gateway's registry has accepted it in the same state.
             Environment::SchemaRegistered(schema) => _ = self.registry.register(schema),
             _ => {}

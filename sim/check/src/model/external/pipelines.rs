@@ -28,6 +28,10 @@ pub(crate) struct Pipelined {
     /// With an aggregate, the value in each row of the sink.
     pub row_values: Vec<Id>,
     pub last_output: Option<At>,
+    /// When the sink last differed from its previous reading.
+    pub last_change: Option<At>,
+    /// The later of those two when the programs were asked to stop.
+    pub last_before_stop: Option<At>,
     /// When the source was read, or why it could not be. `None` until it is tried.
     pub source: Option<Result<At, String>>,
     /// The same for the sink.
@@ -86,6 +90,8 @@ impl Pipelined {
             values: BTreeMap::new(),
             row_values: Vec::new(),
             last_output: None,
+            last_change: None,
+            last_before_stop: None,
             source: None,
             sink: None,
         }
@@ -175,6 +181,10 @@ impl Pipelined {
             .as_ref()
             .is_none_or(|first| first.is_ok() && read.is_ok() && self.by_id.iter().all(has_all))
         {
+            let known: usize = self.by_id.values().map(|records| records.rows.len()).sum();
+            if self.sink.is_some() && (known < rows.values().map(Vec::len).sum() || self.row_values != values) {
+                self.last_change = Some(at);
+            }
             self.sink = Some(read);
             self.row_values = values;
             for (id, numbers) in rows {

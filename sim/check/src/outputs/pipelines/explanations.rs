@@ -152,6 +152,12 @@ impl Pipeline<'_> {
                 sentences.push(what);
             }
         }
+        if let Some(stop) = self.stop_while_behind().filter(|_| incident.is_none()) {
+            sentences.push(format!(
+                "It was asked to stop at {}, when `settle` was used up",
+                stop.time
+            ));
+        }
         sentences.extend(early_commit);
         Some(sentences.join(". "))
     }

@@ -3,6 +3,7 @@
 mod aggregates;
 mod explanations;
 mod invented;
+pub(super) mod late;
 mod order;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +71,7 @@ impl Outputs {
                 "{outputs} could not be matched by `{matches}`; match by a header, or by a key in plain text"
             ))
         } else {
-            let relay = pipeline.busy_relay(model);
+            let relay = pipeline.busy_relay(model).or_else(|| service.interruption());
             relay.map(|lag| format!("{lag}, so outputs may still follow; raise `settle`"))
         };
         // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress

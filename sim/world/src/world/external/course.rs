@@ -22,6 +22,8 @@ const LONGEST_BOOT: Duration = Duration::from_secs(30);
 const SHUTDOWN: Duration = Duration::from_secs(20);
 /// How long programs get between their last record and the reading of their sinks.
 const STORING: Duration = Duration::from_secs(2);
+/// How much longer they get each time that outputs are still awaited.
+const EXTENSION: Duration = Duration::from_secs(5);
 /// The most faults of one trial, planned and injected.
 const MOST_FAULTS: usize = 100_000;
 
@@ -160,13 +162,13 @@ impl World<'_> {
     pub(in crate::world) fn wind_down(&mut self) -> bool {
         let (now, is_sink) = (SimTime(self.now), |query: Query| matches!(query, Query::Sink(_)));
         let live = self.live_clients();
+        let at = self.at();
         let Some(external) = &mut self.external else {
             return false;
         };
         if external.queries.iter().any(|run| run.is_running) {
             return true;
         }
-        // An invariant runs only once: without its database it might pass on an empty result.
         let reads_state = |query: Query| matches!(query, Query::Sink(_) | Query::Invariant(_));
         let is_state_read = external.queries.iter().any(|run| reads_state(run.query));
         external.stage = match external.stage {
@@ -174,7 +176,11 @@ impl World<'_> {
             Stage::ReadingSources if is_state_read => Stage::Storing(now + STORING),
             Stage::Storing(until) if now < until => return true,
             Stage::Storing(_) => Stage::ReadingSinks,
-            Stage::ReadingSources | Stage::ReadingSinks => Stage::Stopping,
+            Stage::ReadingSources | Stage::ReadingSinks if self.observer.caught_up().awaits_outputs(at) => {
+                Stage::Storing(now + EXTENSION)
+            }
+            Stage::ReadingSources | Stage::ReadingSinks => Stage::CheckingInvariants,
+            Stage::CheckingInvariants => Stage::Stopping,
             Stage::Stopping if live.iter().any(|client| external.stopped.contains(client)) => return true,
             Stage::Stopping => Stage::ReadingSinksAgain,
             Stage::ReadingSinksAgain if !live.is_empty() => Stage::Stopping,
@@ -186,8 +192,9 @@ impl World<'_> {
         }
         match stage {
             Stage::ReadingSources => self.start_queries(|query| matches!(query, Query::Source(_))),
-            Stage::ReadingSinks => self.start_queries(reads_state),
-            Stage::ReadingSinksAgain => self.start_queries(is_sink),
+            Stage::ReadingSinks | Stage::ReadingSinksAgain => self.start_queries(is_sink),
+            // An invariant runs only once: without its database it might pass on an empty result.
+            Stage::CheckingInvariants => self.start_queries(|query| matches!(query, Query::Invariant(_))),
             Stage::Stopping => self.stop_unneeded_programs(),
             Stage::Working | Stage::Storing(_) => {}
         }

@@ -100,6 +100,12 @@ impl Outputs {
     }
 }
 
+/// Whether each key has the aggregate of all its inputs.
+pub(super) fn are_complete<'a>(service: &'a Pipeline<'a>, aggregate: &'a Aggregate) -> bool {
+    let aggregator = Aggregator { service, aggregate };
+    aggregator.keys().iter().all(|key| aggregator.is_complete(key))
+}
+
 impl<'a> Aggregator<'a> {
     fn keys(&self) -> Vec<Key<'a>> {
         let pipeline = self.service.pipeline;

@@ -1,0 +1,73 @@
+//! Outputs that follow the commit of their inputs, as those of a timer or a buffer do.
+
+use core::time::Duration;
+
+use super::{Pipeline, Tally, aggregates, unread};
+use crate::external::backlog::{has_time, is_any_working};
+use crate::external::stalls::last_progress;
+use crate::history::At;
+use crate::model::external::Records;
+use crate::model::{Model, Nodes};
+
+/// How long programs may be idle before an output that others have overtaken counts as lost.
+const IDLE: Duration = Duration::from_secs(30);
+/// A service with an output this close to its stop was still writing.
+const RECENT: Duration = Duration::from_secs(5);
+
+/// Whether a pipeline lacks outputs that may still follow.
+pub(crate) fn are_awaited(model: &Model, nodes: &Nodes, now: At) -> bool {
+    let mut readable = model
+        .external
+        .pipelines
+        .iter()
+        .filter(|pipeline| unread(pipeline).is_none());
+    has_time(model, now)
+        && is_any_working(model, nodes)
+        && readable.any(|pipeline| Pipeline::new(model, pipeline).is_awaited(now))
+}
+
+impl<'a> Pipeline<'a> {
+    fn is_awaited(&self, now: At) -> bool {
+        let pipeline = self.pipeline;
+        let active = last_progress(self.model)
+            .max(pipeline.last_change)
+            .max(self.model.external.healed);
+        let is_active = active.is_some_and(|at| now.time.since(at.time) < IDLE);
+        let is_incomplete = match &pipeline.spec.aggregate {
+            Some(aggregate) => !aggregates::are_complete(self, aggregate),
+            None => pipeline
+                .by_id
+                .iter()
+                .any(|(id, records)| self.lacks_output(id, records)),
+        };
+        is_incomplete && (is_active || self.is_behind())
+    }
+
+    fn lacks_output(&self, id: &'a [u8], records: &Records) -> bool {
+        let mut tally = Tally::default();
+        tally.add(id, &self.matched(id, records));
+        tally.missing + tally.pending > 0
+    }
+
+    /// Whether the newest input lacks its output, so that nothing shows how long the service takes.
+    fn is_behind(&self) -> bool {
+        let newest = self.pipeline.by_id.iter().max_by_key(|(_, records)| {
+            let input = records.inputs.iter().rfind(|input| !input.is_discarded);
+            (input.map(|input| (input.at, input.offset)), records.accepted.last())
+        });
+        newest.is_some_and(|(id, records)| self.lacks_output(id, records))
+    }
+
+    /// When the service was asked to stop, if `settle` was used up and it never caught up.
+    pub(super) fn stop_while_behind(&self) -> Option<At> {
+        let stop = self.model.external.handling.stopping;
+        stop.filter(|stop| !has_time(self.model, *stop) && self.is_behind())
+    }
+
+    /// Says so if that stop cut the service's outputs short.
+    pub(super) fn interruption(&self) -> Option<String> {
+        let stop = self.stop_while_behind()?.time;
+        let was_writing = stop.since(self.pipeline.last_before_stop?.time) < RECENT;
+        was_writing.then(|| format!("the service was still writing when it was stopped at {stop}"))
+    }
+}
