@@ -27,6 +27,7 @@ use crate::world::{self, End, Report, Setup};
 use guard::Guard;
 
 pub(crate) mod account;
+mod checked;
 mod fan_out;
 #[doc(hidden)]
 pub mod fresh;
@@ -235,6 +236,8 @@ fn conclude(
         },
         logs: &report.logs,
     });
+    let has_outputs = guests == Guests::RealClients || !scenario.pipelines.is_empty();
+    let checked = has_outputs.then(|| checked::checked(scenario, &judged));
     if let Some(own) = observers.own {
         own.finish(&mut judged.findings);
     }
@@ -290,6 +293,7 @@ fn conclude(
         .reached
         .map(|reached| reached.finish(judged.over_budget.is_some()));
     let mut details = observers.causes.details();
+    details.checked = checked;
     for weakness in judged.findings.weaknesses() {
         details.count_weakness(weakness.name(), weakness.link(), 1);
     }
