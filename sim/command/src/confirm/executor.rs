@@ -15,6 +15,7 @@ use sim_scenario::nemesis;
 use sim_scenario::scenario::{Evidence, Scenario};
 use sim_world::world::external::{self, Site};
 
+use super::unjudged::measure_obstacle;
 use crate::virtual_time::VirtualTime;
 
 /// The least time that a finding's triggers get. Shrinking ends a trial just after they fired on the model.
@@ -80,7 +81,8 @@ pub(super) fn drawing_seed(scenario: &Scenario, seed: u64) -> u64 {
 /// The scenario as a seed runs it on Kafka, with nothing left to draw.
 pub(super) fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     let seed = drawing_seed(scenario, seed);
-    let mut case = scenario.case(seed).into_owned();
+    let drawn = scenario.case(seed);
+    let mut case = Scenario::clone(&drawn);
     case.faults = nemesis::plan(&case, seed);
     case.nemesis = None;
     if case.failure.is_some() {
@@ -90,8 +92,8 @@ pub(super) fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
             .fold(case.duration, Duration::max);
     }
     case.evidence = Evidence::Wire;
-    // These are figures of the model's hardware. A real node's work takes no virtual time.
-    case.measures.clear();
+    case.measures
+        .retain(|measure| measure_obstacle(&drawn, measure).is_none());
     case.at_least.clear();
     case
 }

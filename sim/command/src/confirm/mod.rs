@@ -3,6 +3,7 @@
 mod executor;
 mod obstacles;
 mod sought;
+mod unjudged;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,6 +22,7 @@ use sim_engine::sweep::keep::{Store, report_line};
 use sim_engine::sweep::story;
 use sim_engine::sweep::tally::Tally;
 use sim_kafka::Installation;
+use sim_scenario::scenario::Scenario;
 
 use crate::args::SCENARIO_FILE;
 use crate::args::diagnose::ConfirmArgs;
@@ -32,8 +34,9 @@ use crate::virtual_time::VirtualTime;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
 use crate::{Host, identity, programs, signals, wall};
-use executor::{OnKafka, case_on_kafka};
+use executor::{OnKafka, case_on_kafka, drawing_seed};
 use sought::Sought;
+use unjudged::{NEEDS_MODEL, unjudged};
 
 /// A seed takes tens of CPU seconds, and keeps its files.
 const MAX_SEEDS: usize = 1_000;
@@ -56,6 +59,8 @@ struct Confirmation<'a> {
     loaded: Loaded,
     seeds: Vec<u64>,
     sought: Sought,
+    /// A line for each check, bound and measure that Kafka gives no evidence for.
+    not_checked: Vec<String>,
     executor: OnKafka,
     store: Store,
 }
@@ -105,6 +110,11 @@ impl<'a> Confirmation<'a> {
                 terminal(&loaded.scenario.name)
             )));
         }
+        let sought = Sought::of(&loaded.scenario);
+        let not_checked = not_checked(&loaded.scenario, &seeds, &sought);
+        for line in &not_checked {
+            voice.report(terminal(&format!("warning: {line}")));
+        }
         let cache = sim_databases::cache_folder("kafka").map_err(|error| refusal(sim_kafka::Error::Cache(error)))?;
         let mut announce = |text: String| {
             voice.remark(text);
@@ -138,13 +148,13 @@ impl<'a> Confirmation<'a> {
             ))
         };
         executor.warm_up(preparing).map_err(PlanError::Host)?;
-        let sought = Sought::of(&loaded.scenario);
         Ok(Confirmation {
             args,
             host,
             loaded,
             seeds,
             sought,
+            not_checked,
             executor,
             store: store.with_plots(!args.no_plots),
         })
@@ -194,7 +204,11 @@ impl<'a> Confirmation<'a> {
             voice.terminal,
             voice.is_quiet(),
         ));
-        let jobs = self.seeds.iter().map(|&seed| Job { seed, ..Job::default() });
+        let jobs = self.seeds.iter().map(|&seed| Job {
+            seed,
+            keep: true,
+            ..Job::default()
+        });
         let mut results = Results::default();
         let swept = watchdog.patrolled(&progress, || {
             engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
@@ -207,7 +221,7 @@ impl<'a> Confirmation<'a> {
         if let Some(error) = swept.error {
             return Err(PlanError::Host(error));
         }
-        let mut exit = self.conclude(&results, voice);
+        let mut exit = self.conclude(&results, &swept.tallies[0], voice);
         for trouble in swept.troubles {
             voice.report(format!("error: {trouble}\n"));
             exit = exit.or_worse(Exit::Internal);
@@ -215,10 +229,19 @@ impl<'a> Confirmation<'a> {
         Ok(exit)
     }
 
-    /// Makes a trial's report say where it ran, and how to repeat it there.
+    /// Makes a trial's report say where it ran, what was not checked, and how to repeat it there.
     fn label(&self, finished: &mut Finished) {
         let version = self.executor.kafka.version();
         let outcome = &mut finished.outcome;
+        outcome.untested.extend_from_slice(&self.not_checked);
+        if !self.args.exec {
+            // The scenario has no real program, and so no output.
+            outcome.details.checked = None;
+        }
+        if let Some(record) = &mut outcome.record {
+            record.untested.extend_from_slice(&self.not_checked);
+            record.details.checked.clone_from(&outcome.details.checked);
+        }
         let Some(timeline) = &mut outcome.timeline else { return };
         let exec = programs::exec_flag(&self.loaded.scenario);
         timeline.commands = vec![Command {
@@ -285,7 +308,7 @@ impl<'a> Confirmation<'a> {
         }
     }
 
-    fn conclude(&self, results: &Results, voice: &mut Voice) -> Exit {
+    fn conclude(&self, results: &Results, tally: &Tally, voice: &mut Voice) -> Exit {
         let (Some((_, example)), Some(exit)) = (&results.example, results.exit) else {
             return Exit::Inconclusive;
         };
@@ -297,11 +320,8 @@ impl<'a> Confirmation<'a> {
         if let Some(line) = example.folder.as_deref().and_then(report_line) {
             voice.say(line);
         }
-        for check in &self.sought.unchecked {
-            voice.say(format!(
-                "not checked on Kafka: {}, which needs the model's inside view",
-                check.name()
-            ));
+        for line in self.not_checked.iter().chain(&tally.details.checked_line()) {
+            voice.say(terminal(line));
         }
         let version = self.executor.kafka.version();
         let mut text = match (results.confirmed, results.tried - results.undecided) {
@@ -326,10 +346,10 @@ impl<'a> Confirmation<'a> {
             voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
         }
         // A failure that cannot be seen must not look like a pass.
-        if self.sought.unchecked.is_empty() {
-            exit
-        } else {
+        if self.sought.is_hidden {
             exit.or_worse(Exit::Inconclusive)
+        } else {
+            exit
         }
     }
 
@@ -354,6 +374,18 @@ impl<'a> Confirmation<'a> {
         );
         command
     }
+}
+
+fn not_checked(scenario: &Scenario, seeds: &[u64], sought: &Sought) -> Vec<String> {
+    let checks = sought
+        .unchecked
+        .iter()
+        .map(|check| format!("{}, which {NEEDS_MODEL}", check.name()));
+    let bounds = seeds
+        .iter()
+        .flat_map(|seed| unjudged(&scenario.case(drawing_seed(scenario, *seed))));
+    let all = BTreeSet::from_iter(checks.chain(bounds));
+    all.iter().map(|what| format!("not checked on Kafka: {what}")).collect()
 }
 
 fn load(args: &ConfirmArgs, host: &Host) -> Result<Loaded, PlanError> {

@@ -67,15 +67,22 @@ pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
 /// Why this release cannot run the scenario's share groups, if it cannot.
 pub(super) fn too_old(scenario: &Scenario, kafka: &Installation) -> Option<String> {
     let needed = Difference::ShareGroups.since();
-    let groups = scenario.group_configs();
-    let mut configs = groups.iter().flat_map(|group| &group.config);
-    let has_share_groups = configs.any(|(key, _)| ShareGroupConfig::KEYS.contains(&key.as_str()));
-    (has_share_groups && !kafka.is_at_least(needed)).then(|| {
+    (!share_groups(scenario).is_empty() && !kafka.is_at_least(needed)).then(|| {
         format!(
             "the scenario's share groups need Kafka {needed} or later\n  hint: use `--kafka {}`",
             needed.release()
         )
     })
+}
+
+/// The names of the scenario's share groups.
+pub(super) fn share_groups(scenario: &Scenario) -> Vec<String> {
+    let is_share_config = |(key, _): &(String, String)| ShareGroupConfig::KEYS.contains(&key.as_str());
+    let groups = scenario.group_configs().into_iter();
+    groups
+        .filter(|group| group.config.iter().any(is_share_config))
+        .map(|group| group.name)
+        .collect()
 }
 
 fn fault_obstacle(name: &str) -> Option<&'static str> {

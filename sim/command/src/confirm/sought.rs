@@ -6,12 +6,18 @@ use sim_engine::runner::outcome::Signature;
 use sim_history::verdict::{Check, Word};
 use sim_scenario::scenario::{Expectation, Scenario};
 
-/// The check of a finding's `[failure]`, or else those that the scenario expects. Without any, every failure counts.
+use super::unjudged::measure_obstacle;
+
+/// The check or measure of a finding's `[failure]`, or else the checks that the scenario expects. Without any,
+/// every failure counts.
 pub(super) struct Sought {
     /// Each with whether a finding counts although Kafka's contract allows it.
     checks: Vec<(Check, bool)>,
     /// The checks that need the model's inside view.
     pub unchecked: Vec<Check>,
+    measure: Option<String>,
+    /// Whether some of it cannot be seen on Kafka.
+    pub is_hidden: bool,
 }
 
 impl Sought {
@@ -25,8 +31,19 @@ impl Sought {
         let failure = scenario
             .failure
             .as_ref()
-            .and_then(|failure| Signature::from(failure.signature.clone()).check());
-        let mut sought = failure.map_or(expected, |check| vec![check]);
+            .map(|failure| Signature::from(failure.signature.clone()));
+        if let Some(Signature::Measure(name)) = failure {
+            let mut measures = scenario.measures.iter().filter(|measure| measure.to_string() == name);
+            return Sought {
+                checks: Vec::new(),
+                unchecked: Vec::new(),
+                is_hidden: measures.all(|measure| measure_obstacle(scenario, measure).is_some()),
+                measure: Some(name),
+            };
+        }
+        let mut sought = failure
+            .and_then(|failure| failure.check())
+            .map_or(expected, |check| vec![check]);
         // Judged from the wire, a consumer that never catches up has stalled.
         if sought.contains(&Check::L8) && !sought.contains(&Check::StalledConsumer) {
             sought.push(Check::StalledConsumer);
@@ -37,11 +54,16 @@ impl Sought {
                 .into_iter()
                 .map(|check| (check, named.contains(&check)))
                 .collect(),
+            measure: None,
+            is_hidden: !unchecked.is_empty(),
             unchecked,
         }
     }
 
     pub fn title(&self) -> String {
+        if let Some(name) = &self.measure {
+            return format!("a miss of the measure {name}");
+        }
         if self.checks.is_empty() {
             return "any failure".to_owned();
         }
@@ -50,6 +72,15 @@ impl Sought {
 
     /// What a trial shows of it, if anything.
     pub fn shown_by(&self, outcome: &Outcome) -> Option<String> {
+        if let Some(name) = &self.measure {
+            let mut missed = outcome
+                .measures
+                .iter()
+                .filter(|measured| measured.is_met == Some(false));
+            return missed
+                .find(|measured| measured.what == *name)
+                .map(|measured| measured.evidence.clone());
+        }
         if self.checks.is_empty() {
             let has_failed = matches!(outcome.judgement.word, Word::Violation | Word::Missed);
             return outcome

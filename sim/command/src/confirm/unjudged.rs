@@ -1,0 +1,52 @@
+//! The measures and bounds of a scenario that a trial on real Kafka cannot judge.
+
+use sim_check::is_checked_on_kafka;
+use sim_history::verdict::Check;
+use sim_scenario::scenario::measures::Quantity;
+use sim_scenario::scenario::{Measure, Scenario};
+
+use super::obstacles::share_groups;
+
+pub(super) const NEEDS_MODEL: &str = "needs the model's inside view";
+
+/// Each of them by name, with its reason. The scenario has nothing left to draw.
+pub(super) fn unjudged(case: &Scenario) -> Vec<String> {
+    let measures = case.measures.iter().filter_map(|measure| {
+        let why = measure_obstacle(case, measure)?;
+        Some(format!("the measure {measure}, which {why}"))
+    });
+    let forbidden = case
+        .forbid
+        .iter()
+        .filter_map(|name| Some(("forbid", Check::from_name(name)?)));
+    let at_most = case.at_most.keys().map(|check| ("at_most", *check));
+    let unchecked = forbidden
+        .chain(at_most)
+        .filter(|(_, check)| !is_checked_on_kafka(*check));
+    let unchecked = unchecked.map(|(key, check)| format!("{} in `{key}`, which {NEEDS_MODEL}", check.name()));
+    let at_least = case.at_least.keys();
+    let at_least = at_least.map(|check| format!("{} in `at_least`, which needs the model's timing", check.name()));
+    measures.chain(unchecked).chain(at_least).collect()
+}
+
+/// Why Kafka gives no figure for a measure, or one with another meaning than on the model.
+pub(super) fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'static str> {
+    use Quantity as Q;
+    const NEEDS_CLIENTS: &str = "needs more of the clients than their requests and responses";
+    if measure
+        .of
+        .as_ref()
+        .is_some_and(|name| share_groups(case).contains(name))
+    {
+        return Some(NEEDS_MODEL);
+    }
+    match measure.quantity {
+        Q::Lag | Q::Acked | Q::Committed | Q::Consumed | Q::PublishLatency | Q::Gap | Q::Unowned | Q::Reassigning => {
+            None
+        }
+        Q::Sent | Q::Failed | Q::Unknown | Q::EndToEndLatency => (!case.is_judged_from_wire()).then_some(NEEDS_CLIENTS),
+        Q::Processed | Q::Retried | Q::DeadLettered | Q::ProcessedLatency | Q::Pause => Some(NEEDS_CLIENTS),
+        Q::BytesIn | Q::BytesOut | Q::CrossZone => Some("needs the traffic between brokers"),
+        Q::Rebalances | Q::Stored | Q::ThrottleTime | Q::LeftToCopy | Q::InFlight | Q::Redelivered => Some(NEEDS_MODEL),
+    }
+}
