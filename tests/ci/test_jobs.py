@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import subprocess
+import xml.etree.ElementTree as ET
 from pathlib import Path
 
 import pytest
@@ -86,11 +87,31 @@ def test_a_finding_is_uploaded_committed_and_fixed(platform: str, tmp_path: Path
     again = Checkout(tmp_path / "again", platform, BROKEN)
     shutil.copy(finding, again.folder / "found/bug.toml")
     again.run(1, HUNT_SCENARIOS=str(fixed.folder / "my tests/job.toml"))
-    assert "<failure" not in (again.artifact / "junit.xml").read_text()
-    assert "exit code 1: trial replay 'found/bug.toml'" in again.summary.read_text()
+    cases = ET.parse(again.artifact / "junit.xml").iter("testcase")
+    assert {case.get("name"): case.find("failure") is not None for case in cases} == {"bug": True, "job": False}
+    assert again.summary.read_text().startswith("## trial: 1 of 2 scenarios failed")
+    assert "trial replay found/bug.toml" in again.summary.read_text()
+    assert list(again.artifact.glob("regressions/bug/*/report.html"))
 
 
-@pytest.mark.parametrize("variables", [{"HUNT_SCENARIOS": "\n"}, {"HUNT_REGRESSIONS": "typo"}, {"TRIAL": "./absent"}])
+def test_a_damaged_corpus_is_replaced(tmp_path: Path) -> None:
+    job = Checkout(tmp_path, "gitlab", CORRECT)
+    job.cache.mkdir(parents=True)
+    (job.cache / "hunt.json").write_text('{"format": 1, "posi')
+    assert "starting afresh" in job.run(0)
+    assert job.position() == 2
+
+
+def test_the_folder_of_findings_need_not_exist(tmp_path: Path) -> None:
+    job = Checkout(tmp_path, "github", CORRECT)
+    (tmp_path / "found").rmdir()
+    assert "no committed findings in found" in job.run(0)
+    assert job.position() == 2
+
+
+@pytest.mark.parametrize(
+    "variables", [{"HUNT_SCENARIOS": "\n"}, {"HUNT_REGRESSIONS": "my tests/job.sh"}, {"TRIAL": "./absent"}]
+)
 def test_bad_input_is_refused(variables: dict[str, str], tmp_path: Path) -> None:
     assert "hint:" in Checkout(tmp_path, "gitlab", CORRECT).run(64, **variables)
 

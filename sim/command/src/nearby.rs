@@ -6,6 +6,7 @@ use core::ops::ControlFlow;
 use serde::Serialize;
 use sim_engine::runner::Outcome;
 use sim_engine::sweep::pool::in_order;
+use sim_history::verdict::Word;
 use sim_scenario::scenario::Failure;
 
 use super::exit::Exit;
@@ -28,6 +29,14 @@ pub struct Nearby {
 }
 
 impl Nearby {
+    /// How many seeds are tried by default.
+    pub const SEEDS: u16 = 8;
+
+    /// Whether the finding's own seed has given another trial than the recorded one.
+    pub fn is_needed(failure: &Failure, outcome: &Outcome) -> bool {
+        outcome.judgement.word != Word::Error && failure.digest != format!("{:016x}", outcome.digest)
+    }
+
     pub fn run(failure: &Failure, count: u16, threads: usize, trial: impl Fn(&u64) -> Outcome + Sync) -> Nearby {
         let mut nearby = Nearby::default();
         let seeds = (1..=count).map(|offset| failure.seed.wrapping_add(offset.into()));

@@ -64,6 +64,9 @@ pub struct HuntArgs {
     /// Continue from the earlier hunt in DIR without changing that folder: rerun its failures, then try new cases
     #[arg(long, value_name = "DIR")]
     pub corpus: Option<PathBuf>,
+    /// First replay the committed findings in DIR. One that fails again fails the hunt, and is in its reports
+    #[arg(long, value_name = "DIR", requires = "exec")]
+    pub regressions: Option<PathBuf>,
     /// Time limit for shrinking all failures, after the search
     #[arg(long, value_name = "TIME", value_parser = time, default_value = "2m")]
     pub shrink_for: Duration,

@@ -425,7 +425,7 @@ pub struct ReplayArgs {
     #[command(flatten)]
     pub overrides: Overrides,
     /// If the programs have changed so that the seed no longer repeats the stored trial, try this many more seeds
-    #[arg(long, value_name = "N", default_value_t = 8, requires = "exec")]
+    #[arg(long, value_name = "N", default_value_t = crate::nearby::Nearby::SEEDS, requires = "exec")]
     pub nearby: u16,
     /// Run the trial in a second process too, and compare the two
     #[arg(long)]

@@ -5,6 +5,7 @@ mod confirm;
 mod earlier;
 mod findings;
 mod observe;
+mod regressions;
 mod report;
 mod search;
 mod shrink;
@@ -128,6 +129,10 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     ));
     voice.flush();
 
+    let regressions = match &args.regressions {
+        Some(committed) => regressions::replay_all(committed, &backend, &store, voice)?,
+        None => Vec::new(),
+    };
     let mut findings = Findings::new(&scenarios, &store, &folder);
     let has_regression = findings.recheck_earlier(&mut corpus, &backend, voice)?;
     let mut hunt = Hunt::new(
@@ -169,20 +174,27 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
                 .push("the hunt was interrupted before its budget was spent".to_owned());
         }
     }
-    let failures = Failures::of(&whole.scenarios);
     // The coverage of a search that was cut short says nothing.
-    if !args.fail_fast || failures.first().is_none() {
+    if !args.fail_fast || Failures::of(&whole.scenarios).first().is_none() {
         report::scenarios(&whole, &corpus, voice);
         // The coverage is that of the cluster, which says little about a program.
         if !args.exec {
             report::coverage(&corpus, voice);
         }
+    } else {
+        report::checked(&whole, voice);
     }
     report::tried(&whole, voice);
     report::warnings(&whole, voice);
     for difference in &whole.not_deterministic {
         voice.report(format!("error: {difference}"));
     }
+    exit = exit.or_worse(summary::exit(&whole));
+    for regression in regressions {
+        exit = exit.or_worse(regression.exit);
+        whole.scenarios.push(regression.summary);
+    }
+    let failures = Failures::of(&whole.scenarios);
     let text = failures.text(|name, seed| findings.kept(name, seed));
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
@@ -194,7 +206,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let ending: Vec<String> = publish.index_line().into_iter().chain(replay).collect();
     voice.say(format!("\n{}", ending.join("\n")));
     publish.write(&whole, voice)?;
-    Ok(exit.or_worse(summary::exit(&whole)))
+    Ok(exit)
 }
 
 /// Derives faults for the scenarios that have none. Returns whether every scenario fails without any.
@@ -277,7 +289,14 @@ fn open(args: &HuntArgs, out: Option<&Path>, scenarios: &[Loaded], voice: &mut V
     // The folder of a profile may be left from any hunt, so `--corpus` takes precedence over it.
     let resumed = out.filter(|out| out.join(FILE).exists() && (args.out.is_some() || args.corpus.is_none()));
     let stored = resumed.or(args.corpus.as_deref()).map(Corpus::load);
-    let mut corpus = stored.transpose().map_err(Error::Load)?.unwrap_or_default();
+    let mut corpus = match stored.transpose() {
+        // In CI the corpus comes from a cache, which would bring the damaged file back to every later job.
+        Err(error @ CorpusError::Format(..)) if args.profile.is_some() && resumed.is_none() => {
+            voice.report(terminal(&format!("warning: {error}; starting afresh")));
+            Corpus::default()
+        }
+        stored => stored.map_err(Error::Load)?.unwrap_or_default(),
+    };
     if resumed.is_none() {
         corpus.scenarios.values_mut().for_each(Hunted::retire_results);
     }

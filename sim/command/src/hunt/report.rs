@@ -28,6 +28,15 @@ pub fn scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
     }
 }
 
+/// What was compared, for a hunt that prints no table.
+pub fn checked(whole: &RunSummary, voice: &mut Voice) {
+    for ScenarioSummary { row, .. } in &whole.scenarios {
+        if let Some(checked) = row.details.checked_line() {
+            voice.say(terminal(&format!("{}: {checked}", row.scenario)));
+        }
+    }
+}
+
 /// Earlier findings, and what a scenario forbids in vain. Random trials often have idle faults, so those are left out.
 pub fn warnings(whole: &RunSummary, voice: &mut Voice) {
     for ScenarioSummary { row, .. } in &whole.scenarios {
