@@ -1,6 +1,7 @@
-//! Compares the replay of a shrunk file with the failure that the file records.
+//! Compares a replay with the failure that its file records, or with the record of its kept trial.
 
 use reports::escape::terminal;
+use reports::record::RunRecord;
 use sim_engine::runner::Outcome;
 use sim_engine::runner::outcome::ProgramFiles;
 use sim_history::verdict::{Word, readable};
@@ -12,8 +13,28 @@ use super::nearby::Nearby;
 /// With fewer passing seeds, a failure may just have moved to another schedule.
 const PASSES_FOR_A_FIX: usize = 4;
 
-pub fn is_same_trial(failure: &Failure, outcome: &Outcome) -> bool {
+fn is_same_trial(failure: &Failure, outcome: &Outcome) -> bool {
     failure.digest == format!("{:016x}", outcome.digest)
+}
+
+/// The warning for a replay that has another digest than its kept trial.
+pub fn another_trial(stored: &RunRecord, outcome: &Outcome) -> String {
+    let version = terminal(&stored.build);
+    let hint = if stored.build != env!("CARGO_PKG_VERSION") {
+        format!("a seed repeats a trial only in one version, so replay it with Trial {version}")
+    } else if outcome.observation.is_some() {
+        "the programs, the scenario or the host differ; without `--exec`, the recording is replayed".to_owned()
+    } else {
+        "the scenario, the quirks or the build differ, or the kept trial ran on real Kafka".to_owned()
+    };
+    format!(
+        "warning: this is not the kept trial: its digest differs. Trial {version} stored {} ({}), and the replay has \
+         {:016x} ({})\n  hint: {hint}",
+        terminal(&stored.digest),
+        stored.verdict,
+        outcome.digest,
+        outcome.judgement.word
+    )
 }
 
 /// The last line of the replay, and its exit code. Only the recorded failure gives that of a violation.

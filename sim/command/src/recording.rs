@@ -39,10 +39,7 @@ pub struct Recording {
 impl Recording {
     /// The recording that `path` means, if any: it is the trial's folder, or the scenario or the recording in that.
     pub fn at(path: &Path) -> Result<Option<Recording>, PlanError> {
-        let folder = match path.parent() {
-            Some(folder) if path.ends_with(SCENARIO) || path.ends_with(RECORDING) => folder,
-            _ => path,
-        };
+        let folder = trial_folder(path);
         let file = folder.join(RECORDING);
         if !file.is_file() {
             return Ok(None);
@@ -50,7 +47,7 @@ impl Recording {
         let (header, _) =
             Replayer::open(&file).map_err(|error| PlanError::Recording(format!("{}: {error}", file.display())))?;
         let folder = folder.to_owned();
-        let stored = Some(folder.join(RECORD)).filter(|file| file.exists());
+        let stored = record_of(path);
         let stored = stored.map(|file| record::load(&file)).transpose();
         let stored = stored.map_err(|error| PlanError::Recording(format!("failed to {error}")))?;
         Ok(Some(Recording { folder, header, stored }))
@@ -160,6 +157,19 @@ impl Recording {
         };
         voice.remark(report_line(&self.folder).unwrap_or_else(draw));
     }
+}
+
+/// The folder of a kept trial, given that folder, or the scenario or the recording in it.
+fn trial_folder(path: &Path) -> &Path {
+    match path.parent() {
+        Some(folder) if path.ends_with(SCENARIO) || path.ends_with(RECORDING) => folder,
+        _ => path,
+    }
+}
+
+/// The `record.json` of the kept trial that `path` means, if there is one.
+pub fn record_of(path: &Path) -> Option<PathBuf> {
+    Some(trial_folder(path).join(RECORD)).filter(|file| file.exists())
 }
 
 /// The scenario and the seed of one trial with `--exec`. `path` is a scenario file, or the folder of a kept trial.

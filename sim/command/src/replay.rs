@@ -4,6 +4,7 @@ use std::io::{self, BufWriter, Write};
 use std::sync::{Mutex, PoisonError};
 
 use reports::escape::terminal;
+use reports::record::{self, RunRecord};
 use sim_engine::follow::{FollowError, Followed, Window, journey_lines, with_trace};
 use sim_engine::load::files::Loaded;
 use sim_engine::observers::journey::RecordSelector;
@@ -29,7 +30,7 @@ use super::nearby::Nearby;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
 use super::progress::Progress;
 use super::recorded;
-use super::recording::{Recording, trial_to_exec};
+use super::recording::{Recording, record_of, trial_to_exec};
 use super::verdict::{Occasion, verdict_text};
 use super::verify::Again;
 use super::virtual_time::{Rerun, VirtualTime};
@@ -95,6 +96,9 @@ struct JsonLine<'a> {
     trial: &'a TrialLine,
     #[serde(skip_serializing_if = "Option::is_none")]
     nearby: Option<&'a Nearby>,
+    /// The digest of the kept trial, if the replay has another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stored_digest: Option<&'a str>,
 }
 
 struct Replay<'a> {
@@ -189,22 +193,40 @@ impl Replay<'_> {
         } else {
             self.try_nearby(outcome, voice)
         };
+        let stored = self
+            .stored(voice)
+            .filter(|stored| !is_cut_off && stored.digest != line.digest);
         voice.json(&JsonLine {
             trial: &line,
             nearby: nearby.as_ref(),
+            stored_digest: stored.as_ref().map(|stored| &*stored.digest),
         });
         let mut exit = self.report(&scenario, &finished, nearby.as_ref(), voice);
+        if let Some(stored) = &stored {
+            voice.report(recorded::another_trial(stored, outcome));
+        }
         if self.args.verify {
             exit = exit.or_worse(self.verify(&line, &finished, voice));
         }
         exit
     }
 
+    /// The record of the kept trial that is being replayed, if it is one. A recording makes its own comparison.
+    fn stored(&self, voice: &mut Voice) -> Option<RunRecord> {
+        let file = record_of(&self.args.file).filter(|_| self.recording.is_none())?;
+        let stored = record::load(&file).inspect_err(|error| {
+            voice.report(format!(
+                "warning: it is unknown whether this is the kept trial: failed to {error}"
+            ));
+        });
+        stored.ok().filter(|stored| stored.seed == self.seed)
+    }
+
     /// Tries more seeds if a finding's programs have given another trial than the recorded one.
     fn try_nearby(&self, outcome: &Outcome, voice: &mut Voice) -> Option<Nearby> {
         let scenario = &self.loaded.scenario;
         let failure = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed)?;
-        if !self.args.exec || outcome.judgement.word == Word::Error || recorded::is_same_trial(failure, outcome) {
+        if !self.args.exec || !Nearby::is_needed(failure, outcome) {
             return None;
         }
         let count = self.args.nearby;
