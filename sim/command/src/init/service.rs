@@ -14,7 +14,7 @@ use sim_engine::observers::observation::Refused;
 use sim_engine::sweep::story;
 use sim_scenario::scenario::{Match, samples};
 
-use super::draft::{Draft, Values};
+use super::draft::{Draft, Values, is_for_dead_letters};
 use super::error::{Error, failed};
 use super::inference::{id_candidates, refined};
 use super::runs::{Run, Runner};
@@ -243,11 +243,14 @@ fn summary(draft: &Draft) -> String {
 }
 
 fn report(draft: &Draft, last: &Run, voice: &mut Voice) {
-    let mut warnings = Vec::from_iter(
-        draft
-            .gap()
-            .map(|gap| format!("warning: the pipeline is left as a comment. {gap}")),
-    );
+    const ALL_REJECTED: &str =
+        "The service wrote only dead letters. Give it records that it accepts with `--records FILE`.";
+    let writes = &last.client.writes;
+    let has_only_dead_letters = !writes.is_empty() && writes.iter().all(|(topic, _)| is_for_dead_letters(topic));
+    let mut warnings = Vec::from_iter(draft.gap().map(|gap| {
+        let reason = if has_only_dead_letters { ALL_REJECTED } else { gap };
+        format!("warning: the pipeline is left as a comment, so no output will be checked. {reason}")
+    }));
     let mut hints = Vec::from_iter(draft.missing_topic().map(|topic| {
         format!(
             "  hint: {topic} is probably missing. The service asks for the list of all topics, so Trial cannot see \
