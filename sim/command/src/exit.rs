@@ -31,7 +31,7 @@ impl Exit {
 Exit codes:
    0  every scenario had its expected outcome
    1  a violation, a missed bound or measure, or an expected anomaly that was never found
-   2  inconclusive: a trial could not be judged, a hunt or merge is incomplete, or a rerun failed differently
+   2  inconclusive: no verdict, an interrupted hunt, a missing shard, or a different failure
    3  not deterministic: one seed gave two different runs
    4  no scenario or seed was selected
   64  usage or scenario error

@@ -101,25 +101,25 @@ pub struct InitArgs {
 /// What to do.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Write a scenario file: a commented example, or one derived from your settings or your service
+    /// Write a scenario: a commented example, or one from your settings or your service
     Init(InitArgs),
     /// Run scenario files or folders; with `--exec`, run their real programs too
     Run(RunArgs),
-    /// Repeat one trial from its seed or its recording, and print its faults, findings or events
+    /// Repeat one trial from its seed or its recording, and print what happened
     Replay(ReplayArgs),
     /// Reduce a failed trial to a small scenario file that fails in the same way
     Shrink(ShrinkArgs),
-    /// Find which faults and settings cause a failure, by rerunning the trial with each one changed
+    /// Find which faults and settings cause a failure, by leaving each one out
     Why(WhyArgs),
-    /// Run a scenario or a finding on real Apache Kafka nodes, to see whether its failure shows there
+    /// Run a scenario or a finding on real Apache Kafka nodes
     Confirm(ConfirmArgs),
-    /// Search for failures for a given time or number of trials, and shrink each one that is found
+    /// Search for failures within a budget, and shrink each one
     Hunt(HuntArgs),
     /// Run a cluster in real time that any Kafka client can connect to, until Ctrl-C
     Serve(ServeArgs),
     /// Like `run --exec`, but for one file, and in real time by default
     Exec(ExecArgs),
-    /// Start or end a fault in a running `serve` or `run --exec`, or print the cluster's state
+    /// Start or end a fault in a running cluster, or print its state
     Fault(FaultArgs),
     /// Combine the results of a run or hunt that was split with `--shard`
     Merge(MergeArgs),
@@ -131,7 +131,7 @@ pub enum Verb {
         #[arg(default_value = "trial-runs/latest")]
         folder: PathBuf,
     },
-    /// Check whether this machine can run real programs in virtual time, and say how to fix what is missing
+    /// Check whether this machine can run real programs, and say what to fix
     Doctor {
         /// Print one JSON object to stdout; all else goes to stderr
         #[arg(long)]
@@ -156,7 +156,7 @@ pub enum Verb {
         #[arg(short = 'E', long = "filter", value_name = "FILTER")]
         filters: Vec<Filter>,
     },
-    /// Explain a name from Trial's output or from a scenario file, such as `lost-write` or `acks`
+    /// Explain a name from the output or from a scenario, such as `lost-write` or `acks`
     Explain {
         /// A check (`lost-write`), fault (`kill`), key (`cluster.brokers`), Kafka setting (`acks`), value
         /// (`retry-topic`), quirk (`truncate-to-high-watermark`), built-in scenario (`two-elections`) or term (`seed`)
