@@ -1,6 +1,7 @@
 //! The flags, keys, names, JSON fields and files of the releases since 0.6.0 (see `../released/README.md`).
 //!
-//! An archive holds a release's [`names`] and what it wrote for the commands below, less what earlier archives cover.
+//! An archive holds a release's new [`names`], and what it wrote for the commands below. That of 0.7.0 has only
+//! the files that gained a field.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -25,17 +26,20 @@ pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
     released_commands_write_the_same_files_and_fields,
     released_0_6_files_open_whole,
-    released_recording_in_virtual_time_keeps_its_verdict,
+    released_0_8_files_open_whole,
+    released_0_7_recording_in_virtual_time_keeps_its_verdict,
+    released_0_8_recording_in_virtual_time_keeps_its_verdict,
 ];
 
 /// These need virtual time.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_fields_of_a_service_trial_remain,
-    released_hunt_with_derived_faults_resumes,
+    released_0_7_hunt_with_derived_faults_resumes,
+    released_0_8_hunt_with_derived_faults_resumes,
 ];
 
-const VERSIONS: [&str; 2] = ["0.6.0", "0.7.0"];
+const VERSIONS: [&str; 3] = ["0.6.0", "0.7.0", "0.8.0"];
 /// The binary of the release, to write the latest archive with.
 const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
 
@@ -51,14 +55,25 @@ producers = [{ name = "app", topic = "orders", rate = 5, config = { "request.tim
 faults = [{ at = "2s", for = "1s", drop = { from = "broker 1", to = "client app/1", api = "Produce", response = true } }]
 "#;
 
-/// A verb, which also names the output folder, its arguments, and the exit code.
-const COMMANDS: [(&str, &str, i32); 6] = [
-    ("run", "scenarios/duplicates.toml --seed 0 --shard 1/1", 1),
-    ("shrink", "scenarios/duplicates.toml --seed 0", 1),
-    ("why", "scenarios/duplicates.toml --seed 0 --reruns 2", 1),
-    ("hunt", "scenarios/duplicates.toml --trials 1 --no-shrink", 1),
-    ("exec", "scenarios/empty.toml --seed 0 -- echo hello", 0),
-    ("replay", "exec/empty/0", 0),
+const QUEUE: &str = r#"
+duration = "8s"
+authorizer.allow_everyone_if_no_acl_found = true
+cluster.version = "4.4"
+cluster.config = { "offsets.topic.num.partitions" = 1, "share.coordinator.state.topic.num.partitions" = 1 }
+topics = [{ name = "orders", partitions = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }]
+workers = [{ name = "billing", topics = ["orders"], share = {} }]
+"#;
+
+/// The output folder, the command, and its exit code.
+const COMMANDS: [(&str, &str, i32); 7] = [
+    ("run", "run scenarios/duplicates.toml --seed 0 --shard 1/1", 1),
+    ("shrink", "shrink scenarios/duplicates.toml --seed 0", 1),
+    ("why", "why scenarios/duplicates.toml --seed 0 --reruns 2", 1),
+    ("hunt", "hunt scenarios/duplicates.toml --trials 1 --no-shrink", 1),
+    ("exec", "exec scenarios/empty.toml --seed 0 -- echo hello", 0),
+    ("replay", "replay exec/empty/0", 0),
+    ("share", "run scenarios/queue.toml --seed 0", 0),
 ];
 
 /// `billing` is a link to this executable.
@@ -111,12 +126,6 @@ fn freeze(binary: &Path, place: &Place) {
     let [earlier @ .., version] = VERSIONS;
     for earlier in earlier.map(release) {
         latest.names = &latest.names - &earlier.names;
-        latest
-            .files
-            .retain(|path, text| match (earlier.files.get(path), fields(path, text)) {
-                (Some(old), Some(new)) => fields(path, old).is_none_or(|old| !lost_fields(&new, &old).is_empty()),
-                (old, _) => old.is_none(),
-            });
     }
     let mut archive = GzEncoder::new(File::create(archive(version)).unwrap(), Compression::best());
     let text = serde_json::to_string(&latest)
@@ -178,14 +187,16 @@ fn collect_keys(path: &str, schema: &Value, names: &mut BTreeSet<String>) {
     }
 }
 
-/// Runs the commands. The first JSON line that each prints is among the files, as `VERB.json`.
+/// Runs the commands. The first JSON line that each prints is among the files, as `FOLDER.json`.
 fn files(binary: &Path, place: &Place) -> Files {
     place.write("scenarios/duplicates.toml", DUPLICATES);
     place.write("scenarios/empty.toml", "");
-    for (verb, arguments, exit) in COMMANDS {
-        let said = trial(binary, place, &format!("{verb} --out {verb} --json {arguments}")).ended(exit);
+    place.write("scenarios/queue.toml", QUEUE);
+    for (folder, command, exit) in COMMANDS {
+        let (verb, arguments) = command.split_once(' ').unwrap();
+        let said = trial(binary, place, &format!("{verb} --out {folder} --json {arguments}")).ended(exit);
         let line = said.out.lines().find(|line| line.starts_with('{')).expect(verb);
-        place.write(&format!("{verb}.json"), line);
+        place.write(&format!("{folder}.json"), line);
     }
     read_files(place)
 }
@@ -206,6 +217,7 @@ fn service_files(binary: &Path, place: &Place) -> Files {
     )
     .ended(1);
     place.write("virtual/line.json", &said.json()[0].to_string());
+    place.write("virtual/doctor.json", &trial(binary, place, "doctor --json").out);
     let mut files = read_files(place);
     files.retain(|path, _| path.starts_with("virtual/"));
     files
@@ -235,13 +247,28 @@ fn released_flags_keys_and_names_remain(place: &Place) {
     for name in [
         "flag exec -l bind VALUE",
         "flag exec -l virtual-time",
+        "flag hunt -l no-images",
         "key /pipelines/guarantee",
         "checks missing-output",
     ] {
         assert!(released.contains(name), "the archive lacks {name}");
     }
-    let lost = &released - &names(&env::current_exe().unwrap(), place);
+    let mut lost = &released - &names(&env::current_exe().unwrap(), place);
+    // A renamed flag stays as an alias, which has no line of its own in the completions.
+    lost.retain(|name| !is_accepted_flag(place, name));
     assert!(lost.is_empty(), "{lost:#?}");
+    for name in ["flag hunt -l absent", "flag hunt -l json VALUE", "flag hunt -l out"] {
+        assert!(!is_accepted_flag(place, name), "{name}");
+    }
+}
+
+fn is_accepted_flag(place: &Place, name: &str) -> bool {
+    let arguments = match name.split(' ').collect::<Vec<_>>()[..] {
+        ["flag", verb, "-l", flag] => format!("{verb} --{flag} --help"),
+        ["flag", verb, "-l", flag, "VALUE"] => format!("{verb} --{flag}=1 --help"),
+        _ => return false,
+    };
+    place.real(&arguments).exit == 0
 }
 
 fn released_commands_write_the_same_files_and_fields(place: &Place) {
@@ -311,7 +338,20 @@ fn assert_opens_whole(place: &Place, folder: &str, parts: &[&str]) {
 }
 
 fn released_0_6_files_open_whole(place: &Place) {
-    unpack(place, &release("0.6.0").files);
+    assert_files_open_whole(place, "0.6.0");
+}
+
+fn released_0_8_files_open_whole(place: &Place) {
+    assert_files_open_whole(place, "0.8.0");
+    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+    place
+        .real("acls share")
+        .ended(0)
+        .prints(r#"{ user = "billing", allow = ["Read"], group = "billing" }"#);
+}
+
+fn assert_files_open_whole(place: &Place, version: &str) {
+    unpack(place, &release(version).files);
     for (folder, parts) in [
         ("run/duplicates/0", &["timeline"][..]),
         ("shrink/duplicates/0", &["timeline", "diagnosis"]),
@@ -326,8 +366,16 @@ fn released_0_6_files_open_whole(place: &Place) {
     assert_keeps_values(&row("run"), &row("merged"));
 }
 
-fn released_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    let release = release("0.7.0");
+fn released_0_7_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    assert_recording_keeps_its_verdict(place, "0.7.0");
+}
+
+fn released_0_8_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    assert_recording_keeps_its_verdict(place, "0.8.0");
+}
+
+fn assert_recording_keeps_its_verdict(place: &Place, version: &str) {
+    let release = release(version);
     unpack(place, &release.service_files);
     fs::write(place.0.join(SERVICE_TRIAL).join("traffic.bin"), release.recording).unwrap();
     assert_opens_whole(place, SERVICE_TRIAL, &["timeline"]);
@@ -340,11 +388,21 @@ fn released_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
 }
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-fn released_hunt_with_derived_faults_resumes(place: &Place) {
+fn released_0_7_hunt_with_derived_faults_resumes(place: &Place) {
+    assert_hunt_resumes(place, "0.7.0");
+}
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn released_0_8_hunt_with_derived_faults_resumes(place: &Place) {
+    assert_hunt_resumes(place, "0.8.0");
+}
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn assert_hunt_resumes(place: &Place, version: &str) {
     write_service(place);
     unpack(
         place,
-        &[("derived/hunt.json".to_owned(), Some(release("0.7.0").hunt))].into(),
+        &[("derived/hunt.json".to_owned(), Some(release(version).hunt))].into(),
     );
     let load = || sim::hunt::Corpus::load(&place.0.join("derived")).unwrap();
     let before = load();

@@ -15,6 +15,8 @@ from collections import Counter
 from pathlib import Path
 
 CRATES = ["broker_core", "reports", "sim"]
+# The core is locked as 0.7.0 had it. It is read only to name its types in the others' signatures.
+WRITTEN = ["reports", "sim"]
 PRELUDE = """AsRef Box Clone Copy Default DoubleEndedIterator Eq ExactSizeIterator Extend Fn FnMut FnOnce From FromIterator Future
 Into IntoIterator Iterator Option Ord PartialEq PartialOrd Result Send Sized String Sync TryFrom Vec""".split()
 # Dependencies of the test crate, by the crate that defines their items.
@@ -401,7 +403,7 @@ def main():
             public.setdefault(crate.key(id), path)
     public.pop(None, None)
     output.mkdir(parents=True, exist_ok=True)
-    for name in CRATES:
+    for name in WRITTEN:
         (output / f"{name}.rs").write_text(Writer(public, locked).file(exports[name]))
 
 

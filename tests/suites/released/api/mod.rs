@@ -24,3 +24,10 @@ mod v0_7 {
     mod reports;
     mod sim;
 }
+
+/// What 0.8.0 adds, except in the core.
+#[rustfmt::skip]
+mod v0_8 {
+    mod reports;
+    mod sim;
+}

@@ -2,16 +2,20 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.Extension;
+import org.junit.jupiter.api.extension.InvocationInterceptor;
 import trial.junit.Fault;
 import trial.junit.TrialCluster;
 import trial.junit.TrialExtension;
 import trial.junit.Verdict;
 
-/** Uses everything that 0.7.0 offers. It only has to compile: an error here means that a released API broke. */
+/** Uses everything that 0.8.0 offers. It only has to compile: an error here means that a released API broke. */
 final class Released {
     static List<TrialCluster> start(String[] arguments) {
         Extension extension = new TrialExtension("cluster.toml", "--quiet");
+        AfterAllCallback afterAll = new TrialExtension();
+        InvocationInterceptor interceptor = new TrialExtension();
         return List.of(new TrialCluster(), new TrialCluster(arguments) {}, new TrialExtension());
     }
 
