@@ -11,7 +11,7 @@ use sim_scenario::faults::registry::{NAMES, REGISTRY};
 use sim_scenario::faults::target::TARGETS;
 use sim_scenario::faults::trigger::TRIGGERS;
 use sim_scenario::scenario::keys::sections;
-use sim_scenario::toml_file::keys::{Default, Key};
+use sim_scenario::toml_file::keys::{Default, Key, Section};
 
 use super::absent::ABSENT;
 use super::keys::default_text;
@@ -50,8 +50,7 @@ fn scenario_keys() -> String {
             name => format!("`{name}`"),
         };
         let _ = writeln!(text, "\n### {title}\n{}", sentence(section.meaning));
-        let is_fault = |key: &Key| section.name == "faults" && NAMES.contains(&key.name);
-        text += &keys(section.keys.iter().filter(|key| !is_fault(key)));
+        text += &keys(section);
     }
     text
 }
@@ -71,7 +70,7 @@ fn faults() -> String {
         }
         text += "```\n";
         if let Some(section) = entry.key.takes.section() {
-            text += &keys(section.keys.iter());
+            text += &keys(section);
         }
         let _ = writeln!(text, "\nAllowed: {}.", entry.allows);
     }
@@ -107,7 +106,41 @@ fn absent_features() -> String {
     table(["feature", "in Trial"], rows)
 }
 
-fn keys<'a>(keys: impl Iterator<Item = &'a Key>) -> String {
+/// A section's keys. What it shares with an earlier section is a link, and a type that all keys share is stated once.
+fn keys(section: &Section) -> String {
+    /// Fewer keys are quicker to read in place.
+    const MANY: usize = 4;
+    let mut rows = key_rows(section);
+    let mut text = String::new();
+    let earlier = sections().into_iter().take_while(|other| other.name != section.name);
+    for other in earlier.filter(|other| !other.name.starts_with("faults")) {
+        let shared = key_rows(other);
+        if shared.len() >= MANY && shared.iter().all(|row| rows.contains(row)) {
+            rows.retain(|row| !shared.contains(row));
+            let anchor = other.name.replace('.', "");
+            let more = if rows.is_empty() { "." } else { ", and:" };
+            let _ = writeln!(
+                text,
+                "\nIt has the keys of [`{}`](scenarios.md#{anchor}){more}",
+                other.name
+            );
+        }
+    }
+    let Some([_, _, first_type, _]) = rows.first() else {
+        return text;
+    };
+    if rows.len() >= MANY && rows.iter().all(|[_, _, takes, _]| takes == first_type) {
+        let _ = writeln!(text, "\nType of each key: {first_type}.");
+        let rows = rows
+            .into_iter()
+            .map(|[key, meaning, _, default]| [key, meaning, default]);
+        return text + &table(["key", "meaning", "default"], rows);
+    }
+    text + &table(["key", "meaning", "type", "default"], rows.into_iter())
+}
+
+fn key_rows(section: &Section) -> Vec<[String; 4]> {
+    let is_fault = |key: &Key| section.name == "faults" && NAMES.contains(&key.name);
     let row = |key: &Key| {
         let default = match key.default {
             Default::Value(value) => format!("`{value}`"),
@@ -121,7 +154,7 @@ fn keys<'a>(keys: impl Iterator<Item = &'a Key>) -> String {
             default,
         ]
     };
-    table(["key", "meaning", "type", "default"], keys.map(row))
+    section.keys.iter().filter(|key| !is_fault(key)).map(row).collect()
 }
 
 fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
