@@ -38,7 +38,7 @@ export interface Fault extends AsyncDisposable {
 }
 
 export interface Cluster extends AsyncDisposable {
-  /** The variables that `trial exec` gives a program, such as `KAFKA_BOOTSTRAP_SERVERS`. */
+  /** The variables that `run --exec` gives a program, such as `KAFKA_BOOTSTRAP_SERVERS`. */
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The value of a client's `bootstrap.servers`. */
   readonly bootstrapServers: string;
@@ -59,13 +59,13 @@ export interface Cluster extends AsyncDisposable {
   /** Ends the faults that were injected through this object. */
   heal(): Promise<void>;
   state(): Promise<State>;
-  /** Heals and stops the cluster, and runs the checks. Inside `trial exec` it only heals. */
+  /** Heals and stops the cluster, and runs the checks. Inside `run --exec` it only heals. */
   stop(): Promise<Verdict | undefined>;
   /** Stops the cluster. Rejects if the verdict is bad, and removes its files otherwise. */
   close(): Promise<void>;
 }
 
-/** Starts a cluster on free ports. Inside `trial exec` it uses that trial's cluster, and `exec` gives the verdict. */
+/** Starts a cluster on free ports. Inside `run --exec` it uses that trial's cluster, and the run gives the verdict. */
 export function startCluster(options?: Options): Promise<Cluster>;
 
 /** Runs a test with a cluster of its own. Rejects, and keeps the report, if the test fails or the verdict is bad. */

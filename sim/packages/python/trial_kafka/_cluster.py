@@ -37,11 +37,11 @@ class Cluster:
     """Starts a cluster on free ports. As a context manager, it raises AssertionError if the verdict is bad.
 
     `args` are further flags of `trial serve`. Its files go to a new folder below `runs`, called after `name`.
-    Inside `trial exec` it uses that trial's cluster instead, and `exec` gives the verdict.
+    Inside `run --exec` it uses that trial's cluster instead, and the run gives the verdict.
     """
 
     environment: Mapping[str, str]
-    """The variables that `trial exec` gives a program, such as `KAFKA_BOOTSTRAP_SERVERS`."""
+    """The variables that `run --exec` gives a program, such as `KAFKA_BOOTSTRAP_SERVERS`."""
 
     def __init__(
         self,
@@ -98,7 +98,7 @@ class Cluster:
         return self._call("GET", "/state")
 
     def stop(self) -> Verdict | None:
-        """Heals and stops the cluster, and runs the checks. Inside `trial exec` it only heals, and returns None."""
+        """Heals and stops the cluster, and runs the checks. Inside `run --exec` it only heals, and returns None."""
         if not self._server:
             self.heal()
         self._is_stopped = True

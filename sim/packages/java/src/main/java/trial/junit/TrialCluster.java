@@ -15,7 +15,7 @@ import java.util.TreeSet;
 /**
  * A cluster on free ports, which starts when it is first used. {@link TrialExtension} ties it to a test.
  *
- * <p>Inside {@code trial exec} it uses that trial's cluster instead, and {@code exec} gives the verdict.
+ * <p>Inside {@code run --exec} it uses that trial's cluster instead, and the run gives the verdict.
  */
 public class TrialCluster implements AutoCloseable {
     private static final boolean IS_IN_EXEC = System.getenv("TRIAL_PROGRAM") != null;
@@ -30,7 +30,7 @@ public class TrialCluster implements AutoCloseable {
         this.arguments = List.of(arguments);
     }
 
-    /** The variables that {@code trial exec} gives a program, such as {@code KAFKA_BOOTSTRAP_SERVERS}. */
+    /** The variables that {@code run --exec} gives a program, such as {@code KAFKA_BOOTSTRAP_SERVERS}. */
     public synchronized Map<String, String> environment() {
         if (IS_IN_EXEC) {
             return System.getenv();
@@ -98,7 +98,7 @@ public class TrialCluster implements AutoCloseable {
         return call("GET", "/state", null);
     }
 
-    /** Heals and stops the cluster, and runs the checks. Inside {@code trial exec} it only heals. */
+    /** Heals and stops the cluster, and runs the checks. Inside {@code run --exec} it only heals. */
     public synchronized Optional<Verdict> stop() {
         if (IS_IN_EXEC) {
             heal();
