@@ -2,7 +2,7 @@
 
 use core::ops::Range;
 
-use broker_core::protocol::Response;
+use broker_core::protocol::{Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
@@ -97,6 +97,11 @@ impl Observer for FromWire {
         }
         if let (Some(observation), Traffic::Asked(_, request)) = (&mut self.observation, traffic) {
             observation.asked(at, link.client, request);
+        }
+        if let Traffic::Asked(_, Request::ApiVersions(body)) = traffic
+            && let Some(send_times) = &mut self.observers.send_times
+        {
+            send_times.library(link, &body.client_software_name);
         }
         if let Traffic::Returned(_, Response::ShareFetch(body)) = traffic
             && body.partitions.iter().any(|result| !result.acquired.is_empty())

@@ -14,10 +14,11 @@ use sim_history::clocks::NodeClocks;
 
 use super::wall_clock::{MILLISECOND, WallClock};
 use super::{Timer, Times};
-use crate::history::{At, Entry, Observer, SendFailed, SendUnknown, SentRecord, SimTime, Uid, What};
+use crate::history::{At, Entry, Link, Observer, SentRecord, SimTime, Uid, What};
 
-/// A shorter wait may be no more than the rounding of a timestamp and the encoding of the request.
-const SHORTEST_WAIT: u64 = 2 * MILLISECOND;
+/// Parts of the names that libraries state in ApiVersions, if they stamp a record in `send`. Others, such as KafkaJS,
+/// stamp it when they build a request, and their timestamps look just as plausible.
+const STAMP_IN_SEND: [&str; 5] = ["apache-kafka-java", "rdkafka", "confluent-kafka", "kafka-python", "kgo"];
 /// A producer sends at least one of its records this soon.
 const LONGEST_LINGER: u64 = 1_500 * MILLISECOND;
 /// How far the threads of one program may overtake each other, in milliseconds.
@@ -28,23 +29,19 @@ pub(crate) struct SendTimes {
     timer: Timer,
     /// The name of each client's program.
     programs: SortedMap<NodeId, String>,
-    real_clients: Vec<NodeId>,
+    /// For each real client, whether each of its connections has named a library of [`STAMP_IN_SEND`].
+    libraries: BTreeMap<NodeId, BTreeMap<usize, bool>>,
     clocks: BTreeMap<NodeId, WallClock>,
     /// The partition and the timestamp of the next send.
     next: Option<(TopicPartition, Timestamp)>,
     /// By uid, from 1.
-    records: Vec<(Content, Timestamp)>,
-    /// The records of failed requests that have not been sent again.
-    failed: BTreeMap<Content, Timestamp>,
-    /// The timestamps of the records that each client has fetched.
-    fetched: BTreeSet<(NodeId, Timestamp)>,
+    timestamps: Vec<Timestamp>,
+    /// The timestamps of the records that each program has fetched.
+    fetched: BTreeMap<String, BTreeSet<Timestamp>>,
     latest: BTreeMap<(NodeId, TopicPartition), Timestamp>,
     /// By topic and program.
     streams: BTreeMap<(TopicName, String), Stream>,
 }
-
-/// A record's sender, the incarnation of that, and the record's fingerprint.
-type Content = (NodeId, u32, u32);
 
 /// What the records that one program wrote to one topic say about its timestamps.
 #[derive(Default)]
@@ -56,9 +53,7 @@ struct Stream {
     out_of_order: u64,
     has_impossible_time: bool,
     has_fresh_record: bool,
-    is_stamped_before_request: bool,
-    /// Whether any retry had the timestamp of its first attempt. `None` without retries.
-    retries_keep_timestamp: Option<bool>,
+    senders: BTreeSet<NodeId>,
 }
 
 /// A topic whose records are timed from their requests, and the program that is the reason.
@@ -73,7 +68,7 @@ pub(crate) struct Untimed {
 enum Doubt {
     Copied,
     EventTimes,
-    RequestTimes,
+    Library,
 }
 
 impl SendTimes {
@@ -82,12 +77,11 @@ impl SendTimes {
         SendTimes {
             timer: Timer::new(warm_up, programs.clone(), true),
             programs,
-            real_clients: Vec::new(),
+            libraries: BTreeMap::new(),
             clocks: BTreeMap::new(),
             next: None,
-            records: Vec::new(),
-            failed: BTreeMap::new(),
-            fetched: BTreeSet::new(),
+            timestamps: Vec::new(),
+            fetched: BTreeMap::new(),
             latest: BTreeMap::new(),
             streams: BTreeMap::new(),
         }
@@ -95,10 +89,17 @@ impl SendTimes {
 
     /// In real time, `host_start` is what the host's clock showed at time 0, in epoch milliseconds.
     pub fn set_real_clients(&mut self, nodes: &[NodeId], host_start: Option<u64>) {
-        self.real_clients = nodes.to_vec();
+        self.libraries.extend(nodes.iter().map(|node| (*node, BTreeMap::new())));
         if let Some(start) = host_start {
             self.clocks
                 .extend(nodes.iter().map(|node| (*node, WallClock::of_host(start))));
+        }
+    }
+
+    /// A client has named its library on a connection.
+    pub fn library(&mut self, link: Link, name: &str) {
+        if let Some(links) = self.libraries.get_mut(&link.client) {
+            links.insert(link.number, STAMP_IN_SEND.iter().any(|part| name.contains(part)));
         }
     }
 
@@ -109,10 +110,16 @@ impl SendTimes {
 
     /// The trial's times. Those of `from_requests` stand in for the topics whose timestamps are in doubt.
     pub fn finish(self, from_requests: Times) -> (Times, Vec<Untimed>) {
-        let untimed =
-            Vec::from_iter(self.streams.into_iter().filter_map(|((topic, program), stream)| {
-                stream.doubt().map(|doubt| Untimed { topic, program, doubt })
-            }));
+        let stamps_in_send = |node: &NodeId| {
+            self.libraries
+                .get(node)
+                .is_none_or(|links| !links.is_empty() && links.values().all(|is_known| *is_known))
+        };
+        let untimed = Vec::from_iter(self.streams.into_iter().filter_map(|((topic, program), stream)| {
+            stream
+                .doubt(stamps_in_send)
+                .map(|doubt| Untimed { topic, program, doubt })
+        }));
         let is_untimed = |topic: &str| untimed.iter().any(|untimed| *untimed.topic.0 == *topic);
         (self.timer.finish().fall_back(from_requests, is_untimed), untimed)
     }
@@ -121,30 +128,30 @@ impl SendTimes {
         let (partition, timestamp) = self.next.take().expect("each send is announced");
         let node = entry.process;
         let now = entry.at.time;
-        let content = (node, entry.incarnation, record.fingerprint);
-        self.records.push((content, timestamp));
+        self.timestamps.push(timestamp);
 
-        let program = self.programs.get(&node).cloned().unwrap_or_default();
+        let program = self.program(node);
+        let is_copied = self.fetched.get(&program).is_some_and(|all| all.contains(&timestamp));
         let stream = self.streams.entry((record.topic.clone(), program)).or_default();
         stream.records += 1;
-        stream.copied += u64::from(self.fetched.contains(&(node, timestamp)));
+        stream.copied += u64::from(is_copied);
         let previous = self.latest.insert((node, partition), timestamp).unwrap_or(timestamp);
-        match self.failed.remove(&content) {
-            Some(first) => *stream.retries_keep_timestamp.get_or_insert(false) |= first == timestamp,
-            None => stream.out_of_order += u64::from(previous.0.saturating_sub(timestamp.0) > REORDERING_MS),
-        }
+        stream.out_of_order += u64::from(previous.0.saturating_sub(timestamp.0) > REORDERING_MS);
+        stream.senders.insert(node);
         let Some(sent) = self.clocks.get_mut(&node).and_then(|clock| clock.when(timestamp, now)) else {
             stream.has_impossible_time = true;
             return;
         };
-        let wait = now.0 - sent.0;
-        stream.has_fresh_record |= wait <= LONGEST_LINGER;
-        stream.is_stamped_before_request |= wait >= SHORTEST_WAIT || !self.real_clients.contains(&node);
+        stream.has_fresh_record |= now.0 - sent.0 <= LONGEST_LINGER;
         self.timer.sent(record.uid, sent);
     }
 
-    fn record(&self, uid: Uid) -> Option<(Content, Timestamp)> {
-        self.records.get((uid.0 as usize).checked_sub(1)?).copied()
+    fn program(&self, node: NodeId) -> String {
+        self.programs.get(&node).cloned().unwrap_or_default()
+    }
+
+    fn timestamp(&self, uid: Uid) -> Option<Timestamp> {
+        self.timestamps.get((uid.0 as usize).checked_sub(1)?).copied()
     }
 }
 
@@ -156,14 +163,10 @@ impl Observer for SendTimes {
     fn entry(&mut self, entry: &Entry) {
         match &entry.what {
             What::SendInvoked(record) => return self.sent(entry, record),
-            What::SendFailed(SendFailed { uid, .. }) | What::SendUnknown(SendUnknown { uid, .. }) => {
-                self.failed.extend(self.record(*uid));
-            }
             What::Polled(records) => {
-                for uid in records.iter().filter_map(|record| record.uid) {
-                    self.fetched
-                        .extend(self.record(uid).map(|(_, timestamp)| (entry.process, timestamp)));
-                }
+                let timestamps = Vec::from_iter(records.iter().filter_map(|record| self.timestamp(record.uid?)));
+                let program = self.program(entry.process);
+                self.fetched.entry(program).or_default().extend(timestamps);
             }
             _ => {}
         }
@@ -179,15 +182,15 @@ impl Observer for SendTimes {
 }
 
 impl Stream {
-    fn doubt(&self) -> Option<Doubt> {
-        // A clock that is set back puts a few records out of order too.
+    fn doubt(&self, stamps_in_send: impl Fn(&NodeId) -> bool) -> Option<Doubt> {
+        // A retry, or a clock that is set back, puts a few records out of order too.
         let is_unordered = self.out_of_order * 10 > self.records;
         if self.copied == self.records {
             Some(Doubt::Copied)
         } else if self.has_impossible_time || !self.has_fresh_record || is_unordered {
             Some(Doubt::EventTimes)
-        } else if !self.is_stamped_before_request || self.retries_keep_timestamp == Some(false) {
-            Some(Doubt::RequestTimes)
+        } else if !self.senders.iter().all(stamps_in_send) {
+            Some(Doubt::Library)
         } else {
             None
         }
@@ -200,7 +203,7 @@ impl fmt::Display for Untimed {
         let reason = match doubt {
             Doubt::Copied => "are those of its inputs",
             Doubt::EventTimes => "are not the times of `send`",
-            Doubt::RequestTimes => "seem to be set for each request",
+            Doubt::Library => "come from a library that is not known to set them in `send`",
         };
         write!(
             f,
