@@ -181,10 +181,9 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         if !args.exec {
             report::coverage(&corpus, voice);
         }
-    } else {
-        report::checked(&whole, voice);
     }
     report::tried(&whole, voice);
+    report::checked(&whole, voice);
     report::warnings(&whole, voice);
     for difference in &whole.not_deterministic {
         voice.report(format!("error: {difference}"));

@@ -19,16 +19,13 @@ pub fn scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
         let (name, verdict, trials) = (terminal(&row.scenario), row.verdict.to_string(), thousands(row.trials));
         let cases = thousands(corpus.scenarios[&row.scenario].cases.len() as u64);
         voice.say(format!("{name:<width$}  {verdict:<12} {trials:>10} {cases:>7}"));
-        if let Some(checked) = row.details.checked_line() {
-            voice.say(format!("    {}", terminal(&checked)));
-        }
     }
     for line in whole.weakness_lines() {
         voice.say(terminal(&line));
     }
 }
 
-/// What was compared, for a hunt that prints no table.
+/// What was compared in all trials of each scenario.
 pub fn checked(whole: &RunSummary, voice: &mut Voice) {
     for ScenarioSummary { row, .. } in &whole.scenarios {
         if let Some(checked) = row.details.checked_line() {
