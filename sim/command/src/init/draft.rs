@@ -208,7 +208,7 @@ impl Draft {
                 "The service read no topic. Add a `[command]` that sends it requests, and a `source` that prints the accepted ids."
             }
             (_, true, _) => {
-                "The service wrote no topic. Add a `sink` that prints what it stores, or send it records that it takes."
+                "The service wrote no output topic. Add a `sink` that prints what it stores, or send it records that it takes."
             }
             (1, false, Some(_)) => return None,
             (1, false, None) => {
