@@ -25,5 +25,6 @@ mod tokio;
 mod traces;
 mod triggers;
 mod verify;
+mod wire_latency;
 #[cfg(unix)]
 mod wrapper;

@@ -8,6 +8,7 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     what_cannot_carry_over_is_named,
+    what_cannot_be_judged_is_named_before_kafka_is_looked_for,
     confirm_runs_programs_only_with_exec,
     what_is_missing_for_kafka_is_named,
 ];
@@ -40,6 +41,28 @@ fn what_cannot_carry_over_is_named(place: &Place) {
         .prints("the fault `slow_disk`")
         .prints("`[authorizer]` needs")
         .prints("the quirk `truncate-to-high-watermark`");
+}
+
+fn what_cannot_be_judged_is_named_before_kafka_is_looked_for(place: &Place) {
+    let bounds = r#"expect = ["reprocessed"]
+        at_least = { duplicate = 1 }
+        at_most = { livelock = 1, lost-write = 1 }
+        measures = [{ that = "bytes_in()", below = 1 }, { that = "publish_latency()", below = "1s" }]"#;
+    place.scenario("shop", "passes", bounds);
+    let said = refused(place, "--quiet");
+    let named = said
+        .err
+        .lines()
+        .filter_map(|line| line.strip_prefix("warning: not checked on Kafka: ")?.split(',').next());
+    assert_eq!(
+        Vec::from_iter(named),
+        [
+            "duplicate in `at_least`",
+            "livelock in `at_most`",
+            "reprocessed",
+            "the measure bytes_in()"
+        ]
+    );
 }
 
 fn confirm_runs_programs_only_with_exec(place: &Place) {

@@ -83,6 +83,8 @@ fn main() -> ExitCode {
         names::TESTS,
         operations::TESTS,
         live::admin::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::checked::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,
         live::findings::TESTS,

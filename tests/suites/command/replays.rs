@@ -9,6 +9,7 @@ use crate::place::{Place, Said};
 pub const TESTS: &[(&str, Test)] = tests![
     seeds_come_from_flags_then_the_environment_then_the_file,
     replay_says_whether_the_failure_came_again,
+    a_kept_trial_with_another_digest_gets_a_warning,
     replay_follows_a_node_or_a_partition,
     one_seed_with_two_runs_is_reported,
     a_trial_in_a_subfolder_is_the_same_in_a_second_process,
@@ -80,6 +81,30 @@ fn replay_says_whether_the_failure_came_again(place: &Place) {
     );
     place.trial("replay scenarios/bad.toml --seed 2 --out here").ended(1);
     assert!(place.0.join("here/bad/2/record.json").is_file());
+}
+
+fn a_kept_trial_with_another_digest_gets_a_warning(place: &Place) {
+    place.write("a.toml", "duration = '2s'\ntopics = [{ name = 'orders' }]");
+    place.real("run a.toml --seed 0 --keep --out out").ended(0);
+    let replay = |seed| {
+        place
+            .real(&format!("replay out/a/0/scenario.toml --seed {seed} --json"))
+            .ended(0)
+    };
+    assert!(!replay(0).err.contains("kept trial"));
+    assert!(!replay(1).err.contains("kept trial"));
+
+    let file = place.0.join("out/a/0/record.json");
+    let mut record = reports::record::load(&file).unwrap();
+    record.build = "0.2.0".to_owned();
+    record.digest = "0123456789abcdef".to_owned();
+    reports::record::save(&record, &file).unwrap();
+    let said = replay(0);
+    said.prints("not the kept trial").prints("replay it with Trial 0.2.0");
+    assert_eq!(said.json()[0]["stored_digest"], record.digest);
+
+    place.write("out/a/0/record.json", "{");
+    replay(0).prints("unknown whether this is the kept trial");
 }
 
 fn replay_follows_a_node_or_a_partition(place: &Place) {

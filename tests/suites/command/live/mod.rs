@@ -2,6 +2,8 @@
 
 pub mod admin;
 pub mod billing;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod checked;
 mod client;
 pub mod exec;
 pub mod faults;

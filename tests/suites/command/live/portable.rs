@@ -13,6 +13,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_finding_replays_in_a_copy_without_a_repository,
     a_finding_replays_its_own_origin_and_not_a_namesake,
     a_failure_that_moves_to_another_seed_is_not_fixed,
+    a_committed_finding_is_a_case_of_the_hunt,
+    a_kept_trial_of_a_changed_program_is_another_trial,
     a_change_outside_the_project_is_not_a_fix,
     a_cache_of_the_first_run_is_named_and_tolerated,
     a_failure_repeats_without_namespaces,
@@ -151,6 +153,37 @@ fn a_failure_that_moves_to_another_seed_is_not_fixed(place: &Place) {
         .real("replay small.toml --exec --nearby 2")
         .ended(0)
         .prints("not reproduced");
+}
+
+fn a_committed_finding_is_a_case_of_the_hunt(place: &Place) {
+    shrink_job(place, "exit 1");
+    place.write("calm.toml", &format!("{SHORT}command = {{ run = 'true' }}"));
+    let hunt = |exit, failures| {
+        let said = place
+            .real("hunt calm.toml --exec --trials 1 --regressions found --profile ci --out ci")
+            .ended(exit);
+        assert_eq!(place.text("ci/junit.xml").matches("<failure").count(), failures);
+        said
+    };
+    hunt(0, 0).prints("no committed findings in found");
+    place.write("found/bug.toml", &place.text("small.toml"));
+    hunt(1, 1).prints(SAME);
+    assert!(place.text("ci/index.html").contains("regressions/bug/0/report.html"));
+    job(place, "[ $TRIAL_SEED != 3 ]");
+    assert_eq!(hunt(1, 1).last_line(), "trial replay found/bug.toml --seed 3 --exec");
+    job(place, "exit 0");
+    hunt(0, 0).prints("probably fixed");
+    place.write("found/bug.toml", "duration =");
+    hunt(64, 1).prints("found/bug.toml:1");
+}
+
+fn a_kept_trial_of_a_changed_program_is_another_trial(place: &Place) {
+    job(place, "sleep 1");
+    place.real("exec job.toml --virtual-time --out out").ended(0);
+    let replay = || place.real("replay out/job/0 --exec").ended(0);
+    assert!(!replay().err.contains("not the kept trial"));
+    job(place, "sleep 3");
+    replay().prints("not the kept trial");
 }
 
 fn a_change_outside_the_project_is_not_a_fix(place: &Place) {
