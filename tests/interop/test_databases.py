@@ -81,6 +81,13 @@ def test_data_survives_a_kill_but_not_the_trial(kind: str, tmp_path: Path) -> No
     assert sum(map(log.read_text().count, ["to accept connections", "for connections"])) == 2
 
 
+def test_scripts_run_just_before_the_trials_date(tmp_path: Path) -> None:
+    (tmp_path / "init").mkdir()
+    (tmp_path / "init/1.sql").write_text("SELECT pg_sleep(100); CREATE TABLE t AS SELECT now() AS made")
+    query = "SELECT count(*) FROM t WHERE made BETWEEN now() - INTERVAL '1' MINUTE AND now()"
+    execute(tmp_path, SERVERS["postgresql"].keys, f'test "$({PSQL} "{query}")" = 1')
+
+
 def test_a_changed_script_is_run_again_and_its_error_is_shown(tmp_path: Path) -> None:
     keys = 'database = { kind = "redis", init = ["data.redis"] }'
     (tmp_path / "data.redis").write_text("SET n 1\n")

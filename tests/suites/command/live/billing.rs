@@ -1,9 +1,11 @@
 //! The program that `exec` runs in these tests: this executable, started with `--billing MODE`.
+#![expect(clippy::disallowed_types, reason = "a real program reads the clock")]
 
 use std::fs::File;
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use super::client::{Client, batch};
 
@@ -11,6 +13,8 @@ use super::client::{Client, batch};
 const STORE: &str = "127.0.0.1:7000";
 /// How many orders of one fetch the mode `overflows` keeps.
 const BUFFER: usize = 300;
+/// How long after its order the mode `delays` writes an invoice.
+const DELAY: Duration = Duration::from_secs(42);
 
 /// Turns orders into invoices on a cluster of one broker, until it is ended.
 pub fn run(mode: &str) -> ! {
@@ -28,18 +32,22 @@ pub fn run(mode: &str) -> ! {
     let mut next = coordinator.committed("billing", "orders").unwrap().max(0);
     println!("{} starts at offset {next}", std::env::var("TRIAL_PROGRAM").unwrap());
     let (state, mut held) = (PathBuf::from(std::env::var("TRIAL_STATE").unwrap()), Vec::new());
+    let mut timers: Vec<(Instant, String)> = Vec::new();
     loop {
+        for (_, order) in timers.extract_if(.., |(since, _)| since.elapsed() > DELAY) {
+            broker.produce("invoices", -1, &batch(&[&order])).unwrap();
+        }
         let mut orders = broker.fetch("orders", next);
         if mode == "overflows" && orders.len() > BUFFER {
             next += orders.drain(..orders.len() - BUFFER).len() as i64;
         }
         if mode == "prepares-batches" && orders.len() > 200 {
-            std::thread::sleep(std::time::Duration::from_secs(100));
+            std::thread::sleep(Duration::from_secs(100));
         }
         for order in orders {
             while matches!(mode, "needs-store" | "awaits-store") && TcpStream::connect(STORE).is_err() {
                 assert_eq!(mode, "awaits-store", "the store is down");
-                std::thread::sleep(std::time::Duration::from_secs(25));
+                std::thread::sleep(Duration::from_secs(25));
             }
             if matches!((mode, next), ("stores-three", 3..)) {
                 next += 1;
@@ -54,7 +62,11 @@ pub fn run(mode: &str) -> ! {
                 rows.write_all(format!("{order}\n").as_bytes()).unwrap();
             }
             let copies = match (mode, next) {
-                ("drops" | "accepts-and-drops", 3) => 0,
+                ("drops" | "accepts-and-drops" | "delays-and-drops", 3) => 0,
+                ("delays" | "delays-and-drops", _) => {
+                    timers.push((Instant::now(), order.clone()));
+                    0
+                }
                 ("repeats", 3) => 2,
                 ("hangs", 3) => loop {
                     std::thread::park();
@@ -78,7 +90,7 @@ pub fn run(mode: &str) -> ! {
             };
             if mode == "commits-early" {
                 assert_eq!(coordinator.commit("billing", None, "orders", next + 1), 0);
-                std::thread::sleep(std::time::Duration::from_millis(40));
+                std::thread::sleep(Duration::from_millis(40));
             }
             for _ in 0..copies {
                 broker.produce("invoices", -1, &batch(&[&order])).unwrap();

@@ -15,6 +15,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
     a_sink_that_cannot_be_read_is_no_pass,
     a_sink_is_read_in_real_time_and_from_the_recording,
+    late_outputs_are_awaited_within_settle,
+    late_rows_are_awaited_before_an_invariant_runs,
     each_id_of_a_source_is_owed_a_record,
     outputs_keep_their_order_but_may_be_replayed,
     a_filter_says_which_inputs_have_outputs,
@@ -104,6 +106,33 @@ fn a_sink_is_read_in_real_time_and_from_the_recording(place: &Place) {
         .ended(1)
         .prints("missing-output");
     place.real("replay out/billing/0").ended(1).prints("missing-output");
+}
+
+fn late_outputs_are_awaited_within_settle(place: &Place) {
+    exec(place, "delays", &[("12s", "60s")]).ended(0);
+    exec(place, "delays-and-drops", &[("12s", "60s")])
+        .ended(1)
+        .prints("offset 3 of orders/0");
+    exec(place, "delays", &[("12s", "20s"), ("\"5s", "\"30s")])
+        .ended(2)
+        .prints("still writing");
+    exec(place, "delays", &[]).ended(1).prints("when `settle` was used up");
+}
+
+fn late_rows_are_awaited_before_an_invariant_runs(place: &Place) {
+    let run = |copy: &str| {
+        let copier = format!(
+            "invariants = [{{ name = 'copied', command = 'test -s $TRIAL_STATE/late' }}]\n\
+             programs = [{{ name = 'copier', command = 'cd $TRIAL_STATE; touch late; sleep 14; {copy} rows >late' }}, "
+        );
+        exec(
+            place,
+            "stores",
+            &[(OUTPUTS, "sink = 'cat $TRIAL_STATE/late'"), ("programs = [", &copier)],
+        )
+    };
+    run("cat").ended(0);
+    run("sed 4d").ended(1).prints("offset 3 of orders/0");
 }
 
 fn each_id_of_a_source_is_owed_a_record(place: &Place) {
@@ -314,6 +343,7 @@ fn init_says_what_it_could_not_infer(place: &Place) {
         .ended(0)
         .prints("The service read no topic");
     assert!(place.text("scenario.toml").contains("# source = "));
+    assert!(place.text("scenario.toml").contains("\nwall_clock = 1"));
     place.real("lint scenario.toml").ended(0);
     place
         .real("init --exec -- sleep 1000")

@@ -14,6 +14,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_seed_repeats_a_trial_with_its_output,
     a_command_waits_in_virtual_time_and_injects_faults,
     a_clock_fault_reaches_a_program,
+    wall_clock_dates_every_command_but_not_real_time,
+    a_service_under_a_shell_gets_the_time_to_stop,
+    a_command_that_expands_beyond_the_limit_is_refused,
     #[ignore = "long"]
     a_hunt_finds_shrinks_and_explains_a_programs_bug,
     without_exec_no_command_of_a_file_runs,
@@ -64,6 +67,50 @@ fn a_command_waits_in_virtual_time_and_injects_faults(place: &Place) {
     );
     let said = exec(place, "duration = \"1h\"", &script).ended(0);
     said.prints("slept 300 s").prints("1 of 1 faults took effect");
+}
+
+fn wall_clock_dates_every_command_but_not_real_time(place: &Place) {
+    let scenario = format!(
+        "{ONE_BROKER}time = 'virtual'\nwall_clock = 1000000000000\n\
+         programs = [{{ name = 'job', command = 'sleep 999', ready = 'date +%Y' }}]"
+    );
+    let said = exec(
+        place,
+        &scenario,
+        "echo certificate is not yet valid in $(date +%Y); false",
+    )
+    .ended(1);
+    said.prints("in 2001").prints("`wall_clock`");
+    assert_eq!(place.text("out/scenario/0/job-1.ready.log"), "2001\n");
+    place.real("exec scenario.toml --real-time --out real -- true").ended(0);
+    assert!(!place.text("real/scenario/0/scenario.toml").contains("1000000000000"));
+}
+
+fn a_service_under_a_shell_gets_the_time_to_stop(place: &Place) {
+    place.write(
+        "service.sh",
+        "trap 'sleep $1; echo flushed; exit' TERM; echo started; while :; do sleep 0.1; done",
+    );
+    for (time, seconds, is_flushed) in [("virtual", 14, true), ("virtual", 16, false), ("real", 1, true)] {
+        let program = format!("name = 'job'\ncommand = 'sh service.sh {seconds}; true'\nready.output = 'started'");
+        place.write("stop.toml", &format!("{ONE_BROKER}[[programs]]\n{program}"));
+        place
+            .real(&format!("exec stop.toml --{time}-time --out out -- true"))
+            .ended(0);
+        let log = place.text("out/stop/0/job-1.log");
+        assert_eq!(log.contains("flushed"), is_flushed, "{seconds} s in {time} time: {log}");
+    }
+}
+
+fn a_command_that_expands_beyond_the_limit_is_refused(place: &Place) {
+    let value = "x".repeat(100_000);
+    for (name, reference) in [("A", "${A}"), ("TOKEN", "${secret:TOKEN}")] {
+        let argument = reference.repeat(1_000);
+        let scenario = format!("[[programs]]\nname = 'job'\ncommand = ['echo', '{argument}']\nenv.{name} = '{value}'");
+        exec(place, &scenario, "true")
+            .ended(64)
+            .prints("pass large values in a file");
+    }
 }
 
 fn a_clock_fault_reaches_a_program(place: &Place) {
