@@ -31,6 +31,6 @@ pub fn explain(error: io::Error) -> io::Error {
     let hint = "free some, or set TMPDIR to a folder with more room";
     io::Error::new(
         error.kind(),
-        format!("no space is left for temporary files in {folder}\n  hint: {hint}"),
+        format!("no space is left for temporary files in {folder}; {hint}"),
     )
 }
