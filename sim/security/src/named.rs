@@ -54,15 +54,7 @@ const ATTRIBUTE_WORDS: [&str; 18] = [
     "days",
 ];
 /// A name that ends in one of these is a secret's, with or without separators.
-const ENDINGS: [&str; 7] = [
-    "token",
-    "apikeys",
-    "pwd",
-    "masterauth",
-    "cliauth",
-    "authorization",
-    "userinfo",
-];
+const ENDINGS: [&str; 6] = ["token", "pwd", "masterauth", "cliauth", "authorization", "userinfo"];
 /// So is one that ends in `key`, unless one of these precedes that.
 const PLAIN_KEYS: [&str; 14] = [
     "partition",
@@ -80,6 +72,8 @@ const PLAIN_KEYS: [&str; 14] = [
     "object",
     "public",
 ];
+/// Such a value is the path of a key, and not the key.
+const KEY_FILES: [&str; 3] = [".pem", ".key", ".p12"];
 /// Values that switch something on or off.
 const SWITCHES: [&str; 10] = ["true", "false", "yes", "no", "on", "off", "none", "null", "0", "1"];
 
@@ -121,11 +115,14 @@ pub fn is_secret(name: &str, value: &str) -> bool {
         [.., "pass" | "pwd" | "pw"] | ["oldpwd"] => name != "PWD" && name != "OLDPWD",
         [.., last] if ATTRIBUTE_WORDS.contains(&last) || ends_in(&ATTRIBUTES) => false,
         _ if STEMS.iter().any(|stem| joined.contains(stem)) || ends_in(&ENDINGS) => true,
+        _ if KEY_FILES.iter().any(|extension| value.ends_with(extension)) => false,
+        [.., "header"] => false,
         // A Kafka tool's `--key` is that of a record.
         ["key"] => name == "KEY",
         [.., kind, "key"] => !PLAIN_KEYS.contains(&kind),
         [.., last] if last.ends_with("key") => !PLAIN_KEYS.contains(&last.trim_end_matches("key")),
         [.., last] if last.ends_with("pass") => !ends_in(&["bypass", "compass", "askpass"]),
+        _ if joined.contains("apikey") || joined.contains("privatekey") => true,
         _ if joined.contains("jaas") => value.contains('='),
         _ => words.iter().any(|word| matches!(*word, "token" | "tokens")) && !is_quantity(value),
     }
@@ -370,6 +367,9 @@ mod tests {
                 "SASL_JAAS_CONFIG=PlainLoginModule required username='me' password='a' user_me='b';",
                 "a b",
             ),
+            ("API_KEY_LIVE=abc", "abc"),
+            ("API_KEY_HEADER=X-Key", ""),
+            ("TLS_KEY=certs/client.pem", ""),
             ("MAX_TOKENS=512", ""),
             ("LLM_OUTPUT_TOKENS=4096", ""),
             ("TOKEN_EXPIRY=15m", ""),
