@@ -40,6 +40,7 @@ impl Rule for UnexpectedErrors {
             ErrorCode::InvalidRequest | ErrorCode::InvalidConfig if changes_broker_configs => {
                 !model.contract.is_from_wire
             }
+            ErrorCode::InvalidRequest if validates_arguments(response) => model.contract.real_clients.is_empty(),
             ErrorCode::InvalidRequest if may_lack_share_state(model, exchange, response) => false,
             ErrorCode::InvalidRequest if acknowledges_forgotten_records(scene, model, exchange, response) => false,
             ErrorCode::UnknownServerError if may_fail_to_persist(scene, model, exchange) => false,
@@ -69,6 +70,15 @@ impl Rule for UnexpectedErrors {
             });
         }
     }
+}
+
+/// Whether Kafka refuses an administrator's bad arguments to this API with INVALID_REQUEST.
+fn validates_arguments(response: &Response) -> bool {
+    use Response::{AlterClientQuotas, CreateAcls, CreateTopics, IncrementalAlterConfigs};
+    matches!(
+        response,
+        AlterClientQuotas(_) | CreateAcls(_) | CreateTopics(_) | IncrementalAlterConfigs(_)
+    )
 }
 
 /// Whether a leader may have found no state for a member's partition, or lost its connection in the last attempt to

@@ -1,5 +1,6 @@
 //! What administrators do, and that the checks follow it.
 
+use kafka_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -19,9 +20,11 @@ pub const TESTS: &[(&str, Test)] = tests![
     the_checks_follow_a_changed_config,
     an_unclean_election_on_request_is_allowed_to_lose_records,
     a_group_is_listed_and_deleted,
+    an_invalid_acl_is_refused_without_a_finding,
 ];
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
+const INVALID_REQUEST: i16 = 42;
 
 fn set(client: &mut Client, key: &str, value: &str) -> i16 {
     let config = AlterableConfig::default()
@@ -163,5 +166,24 @@ fn a_group_is_listed_and_deleted(place: &Place) {
     );
     assert_eq!(deleted.results[0].error_code, 0);
     assert_eq!(coordinator.committed("audit", "orders"), Ok(-1));
+    server.stop().ended(0);
+}
+
+fn an_invalid_acl_is_refused_without_a_finding(place: &Place) {
+    let scenario = "cluster = { brokers = 1, version = '4.4' }\nauthorizer.allow_everyone_if_no_acl_found = true";
+    let server = Server::start(place, Some(scenario));
+    let mut client = Client::connect(&server.brokers[0]);
+    for (host, error) in [("::ffff:10.0.0.0/104", INVALID_REQUEST), ("10.0.0.0/8", 0)] {
+        let may_read_topic = AclCreation::default()
+            .with_resource_type(2)
+            .with_resource_name(text("orders"))
+            .with_resource_pattern_type(3)
+            .with_principal(text("User:ann"))
+            .with_host(text(host))
+            .with_operation(3)
+            .with_permission_type(3);
+        let request = CreateAclsRequest::default().with_creations(vec![may_read_topic]);
+        assert_eq!(client.call(3, &request).results[0].error_code, error);
+    }
     server.stop().ended(0);
 }
