@@ -62,6 +62,22 @@ def test_acks_all_loses_nothing(tmp_path):
     assert "not seen in 1 seed" in text
 
 
+def test_measures_are_judged_or_named(tmp_path: Path) -> None:
+    measures = """measures = [
+      { that = "publish_latency(orders).max", below = "1s", from = "2s" },
+      { that = "publish_latency(orders).max", below = "1m" },
+      { that = "bytes_in()", below = 1 },
+    ]
+    """
+    scenario = tmp_path / "measured.toml"
+    scenario.write_text(measures + CUT_OFF.read_text().replace('acks = "1"', 'acks = "all"'))
+    result, text = trial(tmp_path / "out", 1, "confirm", scenario, "--seed=0")
+    assert result["verdict"] == "missed"
+    assert [measure["met"] for measure in result["measures"]] == [False, True]
+    assert text.startswith("warning: not checked on Kafka: the measure bytes_in()")
+    assert any("bytes_in()" in note for note in result["untested"])
+
+
 def test_a_finding_in_a_service_is_confirmed(tmp_path):
     bug = ROOT / "scenarios/programs/bugs/ledger-plain-insert.toml"
     trial(tmp_path / "hunt", 1, "hunt", bug, "--exec", "--trials=30", "--seed=0", "--fail-fast", "--no-shrink")
