@@ -7,7 +7,7 @@ use broker_core::machine::{Instant, Now};
 use broker_core::random::Random;
 use broker_core::types::Timestamp;
 
-use crate::history::SimTime;
+use crate::history::{ClockPeriod, SimTime};
 
 /// What every clock would show at the beginning of a trial if it were right: 2023-11-14 22:13:20 UTC.
 pub const EPOCH: u64 = 1_700_000_000_000_000_000;
@@ -70,6 +70,13 @@ impl NodeClocks {
     pub fn lines(&self) -> [(SimTime, u64, u64); 2] {
         let rate = |clock: Clock| (1_u64 << FRACTION_BITS).saturating_add_signed(clock.drift);
         [self.monotonic, self.wall].map(|clock| (SimTime(clock.since), clock.shown, rate(clock)))
+    }
+
+    /// How the wall clock runs from `from` on.
+    pub fn wall_from(&self, from: SimTime) -> ClockPeriod {
+        let [_, (_, _, rate)] = self.lines();
+        let reading = self.wall.at(from.0);
+        ClockPeriod { from, reading, rate }
     }
 
     /// The earliest time at which the monotonic clock shows `instant` or later.

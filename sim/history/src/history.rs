@@ -19,7 +19,6 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicP
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
-use crate::clocks::NodeClocks;
 use crate::units::show_seconds;
 
 mod exchange;
@@ -611,6 +610,18 @@ pub enum ClockChange {
     MonotonicDrift(i64),
 }
 
+/// How a clock runs from one change to the next.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ClockPeriod {
+    pub from: SimTime,
+    /// What it shows then, in nanoseconds since the Unix epoch.
+    pub reading: u64,
+    /// Its nanoseconds per simulated nanosecond, with `FRACTION_BITS` fractional bits.
+    pub rate: u64,
+}
+
 /// What a fault does, as far as it matters for what is legal meanwhile.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Effect {
@@ -752,9 +763,9 @@ pub trait Observer {
     /// These segments are on the disk of a node that starts, or has just lost power: each with its log and its base offset, in order.
     fn segments(&mut self, _node: NodeId, _segments: &[(TopicPartition, Offset, Bytes)]) {}
 
-    /// What the clocks of a node show from now on. Called at the start, and whenever a fault changes them.
+    /// How the wall clock of a node runs. Called at the start, and whenever a fault changes its clocks.
     #[doc(hidden)]
-    fn clocks(&mut self, _from: SimTime, _node: NodeId, _clocks: NodeClocks) {}
+    fn wall_clock(&mut self, _node: NodeId, _period: ClockPeriod) {}
 
     /// A machine was woken so often within a second, and did nothing.
     fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}

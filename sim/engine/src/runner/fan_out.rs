@@ -6,10 +6,9 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Checks;
-use sim_history::clocks::NodeClocks;
 
 use super::own_checks::OwnWatch;
-use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
+use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic};
 use crate::observers::causes::Causes;
 use crate::observers::journey::Journey;
 use crate::observers::metrics::{Metrics, SendTimes, Timer};
@@ -100,7 +99,7 @@ impl Observer for FanOut {
         fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
         fn carried(at: At, node: NodeId, received: u64, sent: u64);
         fn congested(at: At);
-        fn clocks(from: SimTime, node: NodeId, clocks: NodeClocks);
+        fn wall_clock(node: NodeId, period: ClockPeriod);
         fn node_congested(at: At, node: NodeId, until: SimTime);
     }
 

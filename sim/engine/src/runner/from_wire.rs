@@ -7,10 +7,9 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Derived;
-use sim_history::clocks::NodeClocks;
 
 use super::fan_out::FanOut;
-use crate::history::{At, Entry, FIRST_CLIENT, Link, Neglect, Observer, SimTime, Traffic};
+use crate::history::{At, ClockPeriod, Entry, FIRST_CLIENT, Link, Neglect, Observer, SimTime, Traffic};
 use crate::observers::observation::Observation;
 
 /// Replaces what clients report of themselves with the history that the checks derive from their traffic.
@@ -112,8 +111,8 @@ impl Observer for FromWire {
         self.pass_on_derived();
     }
 
-    fn clocks(&mut self, from: SimTime, node: NodeId, clocks: NodeClocks) {
-        self.observers.clocks(from, node, clocks);
+    fn wall_clock(&mut self, node: NodeId, period: ClockPeriod) {
+        self.observers.wall_clock(node, period);
     }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {

@@ -153,7 +153,7 @@ impl<'a> World<'a> {
         }
         for node in &mut nodes {
             node.equip(hardware, &scenario.cluster.config, seed);
-            observer.clocks(SimTime(0), node.id, node.clocks);
+            observer.wall_clock(node.id, node.clocks.wall_from(SimTime(0)));
         }
         for spare in &mut nodes[scenario.cluster.brokers as usize..scenario.cluster.all_brokers() as usize] {
             spare.membership = Membership::Spare;

@@ -366,7 +366,7 @@ impl World<'_> {
             }
             self.observer
                 .caught_up()
-                .clocks(SimTime(self.now), node.id, node.clocks);
+                .wall_clock(node.id, node.clocks.wall_from(SimTime(self.now)));
             node.alarms.rate_changed();
             if let Kind::Client(place) = node.kind {
                 self.station.clients[place].clocks = node.clocks;

@@ -10,11 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Timestamp, TopicName, TopicPartition};
-use sim_history::clocks::NodeClocks;
 
 use super::wall_clock::{MILLISECOND, WallClock};
 use super::{Timer, Times};
-use crate::history::{At, Entry, Link, Observer, SentRecord, SimTime, Uid, What};
+use crate::history::{At, ClockPeriod, Entry, Link, Observer, SentRecord, SimTime, Uid, What};
 
 /// Parts of the names that libraries state in ApiVersions, if they stamp a record in `send`. Others, such as KafkaJS,
 /// stamp it when they build a request, and their timestamps look just as plausible.
@@ -173,10 +172,10 @@ impl Observer for SendTimes {
         self.timer.entry(entry);
     }
 
-    fn clocks(&mut self, from: SimTime, node: NodeId, clocks: NodeClocks) {
+    fn wall_clock(&mut self, node: NodeId, period: ClockPeriod) {
         let clock = self.clocks.entry(node).or_insert(WallClock::Simulated(Vec::new()));
         if let WallClock::Simulated(periods) = clock {
-            periods.push((from, clocks));
+            periods.push(period);
         }
     }
 }

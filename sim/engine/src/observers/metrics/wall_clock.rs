@@ -1,9 +1,9 @@
 //! From a reading of a client's wall clock to simulated time.
 
 use broker_core::types::Timestamp;
-use sim_history::clocks::{FRACTION_BITS, NodeClocks};
+use sim_history::clocks::FRACTION_BITS;
 
-use crate::history::SimTime;
+use crate::history::{ClockPeriod, SimTime};
 
 pub(super) const MILLISECOND: u64 = 1_000_000;
 /// A timestamp is rounded down, so the middle of its millisecond is at most this far from the truth.
@@ -12,8 +12,8 @@ const ROUNDING: i128 = MILLISECOND as i128 / 2;
 const LONGEST_LEAD: i128 = 5_000 * MILLISECOND as i128;
 
 pub(super) enum WallClock {
-    /// A node's clocks, each with the time from which they hold, in order.
-    Simulated(Vec<(SimTime, NodeClocks)>),
+    /// The periods of a node's clock, in order.
+    Simulated(Vec<ClockPeriod>),
     /// The host's clock, in nanoseconds. `start` is read before the cluster boots, so the clock is ahead of the trial.
     /// `lead` is the most that any record has shown of that.
     Host { start: i128, lead: i128 },
@@ -41,13 +41,15 @@ impl WallClock {
             }
             WallClock::Simulated(periods) => {
                 let mut end = now;
-                periods.iter().rev().find_map(|(from, clocks)| {
-                    let until = core::mem::replace(&mut end, *from);
-                    let [_, (since, shown, rate)] = clocks.lines();
-                    let elapsed = (reading - i128::from(shown)).checked_mul(1 << FRACTION_BITS)? / i128::from(rate);
-                    let nearest = (i128::from(since.0) + elapsed).min(until.0.into()).max(from.0.into());
-                    let nearest = SimTime(nearest as u64);
-                    (clocks.at(nearest).wall == timestamp).then_some(nearest)
+                periods.iter().rev().find_map(|period| {
+                    let until = core::mem::replace(&mut end, period.from);
+                    let rate = i128::from(period.rate);
+                    let length = (i128::from(until.0 - period.from.0) * rate) >> FRACTION_BITS;
+                    let elapsed = reading - i128::from(period.reading);
+                    let nearest = elapsed.clamp(0, length);
+                    let time = SimTime(period.from.0 + ((nearest << FRACTION_BITS) / rate) as u64);
+                    // The period's own readings are rounded to nanoseconds.
+                    ((elapsed - nearest).abs() <= ROUNDING + 1).then_some(time)
                 })
             }
         }
