@@ -186,7 +186,11 @@ impl Catalog<'_> {
         let operation = |kind, faults| attempt(kind, "the cluster", faults).waiting(MOVE);
         let stops =
             (1..=cluster.brokers).map(|id| lasting(seconds(4) * (id - 1), SECOND, StopInSync(Target::Broker(id))));
-        self.add(operation(Kind::RollingRestart, stops.collect()));
+        // A restarted broker registers only when its old session has ended, and the next one waits for that.
+        let restart = Duration::from_millis(cluster.config.broker_session_timeout_ms) + REJOIN;
+        self.add(
+            attempt(Kind::RollingRestart, "the cluster", stops.collect()).waiting(restart * (cluster.brokers - 1)),
+        );
 
         let replace = |broker, throttle| {
             let plan = Plan::Drain {
