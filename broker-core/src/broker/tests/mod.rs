@@ -17,6 +17,7 @@ mod roles;
 mod share_fetch;
 mod share_groups;
 mod shutdown;
+mod timers;
 mod topics;
 mod transactions;
 

@@ -241,3 +241,28 @@ fn topics_are_deleted_or_not() {
         LeaderEpoch(0)
     );
 }
+
+#[test]
+fn placement_uses_every_registered_rack_and_prefers_unfenced_brokers() {
+    let mut cell = Cell::active();
+    for (broker, rack) in [(1, "a"), (2, "a"), (3, "b"), (4, "b")] {
+        cell.ask(BrokerRegistrationRequest {
+            broker: NodeId(broker),
+            incarnation: 1,
+            directory: DirectoryId::FIRST,
+            listeners: Listeners::default(),
+            previous_broker_epoch: None,
+            rack: Some(rack.into()),
+        });
+    }
+    for broker in [1, 2, 3] {
+        assert!(!cell.heartbeat(broker).is_fenced);
+    }
+    assert_eq!(cell.create("wide", 24, 2, TopicConfig::default()), ErrorCode::None);
+    assert_eq!(cell.committed.partitions().count(), 24);
+    for (_, state) in cell.committed.partitions() {
+        let mut replicas = state.replicas.clone();
+        replicas.sort();
+        assert!(matches!(replicas[..], [NodeId(1 | 2), NodeId(3)]), "{replicas:?}");
+    }
+}

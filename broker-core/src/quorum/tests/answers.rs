@@ -344,3 +344,13 @@ fn a_follower_appends_no_batch_of_a_later_epoch_than_its_own() {
         assert_eq!(cluster.quorum(follower).log.log_end_offset(), end);
     }
 }
+
+#[test]
+fn a_leader_that_resigns_answers_a_waiting_fetch() {
+    let (mut cluster, leader, _) = two_epochs();
+    fetch(&mut cluster, leader, 2, 6, 2);
+    cluster.post(leader, fetch_request(NodeId(77), 2, 6, 2));
+    assert!(cluster.answers.is_empty());
+    cluster.with(leader, |quorum, ctx| quorum.shut_down(ctx));
+    assert_eq!(cluster.answers[0].errors(), [ErrorCode::NotLeaderOrFollower]);
+}

@@ -6,3 +6,4 @@ mod disk;
 mod rules;
 mod stories;
 mod sweep;
+mod timers;

@@ -6,4 +6,5 @@ mod removal;
 mod selector;
 mod sessions;
 mod stories;
+mod timers;
 mod transactions;

@@ -420,3 +420,28 @@ fn slots_are_few() {
         }
     }
 }
+
+#[test]
+fn a_fetch_below_its_minimum_is_answered_when_its_wait_ends() {
+    let mut bench = Bench::new(1_000, &[1]);
+    let session = bench.begin(CONSUMER);
+    assert_eq!(bench.fetch_at_least(400, CONSUMER, (session, 1), &[], &[]), []);
+    bench.append(0);
+    let rest = Duration::from_millis(1);
+    assert_eq!(bench.pass(WAIT - rest), []);
+    assert_eq!(bench.replicas.deadline(), Some(bench.now + rest));
+    assert_eq!(bench.pass(rest), one(session, &[(0, 1, 1)]));
+}
+
+#[test]
+fn the_fetch_that_commits_a_record_wakes_a_waiting_consumer() {
+    let mut bench = Bench::new(1_000, &[1, 2]);
+    let session = bench.begin(CONSUMER);
+    assert_eq!(bench.fetch(CONSUMER, (session, 1), &[], &[]), []);
+    bench.append(0);
+    assert_eq!(bench.answers(), []);
+    assert_eq!(
+        bench.fetch(FOLLOWER, (0, -1), &[(0, 1)], &[]),
+        one(session, &[(0, 1, 1)])
+    );
+}

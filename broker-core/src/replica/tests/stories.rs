@@ -18,23 +18,23 @@ use crate::replica::*;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-const TP: TopicPartition = TopicPartition {
+pub(super) const TP: TopicPartition = TopicPartition {
     topic: TopicId(100),
     partition: PartitionIndex(0),
 };
-const CONTROLLER: NodeId = NodeId(0);
+pub(super) const CONTROLLER: NodeId = NodeId(0);
 const CLIENT: NodeId = NodeId(9);
 
 /// Brokers 1, 2 and 3 with one partition. Messages arrive at once; the test is the controller.
-struct Trio {
+pub(super) struct Trio {
     now: Instant,
     brokers: SortedMap<NodeId, (Replicas, Outbox, Random)>,
-    state: PartitionState,
+    pub state: PartitionState,
     config: TopicConfig,
     /// Messages from the first to the second are lost.
-    cut: SortedSet<(u32, u32)>,
+    pub cut: SortedSet<(u32, u32)>,
     disks_answer: bool,
-    proposals: Vec<(NodeId, RequestId, AlterPartitionRequest)>,
+    pub proposals: Vec<(NodeId, RequestId, AlterPartitionRequest)>,
     /// Error and base offset of every answer to the client, by the request's number.
     answers: SortedMap<u64, (ErrorCode, Option<i64>)>,
     requests: u64,
@@ -42,7 +42,7 @@ struct Trio {
 }
 
 impl Trio {
-    fn new(config: TopicConfig, quirks: Quirks) -> Trio {
+    pub fn new(config: TopicConfig, quirks: Quirks) -> Trio {
         let broker_config = BrokerConfig::default();
         let brokers = [1, 2, 3].map(|id| {
             let found = SortedMap::new();
@@ -80,14 +80,14 @@ impl Trio {
         trio
     }
 
-    fn with<T>(&mut self, id: u32, act: impl FnOnce(&mut Replicas, &mut Context<'_>) -> T) -> T {
+    pub fn with<T>(&mut self, id: u32, act: impl FnOnce(&mut Replicas, &mut Context<'_>) -> T) -> T {
         let (replicas, out, rng) = self.brokers.get_mut(&NodeId(id)).unwrap();
         let now = Now::at(self.now);
         act(replicas, &mut Context::new(now, rng, out))
     }
 
     /// The controller's state reaches these brokers.
-    fn notify(&mut self, brokers: &[u32]) {
+    pub fn notify(&mut self, brokers: &[u32]) {
         let (state, config) = (self.state.clone(), self.config.clone());
         for id in brokers {
             self.with(*id, |replicas, ctx| replicas.apply(ctx, TP, &config, state.clone()));
@@ -96,7 +96,7 @@ impl Trio {
     }
 
     /// The controller elects another leader; only `notified` hear of it.
-    fn elect(&mut self, leader: u32, isr: &[u32], notified: &[u32]) {
+    pub fn elect(&mut self, leader: u32, isr: &[u32], notified: &[u32]) {
         self.state.leader = Some(NodeId(leader));
         self.state.leader_epoch.0 += 1;
         self.state.partition_epoch.0 += 1;
@@ -114,7 +114,7 @@ impl Trio {
         self.answer_proposal(from, id, ErrorCode::None);
     }
 
-    fn answer_proposal(&mut self, from: NodeId, id: RequestId, error: ErrorCode) {
+    pub fn answer_proposal(&mut self, from: NodeId, id: RequestId, error: ErrorCode) {
         let response = AlterPartitionResponse {
             error: ErrorCode::None,
             partitions: vec![AlterPartitionResult {
@@ -133,11 +133,11 @@ impl Trio {
     }
 
     /// Sends one record to a broker; returns the request's number.
-    fn produce(&mut self, broker: u32, acks: Acks) -> u64 {
+    pub fn produce(&mut self, broker: u32, acks: Acks) -> u64 {
         self.produce_batch(broker, acks, batch())
     }
 
-    fn produce_batch(&mut self, broker: u32, acks: Acks, batch: RecordBatch) -> u64 {
+    pub fn produce_batch(&mut self, broker: u32, acks: Acks, batch: RecordBatch) -> u64 {
         self.requests += 1;
         let number = self.requests;
         let reply_to = ReplyTo {
@@ -159,7 +159,7 @@ impl Trio {
     }
 
     /// Lets time pass; every broker acts when it wants to.
-    fn pass(&mut self, time: Duration) {
+    pub fn pass(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
             let due = self
@@ -177,7 +177,7 @@ impl Trio {
     }
 
     /// Delivers everything that is on its way.
-    fn run(&mut self) {
+    pub fn run(&mut self) {
         let ids: Vec<NodeId> = self.brokers.keys().copied().collect();
         loop {
             let mut is_idle = true;
@@ -239,12 +239,12 @@ impl Trio {
         }
     }
 
-    fn answer(&self, number: u64) -> Option<ErrorCode> {
+    pub fn answer(&self, number: u64) -> Option<ErrorCode> {
         self.answers.get(&number).map(|(error, _)| *error)
     }
 
     /// End and high watermark of each broker's log.
-    fn ends(&self) -> [(i64, i64); 3] {
+    pub fn ends(&self) -> [(i64, i64); 3] {
         [1, 2, 3].map(|id| {
             let partition = &self.brokers[&NodeId(id)].0.partitions[&TP];
             (partition.log().log_end_offset().0, partition.high_watermark().0)
@@ -266,7 +266,7 @@ fn batch() -> RecordBatch {
     builder.build()
 }
 
-fn min_isr(count: u32) -> TopicConfig {
+pub(super) fn min_isr(count: u32) -> TopicConfig {
     TopicConfig {
         min_insync_replicas: count,
         // The records here are of 1970.
@@ -275,7 +275,7 @@ fn min_isr(count: u32) -> TopicConfig {
     }
 }
 
-const FETCH_WAIT: Duration = Duration::from_millis(500);
+pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 
 #[test]
 fn acks_all_waits_for_every_member_of_the_isr() {

@@ -170,3 +170,30 @@ fn any_acknowledgement_gets_a_response() {
         [ErrorCode::InvalidRequest, ErrorCode::InvalidRecordState]
     );
 }
+
+#[test]
+fn a_fetch_gets_what_was_released_by_the_end_of_its_wait() {
+    let mut queue = Queue::new(config(), &[EARLIEST]);
+    queue.produce(&["a"]);
+    assert_eq!(queue.fetch(1), [(0, 0, 1)]);
+    let start = queue.cluster.now;
+    assert_eq!(queue.fetch(2), []);
+    assert_eq!(queue.cluster.now.since(start), LATENCY + SECOND / 2);
+
+    let request = queue.request(2);
+    let id = queue.cluster.send_over(2, queue.leader, request);
+    assert!(queue.cluster.wait(id, SECOND / 10).is_none());
+    assert_eq!(queue.acknowledge(1, 0, &[Release]), []);
+    // A release alone wakes no fetch.
+    assert_eq!(acquired(queue.cluster.wait(id, SECOND * 4 / 10).unwrap()), [(0, 0, 2)]);
+}
+
+#[test]
+fn a_new_leader_knows_of_a_delivery_whose_lock_expired() {
+    let mut queue = Queue::new(config(), &[EARLIEST]);
+    queue.produce(&["a"]);
+    assert_eq!(queue.fetch(1), [(0, 0, 1)]);
+    queue.cluster.pass(31 * SECOND);
+    queue.kill_leader();
+    assert_eq!(queue.fetch(2), [(0, 0, 2)]);
+}

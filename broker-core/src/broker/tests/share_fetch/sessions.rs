@@ -136,3 +136,14 @@ fn a_throttled_fetch_locks_records_that_it_does_not_deliver() {
     assert!(response.partitions.is_empty());
     assert_eq!(queue.acknowledge(1, 0, &[Accept]), []);
 }
+
+#[test]
+fn a_lost_connection_ends_an_idle_session() {
+    let mut queue = Queue::new(config(), &[EARLIEST]);
+    queue.produce(&["a"]);
+    assert_eq!(queue.fetch(1), [(0, 0, 1)]);
+    assert_eq!(queue.fetch(2), []);
+    queue.cluster.close(queue.leader, 1);
+    assert_eq!(queue.fetch(2), [(0, 0, 2)]);
+    assert_eq!(queue.fetch_with(1, |_| {}).error, ErrorCode::ShareSessionNotFound);
+}

@@ -134,3 +134,14 @@ fn a_new_coordinator_repeats_an_unfinished_initialization_after_the_retry_interv
         assert_eq!(bench.read(other, 0).map(|state| state.start_offset), expected);
     }
 }
+
+#[test]
+fn a_member_is_removed_when_its_session_expires() {
+    let mut bench = Bench::new(Quirks::NONE);
+    for _ in 0..2 {
+        bench.cluster.pass(SESSION - SECOND / 10);
+        assert_eq!(bench.heartbeat("a", 3, None), Ok((3, None)));
+    }
+    bench.cluster.pass(SESSION);
+    assert_eq!(bench.heartbeat("a", 3, None), Err(ErrorCode::UnknownMemberId));
+}

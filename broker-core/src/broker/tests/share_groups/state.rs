@@ -111,3 +111,24 @@ fn neither_an_idle_partition_nor_a_deleted_topic_keeps_the_log_from_being_pruned
         assert_eq!(bench.log_start(), Some(Offset(log_start)));
     }
 }
+
+#[test]
+fn a_waiting_write_ends_with_its_timeout_or_the_leadership() {
+    let mut bench = Bench::new(Quirks::NONE);
+    let coordinator = bench.share_coordinator();
+    let request = WriteShareGroupStateRequest {
+        group: GROUP.into(),
+        partitions: [(bench.jobs, accepted(0, 0, 0))].into(),
+    };
+    let cluster = &mut bench.cluster;
+    cluster.stall_replication();
+    let id = cluster.send(coordinator, request.clone());
+    assert_eq!(
+        cluster.errors_after(id, LATENCY + 5 * SECOND),
+        [ErrorCode::CoordinatorNotAvailable]
+    );
+    assert_eq!(
+        cluster.errors_on_handover(coordinator, request),
+        [ErrorCode::NotCoordinator]
+    );
+}

@@ -2,6 +2,7 @@
 
 mod coordinator;
 mod offsets;
+mod timers;
 
 use super::*;
 use crate::protocol::{
@@ -135,12 +136,12 @@ impl Producer {
         }
     }
 
-    /// Sends the first batch of an epoch.
-    fn produce(&mut self) -> ErrorCode {
+    /// A request with the first batch of an epoch.
+    fn produce_request(&self) -> ProduceRequest {
         let mut builder = BatchBuilder::new();
         builder.push(Timestamp(0), None, Some(b"order"), &[]);
         let batch = builder.build().with_producer(self.id, self.epoch, Sequence(0));
-        let request = ProduceRequest {
+        ProduceRequest {
             acks: Acks::All,
             timeout: 30 * SECOND,
             partitions: [(self.orders, batch.into_transactional())].into(),
@@ -148,7 +149,11 @@ impl Producer {
                 transactional_id: ID.into(),
                 transaction_version: self.version,
             }),
-        };
+        }
+    }
+
+    fn produce(&mut self) -> ErrorCode {
+        let request = self.produce_request();
         let leader = self.leader();
         match self.cluster.ask(leader, request) {
             Response::Produce(body) => body.partitions[0].error,

@@ -27,6 +27,7 @@ mod positions;
 mod random;
 mod read_replicas;
 mod recreated;
+mod timers;
 
 const TOPIC: TopicId = TopicId(100);
 

@@ -517,3 +517,25 @@ fn a_new_static_id_is_lost_in_a_failover_before_the_assignment() {
         ErrorCode::FencedInstanceId
     );
 }
+
+#[test]
+fn a_deposed_coordinator_answers_a_waiting_sync() {
+    let mut club = Club::new();
+    club.bring_to(GroupState::CompletingRebalance);
+    let sync = club.sync("b", &[]);
+    assert!(club.bench.answer(sync).is_none());
+    club.bench.failover();
+    assert_eq!(club.synced(sync), Err(ErrorCode::NotCoordinator));
+}
+
+#[test]
+fn the_join_phase_ends_when_the_last_missing_member_leaves() {
+    let mut club = Club::new();
+    club.bring_to(GroupState::Stable);
+    let joins = ["c", "a", "s"].map(|name| (name, club.join(name)));
+    assert_eq!(parked(&club), 3);
+    assert_eq!(club.leave("b"), ErrorCode::None);
+    for (name, id) in joins {
+        assert_eq!(club.joined(name, id).generation, GroupEpoch(2));
+    }
+}
