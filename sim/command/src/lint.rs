@@ -43,7 +43,11 @@ pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
     }
     let (mut wrong, mut doubtful) = (0, 0);
     for file in &found {
-        match load(file) {
+        let validated = load(file).and_then(|loaded| {
+            loaded.scenario.cases.iter().try_for_each(|cases| cases.validate())?;
+            Ok(loaded)
+        });
+        match validated {
             Ok(loaded) => {
                 let notes = notes(&loaded.scenario, &loaded.marks);
                 let of = |levels: &[Level]| -> Vec<Problem> {

@@ -5,7 +5,7 @@ use reports::summary::{Expected, SummaryRow};
 
 use super::failures::rank;
 use super::tally::Tally;
-use crate::scenario::notes::notes;
+use crate::scenario::notes::quick_notes;
 use crate::scenario::{Expectation, Scenario};
 use crate::toml_file::reader::Marks;
 use crate::verdict::Check;
@@ -20,7 +20,7 @@ pub struct Notes {
 
 impl Notes {
     pub fn of(scenario: &Scenario, marks: &Marks) -> Notes {
-        let notes = notes(scenario, marks);
+        let notes = quick_notes(scenario, marks);
         let important = notes.iter().filter(|note| note.level.is_warning());
         Notes {
             all: notes.iter().map(ToString::to_string).collect(),

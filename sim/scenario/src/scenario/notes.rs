@@ -63,7 +63,17 @@ impl fmt::Display for Note {
 /// The notes on a scenario, the most important first.
 #[must_use]
 pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
-    let sample = Sample::of(scenario, marks);
+    notes_of(&Sample::of(scenario, marks), scenario, marks)
+}
+
+/// The same from fewer seeds of a swarm, for the start of a run.
+#[doc(hidden)]
+#[must_use]
+pub fn quick_notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
+    notes_of(&Sample::quick(scenario, marks), scenario, marks)
+}
+
+fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     let mut notes = Vec::new();
     let mut add = |level, problems: Vec<Problem>| {
         notes.extend(problems.into_iter().map(|problem| Note { level, problem }));
@@ -75,6 +85,7 @@ pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
         Level::Important,
         sample.drawn.iter().filter(is_in_doubt).map(list).collect(),
     );
+    add(Level::Important, sample.invalid.iter().map(redrawn).collect());
     add(Level::Important, sample.problems_of_any_seed(offsets_topic));
     add(Level::Important, sample.problems_of_any_seed(transaction_topic));
     add(Level::Important, sample.problems_of_any_seed(share_state_topic));
@@ -93,6 +104,11 @@ pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     add(Level::Background, draws(&sample.drawn).into_iter().collect());
     add(Level::Background, defaults(scenario, marks).into_iter().collect());
     notes
+}
+
+fn redrawn(invalid: &Problem) -> Problem {
+    let message = format!("some seeds draw an invalid value, and draw again: {}", invalid.message);
+    Problem::new(invalid.span.clone(), message).hint("`trial lint` shows where")
 }
 
 /// A list where one value belongs.

@@ -5,7 +5,7 @@ use core::cell::LazyCell;
 use core::fmt;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use toml::de::DeTable;
 
@@ -20,10 +20,10 @@ pub use super::expectation::{allow_hint, allowed_id, check_hint};
 pub use super::quirks::{quirk_hint, quirk_set};
 pub use super::reading::Parsed;
 
-/// How many seeds are tried when a file is read, so that what is wrong for some of them is found then.
+/// How many seeds `lint` tries, and loading at most.
 const TRIED: u64 = 40;
-/// So many of them must be possible.
-const POSSIBLE: usize = 5;
+/// Loading stops once this many of them were possible. A file with fewer is refused.
+pub(super) const POSSIBLE: u64 = 5;
 /// How often a seed draws until the values are possible together.
 const MOST_DRAWS: u64 = 1_000;
 
@@ -71,7 +71,7 @@ fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imp
         sources: sources.clone(),
         own: own.to_vec(),
         imposed,
-        tried: Tried::default(),
+        tried: Tried((0..TRIED).map(|_| OnceLock::new()).collect()),
         rewrites: BTreeMap::new(),
     };
     cases
@@ -94,11 +94,13 @@ pub struct Cases {
     pub(super) rewrites: BTreeMap<(super::Role, String), String>,
 }
 
-/// The cases that were read with the file, by seed. Notes and lints need most of them again.
+/// The cases of the first seeds, each read when it is first needed.
 ///
 /// They follow from the other fields of [`Cases`], and so take no part in comparisons.
-#[derive(Clone, Default)]
-struct Tried(Vec<Case>);
+#[derive(Clone)]
+struct Tried(Arc<[OnceLock<Box<Reading>>]>);
+
+type Reading = Result<Case, Vec<Problem>>;
 
 impl PartialEq for Tried {
     fn eq(&self, _: &Tried) -> bool {
@@ -115,25 +117,44 @@ impl fmt::Debug for Tried {
 }
 
 impl Cases {
-    /// The first possible case, which stands for all of them in lists; with everything that is wrong for any of the first
-    /// seeds, or that makes nearly all of them impossible.
-    fn parse(mut self) -> Result<Parsed, Vec<Problem>> {
-        let (document, mut tried) = (document(&self.sources)?, Vec::new());
+    /// The first possible case, which stands for all of them in lists.
+    fn parse(self) -> Result<Parsed, Vec<Problem>> {
+        let document = document(&self.sources)?;
+        let mut possible = Vec::new();
+        let mut conflicts = None;
         for seed in 0..TRIED {
-            let case = self.read(&document, seed)?;
-            if case.conflicts.is_empty() && case.draws.places.is_empty() {
+            let case = self.read(|| &document, seed)?;
+            if !case.conflicts.is_empty() {
+                conflicts.get_or_insert(case.conflicts);
+            } else if case.draws.places.is_empty() {
                 return Ok(case.parsed);
+            } else {
+                possible.push(case.parsed);
             }
-            tried.push(case);
+            if possible.len() as u64 == POSSIBLE {
+                let mut parsed = possible.swap_remove(0);
+                parsed.scenario.cases = Some(Arc::new(self.clone()));
+                return Ok(parsed);
+            }
         }
-        let (possible, impossible): (Vec<&Case>, _) = tried.iter().partition(|case| case.conflicts.is_empty());
-        if possible.len() < POSSIBLE {
-            return Err(impossible[0].conflicts.clone());
-        }
-        let mut parsed = possible[0].parsed.clone();
-        self.tried = Tried(tried);
-        parsed.scenario.cases = Some(Arc::new(self));
-        Ok(parsed)
+        Err(conflicts.expect("most seeds were impossible"))
+    }
+
+    /// Reads more seeds than loading does, for `lint`.
+    ///
+    /// # Errors
+    /// [`ScenarioError::Invalid`] if one of them draws an invalid value.
+    #[doc(hidden)]
+    pub fn validate(&self) -> Result<(), ScenarioError> {
+        self.invalid_draws(0..TRIED).map_or(Ok(()), |problems| {
+            let sources = self.sources.clone();
+            Err(ScenarioError::Invalid { sources, problems })
+        })
+    }
+
+    /// The problems of the first of `seeds` that draws an invalid value.
+    pub(super) fn invalid_draws(&self, seeds: impl Iterator<Item = u64>) -> Option<Vec<Problem>> {
+        self.readings(seeds).find_map(Result::err)
     }
 
     /// The choices that no trial will have, since they go with nothing else in the file.
@@ -141,7 +162,7 @@ impl Cases {
         const DRAWS: u64 = 200;
         /// A choice that was drawn less often may have had bad luck.
         const ENOUGH: usize = 20;
-        let cases: Vec<Case> = self.cases(0..DRAWS).collect();
+        let cases: Vec<Case> = self.readings(0..DRAWS).flatten().collect();
         let mut by_choice: BTreeMap<(usize, usize), Vec<&Case>> = BTreeMap::new();
         for case in &cases {
             for choice in &case.draws.chosen {
@@ -156,22 +177,23 @@ impl Cases {
         by_choice.into_iter().map(warning).collect()
     }
 
-    fn read(&self, document: &DeTable<'_>, seed: u64) -> Result<Case, Vec<Problem>> {
-        read_case(&self.name, &self.sources, document, &self.own, self.imposed, seed)
+    fn read<'a, 'text: 'a>(&self, document: impl FnOnce() -> &'a DeTable<'text>, seed: u64) -> Reading {
+        let read = || read_case(&self.name, &self.sources, document(), &self.own, self.imposed, seed);
+        match usize::try_from(seed).ok().and_then(|index| self.tried.0.get(index)) {
+            Some(tried) => Reading::clone(tried.get_or_init(|| Box::new(read()))),
+            None => read(),
+        }
     }
 
-    /// The cases of those of `seeds` that can be read, possible or not. The text is parsed at most once.
-    fn cases(&self, seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = Case> {
+    /// The cases of `seeds`, possible or not. The text is parsed at most once.
+    fn readings(&self, seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = Reading> {
         let document = LazyCell::new(|| document(&self.sources).expect("it was parsed when the file was read"));
-        seeds.filter_map(move |seed| {
-            let tried = usize::try_from(seed).ok().and_then(|index| self.tried.0.get(index));
-            tried.cloned().or_else(|| self.read(&document, seed).ok())
-        })
+        seeds.map(move |seed| self.read(|| &document, seed))
     }
 
     /// The scenarios of the first seeds, as the file has them.
-    pub(super) fn scenarios(&self) -> impl Iterator<Item = &Scenario> {
-        self.tried.0.iter().map(|case| &case.parsed.scenario)
+    pub(super) fn scenarios(&self) -> impl Iterator<Item = Scenario> {
+        self.readings(0..TRIED).flatten().map(|case| case.parsed.scenario)
     }
 
     fn rewritten(&self, seed: u64) -> Scenario {
@@ -187,7 +209,7 @@ impl Cases {
     pub(super) fn of(&self, seed: u64) -> Case {
         // What is not possible together, as more replicas than brokers, is drawn again.
         let seeds = (0..MOST_DRAWS).map(|turn| seed.wrapping_add(turn.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
-        let case = self.cases(seeds).find(|case| case.conflicts.is_empty());
+        let case = self.readings(seeds).flatten().find(|case| case.conflicts.is_empty());
         case.expect("some draws were possible when the file was read")
     }
 }

@@ -22,10 +22,8 @@ impl Scenario {
     pub fn program_texts(&self) -> Vec<(Role, String)> {
         let mut texts = Vec::new();
         let drawn = self.cases.iter().flat_map(|cases| cases.scenarios());
-        for scenario in drawn.chain([self]) {
-            scenario
-                .clone()
-                .visit_texts(&mut |role, text| texts.push((role, text.clone())));
+        for mut scenario in drawn.chain([self.clone()]) {
+            scenario.visit_texts(&mut |role, text| texts.push((role, text.clone())));
         }
         texts
     }

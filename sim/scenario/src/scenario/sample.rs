@@ -1,6 +1,7 @@
 //! Applies a static check to a scenario whose values may be drawn per seed.
 
 use super::Scenario;
+use super::parse::POSSIBLE;
 use super::reading::Parsed;
 use crate::toml_file::draws::DrawnKey;
 use crate::toml_file::error::Problem;
@@ -16,23 +17,39 @@ pub(super) struct Sample {
     cases: Vec<(u64, Parsed)>,
     /// The keys that any of them draws, in file order.
     pub drawn: Vec<DrawnKey>,
+    /// The invalid values that one of them drew before it drew again.
+    pub invalid: Vec<Problem>,
 }
 
 impl Sample {
     pub fn of(scenario: &Scenario, marks: &Marks) -> Sample {
+        Sample::with_swarm_seeds(scenario, marks, SEEDS)
+    }
+
+    /// The same for every run. A swarm is slow to read, so it gets only as many seeds as loading has read.
+    pub fn quick(scenario: &Scenario, marks: &Marks) -> Sample {
+        Sample::with_swarm_seeds(scenario, marks, POSSIBLE)
+    }
+
+    fn with_swarm_seeds(scenario: &Scenario, marks: &Marks, swarm_seeds: u64) -> Sample {
         let first = scenario.seeds.start;
         let Some(cases) = &scenario.cases else {
             let (scenario, marks) = (scenario.clone(), marks.clone());
             return Sample {
                 cases: vec![(first, Parsed { scenario, marks })],
                 drawn: Vec::new(),
+                invalid: Vec::new(),
             };
         };
         let mut sample = Sample {
             cases: Vec::new(),
             drawn: Vec::new(),
+            invalid: Vec::new(),
         };
-        for seed in first..first.saturating_add(SEEDS) {
+        let is_swarm = cases.of(first).draws.keys.len() > FEW_DRAWS;
+        let seeds = first..first.saturating_add(if is_swarm { swarm_seeds } else { SEEDS });
+        sample.invalid = cases.invalid_draws(seeds.clone()).unwrap_or_default();
+        for seed in seeds {
             let case = cases.of(seed);
             sample.cases.push((seed, case.parsed));
             sample.drawn.extend(case.draws.keys);

@@ -148,3 +148,21 @@ fn mistakes_in_draws() {
     .into();
     insta::assert_snapshot!(rendered.join("\n"));
 }
+
+#[test]
+fn an_invalid_choice_that_loading_does_not_draw_is_left_to_notes_and_lint() {
+    const CHOICES: usize = 6;
+    let loaded = (0..CHOICES).filter_map(|invalid| {
+        let mut choices = ["3"; CHOICES];
+        choices[invalid] = "'four'";
+        let text = format!("[[topics]]\nname = 'orders'\npartitions = [{}]", choices.join(", "));
+        parse("cases", "cases.toml", &text).ok()
+    });
+    let mut notes = Vec::new();
+    for parsed in loaded {
+        let cases = parsed.scenario.cases.as_ref().expect("the file has a draw");
+        assert!(cases.validate().unwrap_err().render(false).contains("'four'"));
+        notes.extend(crate::scenario::notes::quick_notes(&parsed.scenario, &parsed.marks));
+    }
+    assert!(notes.iter().any(|note| note.to_string().contains("an invalid value")));
+}
