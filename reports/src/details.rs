@@ -32,6 +32,9 @@ pub struct Details {
     /// The batches of each topic that stored compressed ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compression: BTreeMap<String, Batches>,
+    /// The rules that reported the violations of each check, by the check's id.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub violated_rules: BTreeMap<String, BTreeSet<String>>,
     /// The known weaknesses of Kafka that explain findings, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub weaknesses: BTreeMap<String, WeaknessCount>,
@@ -125,6 +128,9 @@ impl Details {
         }
         for (topic, batches) in other.compression {
             self.compression.entry(topic).or_default().merge(batches);
+        }
+        for (check, rules) in other.violated_rules {
+            self.violated_rules.entry(check).or_default().extend(rules);
         }
         for (name, count) in &other.weaknesses {
             self.count_weakness(name, &count.link, count.trials);

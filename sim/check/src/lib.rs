@@ -15,6 +15,7 @@ macro_rules! scene {
         $crate::model::Scene {
             at: $at,
             node: $node,
+            reporter: $crate::rules::SETTLING,
             nodes: &$checks.nodes,
             allowed: &$checks.allowed,
             findings: &mut $checks.findings,

@@ -74,7 +74,7 @@ macro_rules! hooks {
         macro_rules! forward_hooks {
             () => {
                 $(#[inline] pub fn $hook(&mut self, scene: &mut Scene<'_>, $($arg: $type),*) {
-                    each_rule!(self.$hook(scene, $($arg),*));
+                    each_rule!(scene, self.$hook(scene, $($arg),*));
                 })*
             };
         }

@@ -16,6 +16,12 @@ pub struct RuleInfo {
     pub evidence: Tier,
 }
 
+/// Reports what a trial still waits for when it ends. It cannot be switched off.
+pub(crate) const SETTLING: &RuleInfo = &RuleInfo {
+    name: "settling",
+    evidence: Tier::Requests,
+};
+
 /// `name | merged: Rule`, where `merged` is the name of a former rule that is now a part of this one.
 macro_rules! rules {
     ($($name:ident $(| $merged:ident)*: $rule:ty,)*) => {
@@ -50,10 +56,14 @@ macro_rules! rules {
 
         /// Calls a hook on every rule that is switched on.
         macro_rules! each_rule {
-            ($rules:ident.$hook:ident $args:tt) => {
-                $(if let Some(rule) = &mut $rules.$name {
-                    rule.$hook $args;
-                })*
+            ($scene:ident, $rules:ident.$hook:ident $args:tt) => {
+                $(
+                    // This store is unconditional, so that the compiler drops it for a rule without the hook.
+                    $scene.reporter = &RuleInfo { name: stringify!($name), evidence: <$rule>::EVIDENCE };
+                    if let Some(rule) = &mut $rules.$name {
+                        rule.$hook $args;
+                    }
+                )*
             };
         }
 

@@ -5,6 +5,7 @@ use core::iter::{once, once_with};
 
 pub(crate) use sim_history::verdict::{Ruling as Worded, *};
 
+use crate::RuleInfo;
 use crate::history::At;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -81,18 +82,21 @@ impl Ruling {
         &self,
         findings: &mut Findings,
         allowed: &[Weakness],
-        check: Check,
+        (rule, check): (&RuleInfo, Check),
         at: At,
         count: Count,
         describe: impl FnOnce(&Worded) -> Description<'a>,
     ) {
         // Damage has one cause for all checks, but its clause excuses only those that it lists.
         if matches!(self, Ruling::Allowed(clause, _) if !clause.excuses().contains(&check)) {
-            return Ruling::Violation.report(findings, allowed, check, at, count, describe);
+            return Ruling::Violation.report(findings, allowed, (rule, check), at, count, describe);
         }
         let worded = self.worded(check, allowed);
         if let Ruling::Weakness(weakness) = self {
             findings.attribute(check, &worded, *weakness);
+        }
+        if count != Count::Plus(0) && count != Count::Distinct(Vec::new()) {
+            findings.record_rule(check, &worded, rule.name);
         }
         findings.report(check, worded, at, count, |check, worded| {
             let description = describe(&worded);

@@ -83,6 +83,7 @@ fn ask_congested<T>(
         nodes.disturbances.congested(congested, at(10).time, at(20).time);
     }
     question(&Scene {
+        reporter: crate::rules::SETTLING,
         allowed: &[],
         at: at(second),
         node: BROKER,
@@ -141,6 +142,7 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
     ] {
         let is_overdue = |second: &u64| {
             let scene = Scene {
+                reporter: crate::rules::SETTLING,
                 allowed: &[],
                 at: at(*second),
                 node: BROKER,

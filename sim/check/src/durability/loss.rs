@@ -67,7 +67,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
     ruling.report(
         scene.findings,
         scene.allowed,
-        Check::LostWrite,
+        (scene.reporter, Check::LostWrite),
         at,
         Count::ONE,
         |ruling| {

@@ -107,19 +107,26 @@ impl Site<'_> {
         evidence: impl FnOnce() -> E,
     ) {
         let nodes = scene.nodes;
-        ruling.report(scene.findings, scene.allowed, check, at, count, |ruling| {
-            let mut evidence = evidence().into().and(self.history(nodes));
-            let at = evidence.latest().map_or(at, |latest| latest.max(at));
-            Description {
-                witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
-                evidence: with_reason(
-                    format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
-                    ruling,
-                ),
-                shape,
-                at,
-            }
-        });
+        ruling.report(
+            scene.findings,
+            scene.allowed,
+            (scene.reporter, check),
+            at,
+            count,
+            |ruling| {
+                let mut evidence = evidence().into().and(self.history(nodes));
+                let at = evidence.latest().map_or(at, |latest| latest.max(at));
+                Description {
+                    witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
+                    evidence: with_reason(
+                        format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
+                        ruling,
+                    ),
+                    shape,
+                    at,
+                }
+            },
+        );
     }
 }
 

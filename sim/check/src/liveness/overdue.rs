@@ -14,6 +14,7 @@ use crate::history::SimTime;
 use crate::model::Partition;
 use crate::model::reads::Stream;
 use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
+use crate::rules::SETTLING;
 use crate::verdict::{Check, Count, Description, Findings, Ruling, Weakness};
 
 /// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
@@ -183,6 +184,7 @@ impl<'a> Settling<'a> {
         }
         for fate in fates.into_values().flatten() {
             if let Fate::Found(finding) = fate {
+                findings.record_rule(finding.check, &finding.ruling, SETTLING.name);
                 findings.add(*finding);
             }
         }
@@ -191,7 +193,7 @@ impl<'a> Settling<'a> {
 
     fn report(self, wait: &Wait, ruling: &Ruling, findings: &mut Findings) {
         let allowed = &self.model.contract.allowed_weaknesses;
-        ruling.report(findings, allowed, wait.check, self.now, Count::ONE, |_| {
+        ruling.report(findings, allowed, (SETTLING, wait.check), self.now, Count::ONE, |_| {
             self.describe(wait)
         });
     }

@@ -6,6 +6,7 @@ use broker_core::types::NodeId;
 
 use super::witness::Draft;
 use super::{Evidence, Named, Nodes, Noted, Notes};
+use crate::RuleInfo;
 use crate::history::{At, SimTime};
 use crate::verdict::{Check, Count, Description, Findings, Ruling, Weakness};
 
@@ -18,6 +19,8 @@ pub(crate) struct Scene<'a> {
     pub at: At,
     /// The node that the event is about.
     pub node: NodeId,
+    /// The rule that is being called.
+    pub reporter: &'static RuleInfo,
     /// What faults did to every node.
     pub nodes: &'a Nodes,
     /// The weaknesses of Kafka that the scenario allows.
@@ -101,6 +104,7 @@ impl<'a> Scene<'a> {
         Scene {
             at,
             node: self.node,
+            reporter: self.reporter,
             nodes: self.nodes,
             allowed: self.allowed,
             findings: self.findings,
@@ -135,7 +139,7 @@ impl<'a> Scene<'a> {
         evidence: Box<dyn FnOnce() -> Evidence + '_>,
     ) {
         let (at, nodes) = (self.at, self.nodes);
-        ruling.report(self.findings, self.allowed, check, at, count, |_| {
+        ruling.report(self.findings, self.allowed, (self.reporter, check), at, count, |_| {
             let mut evidence = evidence();
             self.drafts.extend(evidence.take_draft(check, at));
             Description {

@@ -297,6 +297,10 @@ fn conclude(
     for weakness in judged.findings.weaknesses() {
         details.count_weakness(weakness.name(), weakness.link(), 1);
     }
+    for (check, rule) in judged.findings.violated_rules() {
+        let rules = details.violated_rules.entry(check.id().to_owned()).or_default();
+        rules.insert(rule.to_owned());
+    }
     let mut outcome = Outcome {
         seed,
         judgement: Judgement::of(scenario, &judged.findings, &verdict, &measures),

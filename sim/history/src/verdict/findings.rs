@@ -41,6 +41,8 @@ struct Tally {
     latest: At,
     /// The weaknesses of Kafka that explain some of them.
     weaknesses: BTreeSet<Weakness>,
+    /// The rules that reported them.
+    rules: BTreeSet<&'static str>,
 }
 
 impl Count {
@@ -132,6 +134,19 @@ impl Findings {
     pub fn attribute(&mut self, check: Check, ruling: &Ruling, weakness: Weakness) {
         let tally = self.tallies.entry((check, Kind::of(ruling))).or_default();
         tally.weaknesses.insert(weakness);
+    }
+
+    /// Notes that `rule` reported a finding of `check` with this ruling.
+    #[doc(hidden)]
+    pub fn record_rule(&mut self, check: Check, ruling: &Ruling, rule: &'static str) {
+        let tally = self.tallies.entry((check, Kind::of(ruling))).or_default();
+        tally.rules.insert(rule);
+    }
+
+    /// Each violated check, once for each rule that reported it.
+    pub fn violated_rules(&self) -> impl Iterator<Item = (Check, &'static str)> {
+        let violated = self.tallies.iter().filter(|((_, kind), _)| *kind == Kind::Violation);
+        violated.flat_map(|((check, _), tally)| tally.rules.iter().map(|rule| (*check, *rule)))
     }
 
     /// The weaknesses of Kafka that explain some of the findings, allowed or not.
