@@ -220,14 +220,18 @@ impl Checks {
         self.model.assess_losses(u64::MAX);
         self.rules
             .route_share_commits(&mut scene!(self, self.now, NodeId::default()), &mut self.model);
-        let mut findings = core::mem::take(&mut self.findings);
         // The cluster may have settled although real programs have not caught up.
         let has_cluster_settled = end.settled
             || self.model.contract.is_from_wire
                 && self.settling().waits().is_empty()
                 && !self.model.has_stuck_producer(&self.nodes);
-        let is_explained = (end.settled || !has_cluster_settled) && self.settling().judge(&end, &mut findings);
-        self.findings = findings;
+        let settling = Settling {
+            model: &self.model,
+            nodes: &self.nodes,
+            now: self.now,
+        };
+        let scene = &mut scene!(self, self.now, NodeId::default());
+        let is_explained = (end.settled || !has_cluster_settled) && settling.judge(&end, scene);
         self.settle_groups(self.now);
         let is_drained =
             has_cluster_settled || is_explained && !self.model.partitions.iter().any(model::Partition::is_stranded);

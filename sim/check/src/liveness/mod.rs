@@ -1,5 +1,6 @@
 //! Liveness: what must happen while the trial runs ([`stalls`]), and by the end of its settle period ([`settling`]).
 
+mod describe;
 pub(crate) mod flow;
 pub(crate) mod outages;
 pub(crate) mod overdue;

@@ -1,0 +1,174 @@
+//! Says which event an unfinished wait needs, and what stands in its way.
+
+use broker_core::types::NodeId;
+
+use super::outages::{Unavailable, corrupt_leader, replicas};
+use super::settling::Settling;
+use super::wait::{On, Wait, last_error};
+use crate::deadline::slack;
+use crate::model::Partition;
+use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
+use crate::verdict::{Check, Description};
+
+impl<'a> Settling<'a> {
+    pub(super) fn describe(self, wait: &Wait) -> Description<'static> {
+        let shape = match wait.check {
+            Check::L1 => "no single controller after the heal",
+            Check::L2 => "a partition did not recover after the heal",
+            Check::L5 => "a send did not succeed after the heal",
+            Check::L6 => "a transaction did not end after the heal",
+            Check::L7 => "a group did not become stable after the heal",
+            Check::L9 => "a retry topic was not drained after the heal",
+            _ => "a replica or a consumer did not catch up after the heal",
+        };
+        let waiting = format!("the trial ended waiting for {}", self.awaited(wait));
+        let obstacle = self
+            .obstacle(wait)
+            .map(|obstacle| format!("; {obstacle}"))
+            .unwrap_or_default();
+        let evidence = format!("{}: {waiting}{obstacle}", wait.text);
+        let mut witness = self.causes(wait);
+        witness.drain(..witness.len().saturating_sub(SHOWN - 1));
+        witness.extend(shown(vec![Line {
+            at: self.now,
+            text: waiting,
+        }]));
+        Description {
+            shape,
+            evidence,
+            at: self.now,
+            witness,
+        }
+    }
+
+    /// The event that would end a wait.
+    fn awaited(self, wait: &Wait) -> String {
+        let Settling { model, nodes, .. } = self;
+        let label = |index: &usize| &model.partitions[*index].label;
+        match &wait.on {
+            On::Quorum => "all voters to agree on one leader".to_owned(),
+            On::Node(node) => format!("{} to start", nodes.named(*node)),
+            On::Partition(index) if wait.check == Check::L2 => {
+                format!("a leader of {} to commit its whole log", label(index))
+            }
+            On::Partition(index) => format!("every replica of {} to catch up and be in the ISR", label(index)),
+            On::Transaction(_) => "its coordinator to complete the transaction".to_owned(),
+            On::Reader(index) => format!("a poll that returns the last record of {}", label(index)),
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                format!(
+                    "an acknowledgement to {} from {}",
+                    model.sends.sender(send, nodes),
+                    model.sends.topic(send)
+                )
+            }
+            On::Group(id, _) if model.shares.groups.contains_key(id) => {
+                format!("share group {id} to finish its records")
+            }
+            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
+                format!(
+                    "group {id} to process and commit the last record of {}",
+                    model.label(*partition)
+                )
+            }
+            On::Group(id, _) => {
+                format!("a rebalance of group {id} that admits every member and gives each partition one owner")
+            }
+        }
+    }
+
+    /// The partitions and the clients that a wait depends on.
+    pub(super) fn involved(self, wait: &Wait) -> (Vec<&'a Partition>, Vec<NodeId>) {
+        let Settling { model, nodes, .. } = self;
+        match &wait.on {
+            On::Quorum | On::Node(_) | On::Transaction(_) => (Vec::new(), Vec::new()),
+            On::Partition(index) => (vec![&model.partitions[*index]], Vec::new()),
+            On::Reader(index) => {
+                let streams = model.reads.streams().iter().filter(|stream| stream.partition == *index);
+                (
+                    vec![&model.partitions[*index]],
+                    streams.map(|stream| stream.node).collect(),
+                )
+            }
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                (
+                    model.partitions_of(&model.sends.topic(send).0).collect(),
+                    vec![model.sends.nodes[send.program as usize]],
+                )
+            }
+            On::Group(id, partition) => {
+                let log = model.groups.named(&id.0).and_then(|group| group.log(model));
+                let partitions = log.into_iter().chain(partition.and_then(|id| model.find(id)));
+                (
+                    partitions.collect(),
+                    model.wire.clients.members(nodes, id).map(|(node, _)| node).collect(),
+                )
+            }
+        }
+    }
+
+    /// What keeps that event from happening, if it is known: a partition out of service, or else a client's last error.
+    fn obstacle(self, wait: &Wait) -> Option<String> {
+        let Settling { model, nodes, .. } = self;
+        let (partitions, clients) = self.involved(wait);
+        if let On::Group(id, Some(partition)) = &wait.on
+            && let Some(group) = model.groups.named(&id.0)
+            && group.members.has_static_returned
+            && group.owners.owner(nodes, *partition).is_none()
+        {
+            return Some("a static member that returns gets its old assignment, and causes no rebalance".to_owned());
+        }
+        let outage = partitions.into_iter().find_map(|partition| {
+            if let Some(corrupt) = corrupt_leader(partition, nodes) {
+                return Some(corrupt);
+            }
+            let reason = Unavailable::of(partition, nodes)?.describe(partition);
+            Some(format!("{reason} ({})", replicas(model, nodes, partition)))
+        });
+        let errors = clients
+            .into_iter()
+            .filter_map(|client| last_error(model, nodes, client));
+        let recent = errors.filter(|error| self.now.time.since(error.at.time) < slack::BACK_OFF);
+        outage.or_else(|| Some(recent.max()?.text))
+    }
+
+    /// The events that led to a wait.
+    fn causes(self, wait: &Wait) -> Vec<String> {
+        let Settling { model, nodes, now } = self;
+        let of = |notes: &Notes| notes.witness(wait.check, now, &mut Evidence::default(), nodes);
+        match &wait.on {
+            On::Quorum => of(&model.quorum.notes),
+            On::Node(node) => {
+                let text = format!("the process of {} ended", nodes.named(*node));
+                shown(vec![Line {
+                    at: nodes.down_since(*node).unwrap_or(now),
+                    text,
+                }])
+            }
+            On::Transaction(id) => shown(model.transactions.ids[id].lines(nodes, now).collect()),
+            On::Partition(index) | On::Reader(index) => of(&model.partitions[*index].notes),
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                let (sender, record, topic) = (
+                    model.sends.sender(send, nodes),
+                    model.sends.record(send),
+                    model.sends.topic(send),
+                );
+                let sent = Line {
+                    at: send.invoked,
+                    text: format!("{sender} sent {record} to {topic}"),
+                };
+                let elections = model.partitions_of(&topic.0).filter_map(|partition| {
+                    let elected = partition.notes.newest_first().find(|note| note.what.is_election())?;
+                    Some(partition.notes.line(elected, nodes))
+                });
+                shown([sent].into_iter().chain(elections).take(SHOWN - 1).collect())
+            }
+            On::Group(group, Some(partition)) if model.shares.groups.contains_key(group) => {
+                shown(super::share::steps(model, nodes, group, *partition, now).unwrap_or_default())
+            }
+            On::Group(group, partition) => model.groups.why(model, nodes, (wait.check, now), (group, *partition)),
+        }
+    }
+}
