@@ -30,7 +30,10 @@ impl Checks {
             }
             Event::FetchServed(fact) => self.rules.fetch_served(scene, &self.model, fact),
             Event::BatchSent(fact) => self.rules.batch_sent(scene, &self.model, fact),
-            Event::BatchCompleted(fact) => self.rules.batch_completed(scene, &self.model, fact),
+            Event::BatchCompleted(fact) => {
+                self.rules.batch_completed(scene, &self.model, fact);
+                self.model.note_failed_batch(scene, fact);
+            }
             _ => self.route_other_fact(at, node, event),
         }
     }

@@ -24,6 +24,9 @@ impl Checks {
             Traffic::Asked(id, request) => {
                 model.wire.connections[link].asked(now, id, request);
                 model.wire.clients.asked(scene, request);
+                if let Request::Produce(body) = request {
+                    model.note_numbering(scene, body);
+                }
                 if !traffic.is_routine() {
                     control_request_sent(scene, model, rules, link, request);
                 }
@@ -53,7 +56,7 @@ impl Checks {
                     return;
                 };
                 model.wire.clients.returned(scene, link.server, response);
-                model.apply_response(scene, response);
+                model.apply_response(scene, link.server, response);
                 rules.response_received(scene, model, &exchange, response);
                 if let Some(request) = exchange.request() {
                     control_response_received(scene, model, rules, &exchange, request, response);

@@ -1,14 +1,13 @@
 //! Routes each event to the part of the model that it changes. Nothing here reports a finding.
 
 use broker_core::config::millis;
-use broker_core::protocol::{ErrorCode, Response};
+use broker_core::protocol::Response;
 use broker_core::trace::{BrokerChanged, Event, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 
 use super::change::{Change, Update};
-use super::{Harm, Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
+use super::{Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
 use crate::history::{At, Entry, Environment, What};
-use crate::verdict::Clause;
 
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
@@ -140,20 +139,10 @@ impl Model {
 
     /// Applies a response that the scene's node received.
     #[inline]
-    pub fn apply_response(&mut self, scene: &Scene<'_>, response: &Response) {
+    pub fn apply_response(&mut self, scene: &Scene<'_>, server: NodeId, response: &Response) {
         let (node, now) = (scene.node, scene.at.time);
         match response {
-            Response::Produce(body) => {
-                for refused in body
-                    .partitions
-                    .iter()
-                    .filter(|result| result.error == ErrorCode::OutOfOrderSequenceNumber)
-                {
-                    let extent = Harm::RefusedSequence.during(now, now).node(node);
-                    self.partition(refused.partition)
-                        .record_damage(Clause::SequenceRefused, extent);
-                }
-            }
+            Response::Produce(body) => self.note_refused_sequences(scene, server, body),
             Response::Metadata(body) if !self.deleted.is_empty() => {
                 for id in body
                     .topics

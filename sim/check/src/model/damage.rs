@@ -45,7 +45,7 @@ pub(crate) enum Harm {
     Recreated,
     /// A member owns the partition only because it had that of a deleted topic: that node, until it gives it up.
     KeptByName,
-    /// A node was told that its sequence numbers are out of order, at that time.
+    /// A node was told that its sequence numbers are out of order, for a cause that Kafka has too, at that time.
     RefusedSequence,
     /// A batch was too large, and its producer may have split it, at that time.
     SplitBatch,

@@ -41,6 +41,7 @@ mod scene;
 pub(crate) mod send_counts;
 pub(crate) mod sends;
 pub(crate) mod sent_keys;
+mod sequences;
 pub(crate) mod share;
 pub(crate) mod sizes;
 mod transaction_index;
@@ -112,6 +113,8 @@ pub(crate) struct Model {
     learned: SortedMap<(NodeId, TopicId), SimTime>,
     /// The indexes of the partitions that have lost batches whose damage is not recorded yet, and when.
     unassessed: Vec<(At, usize)>,
+    /// By producer and partition.
+    numberings: SortedMap<(NodeId, TopicPartition), sequences::Numbering>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
     /// The brokers that an administrator has taken out of those.
@@ -173,6 +176,7 @@ impl Model {
             deleted: Vec::new(),
             learned: SortedMap::new(),
             unassessed: Vec::new(),
+            numberings: SortedMap::new(),
             ids: SortedMap::new(),
             ever_led: SortedMap::new(),
             brokers: SortedMap::new(),

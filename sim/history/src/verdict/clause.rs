@@ -87,7 +87,7 @@ clauses! {
         also those that may be in the log";
     SequenceRefused = "sequence-refused", [L5]:
         "OUT_OF_ORDER_SEQUENCE_NUMBER: the producer retries until delivery.timeout.ms if a later batch has overtaken its first \
-        one (KAFKA-19880), or an earlier one has ended without a new epoch";
+        one (KAFKA-19880), an earlier one has ended without a new epoch, or the log has lost its batches";
     InFlightWithoutIdempotence = "in-flight-without-idempotence", [NonmonotonicSend]:
         "enable.idempotence=false: with several requests in flight, a later batch can overtake a retried one";
     LateRequest = "late-request", [NonmonotonicSend]:

@@ -141,6 +141,7 @@ pub(super) fn losses() -> Vec<Pair> {
 }
 
 pub(super) fn producers() -> Vec<Pair> {
+    const REFUSED: &str = "wait 100; read 0; reply 0 OutOfOrderSequenceNumber; gives up 2";
     vec![
         script(LOOSE, "send a; tries 0 1; commit a; tries 0 2; commit a")
             .allows(Clause::RetryWithoutIdempotence, Check::Duplicate)
@@ -167,12 +168,12 @@ pub(super) fn producers() -> Vec<Pair> {
         .allows(Clause::RenumberedBatch, Check::Duplicate)
         .unless("gives up 1", "")
         .unless("send a", "gives up 1; send a"),
-        script(
-            PLAIN,
-            "wait 100; request 101 produce 0; read 0; reply 0 OutOfOrderSequenceNumber; gives up 2",
-        )
-        .allows(Clause::SequenceRefused, Check::L5)
-        .unless("produce 0", "produce 1"),
+        script(PLAIN, &format!("request 101 produce 0; gives up 1; {REFUSED}"))
+            .allows(Clause::SequenceRefused, Check::L5)
+            .unless("produce 0", "produce 1"),
+        script(PLAIN, &format!("request 101 produce 0; gives up 1; {REFUSED}"))
+            .allows(Clause::SequenceRefused, Check::L5)
+            .unless("gives up 1", ""),
         script(LOOSE, "send a b; commit b; commit a; ok b@0 a@1")
             .allows(Clause::InFlightWithoutIdempotence, Check::NonmonotonicSend)
             .unless_under(Kind::Script(ONE_IN_FLIGHT)),
