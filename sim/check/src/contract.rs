@@ -20,6 +20,8 @@ pub struct Contract {
     pub(crate) racks: SortedMap<NodeId, String>,
     /// The settings of the nodes' authorizer, if they have one.
     pub(crate) authorizer: Option<Authorization>,
+    /// Whether real clients log in, rather than have the names of their programs as users.
+    pub(crate) has_logins: bool,
     /// How many voters the metadata quorum has.
     pub voters: usize,
     /// An upper bound for a few consecutive round trips and disk syncs.
@@ -105,6 +107,7 @@ impl Contract {
                 .filter_map(|id| Some((NodeId(id), cluster.rack_of(id)?.to_owned())))
                 .collect(),
             authorizer: scenario.authorizer.clone(),
+            has_logins: scenario.security.is_some(),
             voters: match cluster.dedicated_controllers {
                 0 => cluster.combined_controllers.min(cluster.brokers),
                 dedicated => dedicated,
@@ -177,7 +180,7 @@ impl Contract {
         self
     }
 
-    /// The user of a simulated client.
+    /// The user of a client that does not log in.
     pub(crate) fn user_of(&self, node: NodeId) -> &str {
         let name = self.authorizer.as_ref().and_then(|_| self.names.get(&node));
         name.map_or(ANONYMOUS, |name| Authorization::user_of(name))

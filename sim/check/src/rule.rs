@@ -15,7 +15,7 @@ pub(crate) use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch,
 pub(crate) use crate::Finish;
 pub(crate) use crate::contract::Contract;
 pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
-pub(crate) use crate::history::{Entry, Neglect, ShareEvent};
+pub(crate) use crate::history::{Entry, Link, Neglect, ShareEvent, Traffic};
 pub(crate) use crate::model::groups::Group;
 pub(crate) use crate::model::groups::coordinators::Term;
 pub(crate) use crate::model::groups::sessions::GroupExchange;
@@ -187,6 +187,9 @@ hooks! {
     fn hanging_up(model: &Model, connection: &Connection);
     /// The client closed a connection, or learned that it is broken.
     fn disconnected(model: &Model, connection: &Connection, by_client: bool);
+
+    /// Under an authorizer: all traffic of simulated and of real clients.
+    fn authorized_traffic(model: &Model, link: Link, traffic: Traffic<'_>);
 
     // Only in a trial that is judged from the wire, and not yet reflected by the model. The scene's node is the client.
     fn client_asked(model: &Model, request: &Request);

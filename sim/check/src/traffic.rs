@@ -19,6 +19,9 @@ impl Checks {
     pub(crate) fn route_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let scene = &mut scene!(self, at, link.client);
         let (model, rules, now) = (&mut self.model, &mut self.rules, at.time);
+        if model.contract.authorizer.is_some() {
+            rules.authorized_traffic(scene, model, link, traffic);
+        }
         match traffic {
             Traffic::Opened => opened(scene, model, rules, link),
             Traffic::Asked(id, request) => {

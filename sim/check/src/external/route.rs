@@ -16,6 +16,9 @@ impl Checks {
     pub fn client_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let scene = &mut scene!(self, at, link.client);
         let (model, rules) = (&mut self.model, &mut self.rules);
+        if model.contract.authorizer.is_some() {
+            rules.authorized_traffic(scene, model, link, traffic);
+        }
         match traffic {
             Traffic::Opened => {}
             Traffic::Asked(id, request) => {

@@ -3,7 +3,7 @@
 use broker_core::trace::Event;
 use broker_core::types::acl::{Acl, Operation, PatternType, Permission};
 
-use super::altered::Altered;
+use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 use crate::verdict::Check;
 
@@ -67,4 +67,50 @@ fn all_sends_may_fail_while_their_permission_is_revoked() {
         &scenario,
         &[of_another_user, of_another_topic, for_reading].map(|altered| (altered, "no send of a producer succeeds")),
     );
+}
+
+#[test]
+fn what_is_served_follows_from_the_acls_even_without_a_decision() {
+    let scenario = r#"duration = "6s"
+cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5, config = { "transactional.id" = "shop" } }]
+workers = [{ name = "billing", topics = ["orders"] }]
+authorizer.super_users = ["root"]
+authorizer.acls = [
+    { user = "shop", allow = ["Write"], topic = "orders" },
+    { user = "shop", allow = ["Write"], transactional_id = "*" },
+    { user = "billing", allow = ["Read"], topic = "orders" },
+    { user = "billing", allow = ["Read"], group = "billing" },
+]"#;
+    /// Takes an ACL away, and makes each reported decision one that is right regardless.
+    fn omit(event: &mut Event, operation: Operation, name: &str) {
+        match event {
+            Event::AclChanged(fact) if fact.acl.operation == operation && fact.acl.name == name => {
+                fact.acl.operation = Operation::Describe;
+            }
+            Event::AccessDecided(decision) => (decision.user, decision.is_allowed) = ("root".into(), true),
+            _ => {}
+        }
+    }
+    assert!(findings(scenario, Altered::Facts(|event| omit(event, Operation::Write, "other"))).is_clean());
+    for (altered, api) in [
+        (
+            Altered::Facts(|event| omit(event, Operation::Write, "orders")),
+            "Produce",
+        ),
+        (Altered::Facts(|event| omit(event, Operation::Read, "orders")), "Fetch"),
+        (
+            Altered::Facts(|event| omit(event, Operation::Read, "billing")),
+            "OffsetCommit",
+        ),
+        (Altered::Facts(|event| omit(event, Operation::Write, "*")), "EndTxn"),
+    ] {
+        let found = findings(scenario, altered);
+        let served = format!("served {api} to");
+        assert!(
+            found.kept().iter().any(|finding| finding.evidence.contains(&served)),
+            "{api}: {found:#?}"
+        );
+    }
 }
