@@ -26,3 +26,16 @@ pub fn draw(sites: &[Site], seed: u64, count: usize, operations: bool) -> Vec<Si
     }
     drawn
 }
+
+/// Appends the sites with these ids to `mutants`, and prints those that cannot be planted.
+pub fn add<'a>(sites: &[Site], ids: impl Iterator<Item = &'a str>, mutants: &mut Vec<Site>) {
+    for id in ids {
+        match sites.iter().find(|site| site.id == id) {
+            None => println!("skipping {id}: its code has changed"),
+            Some(site) if mutants.iter().any(|other| other.overlaps(site)) => {
+                println!("skipping {id}: it overlaps another mutant");
+            }
+            Some(site) => mutants.push(site.clone()),
+        }
+    }
+}

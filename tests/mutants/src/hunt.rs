@@ -45,6 +45,8 @@ struct Trial {
     as_expected: bool,
     signature: Option<String>,
     digest: String,
+    #[serde(default)]
+    violated_rules: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// What became of a mutant.
@@ -138,6 +140,32 @@ impl Hunter {
         }
     }
 
+    /// The rules that report a mutant in a whole hunt, apart from trials that fail without it.
+    pub fn finders(&self, switch: usize, baseline: &Baseline) -> BTreeSet<String> {
+        if !baseline.reached.contains(&switch) {
+            return BTreeSet::new();
+        }
+        self.start_hunt(Some(switch)).finders(|trial| {
+            let original = baseline.trials.get(&(trial.scenario.clone(), trial.seed));
+            original.is_some_and(|original| original.as_expected)
+        })
+    }
+
+    /// The rules that report a quirk in the first seeds of its scenario.
+    pub fn quirk_finders(&self, quirk: &str) -> BTreeSet<String> {
+        let scenario = format!("shipped:history/{quirk}");
+        let arguments = [
+            &scenario,
+            "--quirk",
+            quirk,
+            "--seeds",
+            "0..4",
+            "--no-fail-fast",
+            "--no-keep",
+        ];
+        self.start("run", &arguments, None).finders(|_| true)
+    }
+
     /// Whether a trial passes without a mutant.
     fn passes(&self, trial: &Trial) -> bool {
         let (scenario, seeds) = (
@@ -157,7 +185,7 @@ impl Hunter {
 
     fn start_hunt(&self, switch: Option<usize>) -> Running {
         let time = format!("{}s", self.seconds);
-        let mut arguments = vec!["shipped:swarm", "--for", &time, "--no-shrink"];
+        let mut arguments = vec!["shipped:swarm", "--for", &time, "--no-shrink", "--no-plots"];
         arguments.extend(self.arguments.iter().map(String::as_str));
         self.start("hunt", &arguments, switch)
     }
@@ -193,6 +221,21 @@ impl Hunter {
             .spawn(move || parsed.try_for_each(|trial| sender.send(trial).ok()))
             .expect("the system has threads");
         Running { child, trials }
+    }
+}
+
+impl Running {
+    /// The rules that the selected trials violate, each as `rule/check`.
+    fn finders(&self, is_selected: impl Fn(&Trial) -> bool) -> BTreeSet<String> {
+        /// More failures rarely add a rule, and a failing trial can be slow.
+        const FAILURES: usize = 12;
+        let first = self.trials.recv_timeout(START).into_iter();
+        let trials = first.chain(std::iter::from_fn(|| self.trials.recv_timeout(STUCK).ok()));
+        let failed = trials.filter(|trial| !trial.as_expected && is_selected(trial));
+        let violated = failed.take(FAILURES).flat_map(|trial| trial.violated_rules);
+        violated
+            .flat_map(|(check, rules)| rules.into_iter().map(move |rule| format!("{rule}/{check}")))
+            .collect()
     }
 }
 

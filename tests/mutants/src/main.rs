@@ -5,6 +5,7 @@
 
 mod copy;
 mod draw;
+mod finders;
 mod hunt;
 mod score;
 mod sites;
@@ -48,6 +49,12 @@ struct Arguments {
     /// Also plant the harmful mutants of survivors.txt. With a count of 0, plant only those
     #[arg(long)]
     survivors: bool,
+    /// Also plant the mutants of finders.txt
+    #[arg(long)]
+    caught: bool,
+    /// Print the rules that report each quirk and each mutant, as finders.txt has them
+    #[arg(long)]
+    finders: bool,
     /// Run the core's unit tests on each mutant that survives its hunt
     #[arg(long)]
     unit_tests: bool,
@@ -86,7 +93,10 @@ fn main() {
     let (program, mutants) = loop {
         let mut mutants = draw::draw(&sites, arguments.seed, arguments.count.into(), arguments.operations);
         if arguments.survivors {
-            survivors::add_harmful(&sites, &mut mutants);
+            draw::add(&sites, survivors::harmful(), &mut mutants);
+        }
+        if arguments.caught {
+            draw::add(&sites, finders::listed("mutant"), &mut mutants);
         }
         match copy::build(&root, &folder, arguments.dev, &mutants) {
             Ok(program) => break (program, mutants),
@@ -107,25 +117,28 @@ fn main() {
         arguments: arguments.hunt_arguments,
     };
     let baseline = hunter.baseline();
+    let is_selected = |site: &sites::Site| arguments.only.is_empty() || arguments.only.contains(&site.id);
+    let selected = mutants.iter().enumerate().filter(|(_, site)| is_selected(site));
+    if arguments.finders {
+        return finders::print(&hunter, &baseline, selected);
+    }
     let mut results = Vec::new();
-    for (switch, site) in mutants.iter().enumerate() {
-        if arguments.only.is_empty() || arguments.only.contains(&site.id) {
-            let end = hunter.hunt(switch, &baseline);
-            println!(
-                "{switch:>3} {} {}:{}: {}\n    {end}",
-                site.id,
-                site.file.display(),
-                site.line,
-                site.change
-            );
-            if arguments.unit_tests && !matches!(end, End::Found { .. }) {
-                match copy::failing_tests(&root, &hunter.folder, Some(switch)).first() {
-                    Some(test) => println!("    fails the unit test {test}"),
-                    None => println!("    PASSES the unit tests"),
-                }
+    for (switch, site) in selected {
+        let end = hunter.hunt(switch, &baseline);
+        println!(
+            "{switch:>3} {} {}:{}: {}\n    {end}",
+            site.id,
+            site.file.display(),
+            site.line,
+            site.change
+        );
+        if arguments.unit_tests && !matches!(end, End::Found { .. }) {
+            match copy::failing_tests(&root, &hunter.folder, Some(switch)).first() {
+                Some(test) => println!("    fails the unit test {test}"),
+                None => println!("    PASSES the unit tests"),
             }
-            results.push((site, end));
         }
+        results.push((site, end));
     }
     println!("\n{}", score::table(&results));
 }

@@ -19,15 +19,9 @@ pub fn is_harmless(site: &Site) -> bool {
     labels().any(|(id, label)| id == site.id && is_harmless_label(label))
 }
 
-/// Appends the harmful survivors to `mutants`, and prints those that cannot be planted.
-pub fn add_harmful(sites: &[Site], mutants: &mut Vec<Site>) {
-    for (id, _) in labels().filter(|(_, label)| !is_harmless_label(label)) {
-        match sites.iter().find(|site| site.id == id) {
-            None => println!("skipping survivor {id}: its code has changed"),
-            Some(site) if mutants.iter().any(|other| other.overlaps(site)) => {
-                println!("skipping survivor {id}: it overlaps another mutant");
-            }
-            Some(site) => mutants.push(site.clone()),
-        }
-    }
+/// The ids of the survivors that do harm.
+pub fn harmful() -> impl Iterator<Item = &'static str> {
+    labels()
+        .filter(|(_, label)| !is_harmless_label(label))
+        .map(|(id, _)| id)
 }
