@@ -183,10 +183,8 @@ hooks! {
     fn request_read(model: &Model, exchange: &Exchange);
     fn response_sent(model: &Model, exchange: &Exchange, response: &Response);
     fn response_received(model: &Model, exchange: &Exchange, response: &Response);
-    /// The server closes a connection, which the model does not reflect yet.
-    fn hanging_up(model: &Model, connection: &Connection);
     /// The client closed a connection, or learned that it is broken.
-    fn disconnected(model: &Model, connection: &Connection, by_client: bool);
+    fn disconnected(model: &Model, connection: &Connection);
 
     /// Under an authorizer: all traffic of simulated and of real clients.
     fn authorized_traffic(model: &Model, link: Link, traffic: Traffic<'_>);

@@ -1,4 +1,4 @@
-//! The list of rules. To add one, implement [`Rule`] and add a line at the end of this file.
+//! The list of rules. To add one, implement [`Rule`] and add a line to `rules!`.
 
 use crate::rule::*;
 use crate::{
@@ -24,13 +24,13 @@ pub(crate) const SETTLING: &RuleInfo = &RuleInfo {
 
 /// `name | merged: Rule`, where `merged` is the name of a former rule that is now a part of this one.
 macro_rules! rules {
-    ($($name:ident $(| $merged:ident)*: $rule:ty,)*) => {
+    ($($name:ident $(| $merged:ident)*: $rule:ty,)* ; $($retired:ident: $tier:ident,)*) => {
         /// Every rule, in the order in which they see an event. A rule that has absorbed another is listed under both
-        /// names, and runs if either is selected.
+        /// names, and runs if either is selected. The last names are those of retired rules, and select nothing.
         pub const RULES: &[RuleInfo] = &[$(
             RuleInfo { name: stringify!($name), evidence: <$rule>::EVIDENCE },
             $(RuleInfo { name: stringify!($merged), evidence: <$rule>::EVIDENCE },)*
-        )*];
+        )* $(RuleInfo { name: stringify!($retired), evidence: Tier::$tier },)*];
 
         /// The state of every rule; `None` for one that is switched off.
         pub(crate) struct Rules {
@@ -89,7 +89,6 @@ rules! {
     last_producer_batch: log::compaction::LastProducerBatch,
     cleaned_markers: log::compaction::CleanedMarkers,
     cleaner_passes: log::cleaner::CleanerPasses,
-    cleaner_progress: log::cleaner::CleanerProgress,
     sequences: log::numbering::Sequences,
     log_states: log::producers::LogStates,
     producer_ids: log::producers::ProducerIds,
@@ -108,12 +107,9 @@ rules! {
     fetch_fencing: replication::requests::FetchFencing,
     acks_all: replication::requests::AcksAll,
     flush_before_ack: replication::requests::FlushBeforeAck,
-    rack_placement: replication::racks::RackPlacement,
     redirects: replication::racks::Redirects,
     prompt_commits: replication::progress::PromptCommits,
-    leader_progress: replication::progress::LeaderProgress,
     isr_shrinking: replication::progress::IsrShrinking,
-    replication_latency: replication::progress::ReplicationLatency,
 
     elections: quorum::elections::Elections,
     log_matching: quorum::log::LogMatching,
@@ -163,7 +159,6 @@ rules! {
     transaction_states: transactions::states::TransactionStates,
     transaction_coordinators: transactions::coordinators::TransactionCoordinators,
     transaction_responses: transactions::responses::TransactionResponses,
-    transaction_timers: transactions::timers::TransactionTimers,
     initializations: transactions::coordinators::Initializations,
     marker_decisions: transactions::markers::MarkerDecisions,
     coordinator_fencing: transactions::markers::CoordinatorFencing,
@@ -191,28 +186,18 @@ rules! {
     broker_sessions: wire::controller::BrokerSessions,
     controlled_shutdown: wire::controller::ControlledShutdown,
     controller_responses: wire::controller::ControllerResponses,
-    record_delays: wire::delays::RecordDelays,
-    coordinator_delays: wire::delays::CoordinatorDelays,
     fetch_sessions: wire::fetches::FetchSessions,
     fetch_contents: wire::fetches::FetchContents,
     fetch_fairness: wire::fetches::FetchFairness,
-    parked_requests: wire::parked::ParkedRequests,
     positions: wire::positions::Positions,
     backoffs: wire::spinning::Backoffs,
 
     fetch_limits: settings::brokers::FetchLimits,
-    broker_heartbeats: settings::brokers::BrokerHeartbeats,
-    inter_broker_timeouts: settings::inter_broker::InterBrokerTimeouts,
     altered_configs: settings::topics::AlteredConfigs,
     cleanup_policies: settings::topics::CleanupPolicies,
-    client_timeouts: settings::connections::ClientTimeouts,
-    reconnects: settings::connections::Reconnects,
-    idle_connections: settings::connections::IdleConnections,
     consumer_limits: settings::consumers::ConsumerLimits,
     producer_limits: settings::producers::ProducerLimits,
     producer_retries: settings::producers::ProducerRetries,
-    linger: settings::producers::Linger,
-    quorum_timers: settings::quorum::QuorumTimers,
 
     reassignments: replication::reassignments::Reassignments,
     move_responses: wire::moves::MoveResponses,
@@ -251,4 +236,21 @@ rules! {
     share_processing: share::processing::ShareProcessing,
     share_outcomes: share::outcomes::ShareOutcomes,
     access_decisions: authorization::AccessDecisions,
+    ;
+    // Unit tests of the core cover what these checked.
+    rack_placement: Brokers,
+    leader_progress: Brokers,
+    replication_latency: Brokers,
+    cleaner_progress: Brokers,
+    transaction_timers: Brokers,
+    record_delays: Brokers,
+    coordinator_delays: Brokers,
+    parked_requests: Brokers,
+    broker_heartbeats: Brokers,
+    inter_broker_timeouts: Brokers,
+    client_timeouts: Clients,
+    reconnects: Clients,
+    idle_connections: Brokers,
+    linger: Clients,
+    quorum_timers: Brokers,
 }

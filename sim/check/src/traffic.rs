@@ -55,7 +55,7 @@ impl Checks {
                 }
             }
             Traffic::Returned(id, response) => {
-                let Some(exchange) = model.wire.connections[link].returned(now, id, response.throttle_time()) else {
+                let Some(exchange) = model.wire.connections[link].returned(now, id) else {
                     return;
                 };
                 model.wire.clients.returned(scene, link.server, response);
@@ -65,12 +65,8 @@ impl Checks {
                     control_response_received(scene, model, rules, &exchange, request, response);
                 }
             }
-            Traffic::HungUp => {
-                rules.hanging_up(scene, model, &model.wire.connections[link]);
-                model.wire.connections[link].hung_up();
-            }
-            Traffic::Abandoned => model.wire.connections[link].hung_up(),
-            Traffic::Closed | Traffic::Lost => closed(scene, model, rules, link, matches!(traffic, Traffic::Closed)),
+            Traffic::HungUp | Traffic::Abandoned => model.wire.connections[link].hung_up(),
+            Traffic::Closed | Traffic::Lost => closed(scene, model, rules, link),
         }
     }
 }
@@ -83,10 +79,10 @@ fn opened(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Lin
 }
 
 #[inline(never)]
-fn closed(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link, by_client: bool) {
+fn closed(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link) {
     if core::mem::take(&mut model.wire.connections[link].is_open) {
         model.wire.clients.disconnected(scene, link.server);
-        rules.disconnected(scene, model, &model.wire.connections[link], by_client);
+        rules.disconnected(scene, model, &model.wire.connections[link]);
     }
 }
 
@@ -107,7 +103,7 @@ fn control_request_sent(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Ru
 fn control_request_read(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link, index: usize) {
     let exchange = &model.wire.connections[link].exchanges[index];
     let request = exchange.request().expect("a control request is kept whole");
-    model.wire.heartbeats.received(scene.at.time, link.client, exchange);
+    model.wire.heartbeats.received(scene.at.time, exchange);
     model.groups.request_handled(link.client, exchange.sent, request);
     if let Request::ShareGroupHeartbeat(heartbeat) = request {
         model.shares.heartbeat_read(heartbeat, exchange.sent);

@@ -84,11 +84,6 @@ impl Deadline {
         self.not_before(scene.ago(partition.is_led_for(scene).unwrap_or_default()))
     }
 
-    /// The same, but time counts only since `node` last waited for a peer that is slow or gone.
-    pub fn needing_peers_of(self, model: &Model, node: NodeId) -> Deadline {
-        self.not_before(model.wire.held_up.get(&node).copied().unwrap_or_default())
-    }
-
     fn not_before(self, time: SimTime) -> Deadline {
         Deadline {
             since: self.since.max(time),

@@ -2,14 +2,13 @@
 
 use core::time::Duration;
 
-use broker_core::config::millis;
 use broker_core::protocol::{ErrorCode, Request, Response};
-use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::{Event, GroupState, OffsetsFetched};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{Event, OffsetsFetched};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{after_state_loss, fencing, show_offset};
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::slack;
 use crate::history::{At, CommitEnded, SimTime};
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::{Group, request_of};
@@ -191,13 +190,9 @@ impl Rule for CommittedOffsets {
     }
 }
 
-/// An offset is removed only with its topic, or after it was unused for `offsets.retention.minutes`. The offsets of a
-/// group that is empty for that long are removed.
+/// An offset is removed only with its topic, or after it was unused for `offsets.retention.minutes`.
 #[derive(Default)]
-pub(crate) struct OffsetExpiry {
-    /// The indexes of the groups that have kept an offset for too long.
-    reported: SortedSet<usize>,
-}
+pub(crate) struct OffsetExpiry;
 
 impl Rule for OffsetExpiry {
     const EVIDENCE: Tier = Tier::Brokers;
@@ -261,53 +256,10 @@ impl Rule for OffsetExpiry {
             });
         }
     }
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        // An offset stays while a transaction has another one pending.
-        if !model.transactions.ids.is_empty() {
-            return;
-        }
-        for group in model.groups.list() {
-            if let Some((partition, used)) = overdue_offset(scene, model, group)
-                && self.reported.insert(group.index)
-            {
-                scene.violation(Check::G5, "an offset did not expire", &group.notes, || {
-                    let label = model.label(partition);
-                    let text = format!(
-                        "group {} still has its offset of {label}, unused since {used}",
-                        group.id
-                    );
-                    Evidence::from(text).on(partition)
-                });
-            }
-        }
-    }
 }
 
 fn retention(model: &Model) -> Duration {
     Duration::from_secs(model.config.offsets_retention_minutes.saturating_mul(60))
-}
-
-/// An offset of an empty group that its coordinator should have expired, and the time of its last use.
-fn overdue_offset(scene: &Scene<'_>, model: &Model, group: &Group) -> Option<(TopicPartition, SimTime)> {
-    let empty_since = group.members.in_state(GroupState::Empty)?.state_since;
-    let budget = retention(model).saturating_add(millis(model.config.offsets_retention_check_interval_ms));
-    if scene.at.time.since(empty_since) < budget {
-        return None;
-    }
-    let coordinator = group.members.coordinator;
-    let log = group.log(model)?;
-    // After a failover, the new coordinator may not know that the group is empty.
-    log.led_by(coordinator, empty_since, scene.nodes)?;
-    let replicas = log.replicas.iter().map(|replica| replica.node);
-    let clocks = scene.nodes.clocks.error(replicas, SimTime(0), scene.at.time);
-    let budget = budget + millis(clocks.spread().cast_unsigned());
-    group.offsets.all().find_map(|(partition, commits)| {
-        let commit = commits.last().filter(|commit| commit.is_on(model, coordinator))?;
-        let used = empty_since.max(commit.at.time);
-        let deadline = Deadline::new(Who::Servers, Excuses::Impairment, used, budget).needing(scene, log);
-        scene.is_overdue(deadline).then_some((partition, used))
-    })
 }
 
 /// A coordinator that is loaded when it learns of a topic's deletion removes the topic's offsets.

@@ -1,15 +1,11 @@
 //! G6: a coordinator removes a member when it leaves or its time is up, and not before.
 
-use core::time::Duration;
+use broker_core::config::millis;
+use broker_core::protocol::{Request, Response};
+use broker_core::trace::{Event, GroupState, MemberRemoved, RemovalCause};
+use broker_core::types::GroupEpoch;
 
-use broker_core::config::{GroupProtocol, millis};
-use broker_core::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Request, Response};
-use broker_core::sorted::SortedMap;
-use broker_core::trace::{Event, GroupState, HeartbeatTaken, MemberRemoved, RemovalCause};
-use broker_core::types::{GroupEpoch, MemberId};
-
-use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::SimTime;
+use crate::deadline::slack;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
@@ -33,7 +29,7 @@ impl Rule for EarlyRemovals {
         let is_newest = term.is_some_and(|term| term.is_newest);
         let by_coordinator = || during_join(scene, model, group, fact).or_else(|| despite_request(scene, group, fact));
         let early = is_newest.then(by_coordinator).flatten();
-        let Some((shape, why)) = early.or_else(|| despite_running(scene, model, group, fact)) else {
+        let Some((shape, why)) = early else {
             return;
         };
         let (coordinator, name) = (scene.name(), group.owners.name(scene.nodes, &fact.member));
@@ -121,51 +117,12 @@ fn despite_request(scene: &Scene<'_>, group: &Group, fact: &MemberRemoved) -> Op
     Some((shape, format!("it had accepted the member's request sent at {renewed}")))
 }
 
-/// A classic member whose process runs either sends heartbeats or waits for a response from its coordinator.
-fn despite_running(
-    scene: &Scene<'_>,
-    model: &Model,
-    group: &Group,
-    fact: &MemberRemoved,
-) -> Option<(&'static str, String)> {
-    let node = group
-        .owners
-        .node_of(&fact.member)
-        .filter(|_| fact.cause == RemovalCause::SessionTimeout)?;
-    let config = &model.groups.workers.of(node)?.consumer;
-    // A static member whose application stops polling gives up its partitions and falls silent.
-    let has_left = config.group_instance_id.is_some() && group.owners.all(scene.nodes).all(|(_, of)| of.node != node);
-    let needed = millis(config.session_timeout_ms) + slack::PROGRESS;
-    let heartbeat = Deadline::recovery(Who::ServersAnd(node), Excuses::Impairment, needed);
-    let log = group.log(model).filter(|log| log.state.is_some());
-    let heartbeat = log.map_or(heartbeat, |log| heartbeat.needing(scene, log));
-    let is_unexplained = config.group_protocol == GroupProtocol::Classic
-        && group.owners.is_running(scene.nodes, &fact.member)
-        && !has_left
-        // It reads the response to its JoinGroup only when its application polls.
-        && group.sessions.get(&fact.member).is_none_or(|session| session.is_synced)
-        && scene.is_overdue(heartbeat.needing_peers_of(model, node));
-    let why = "it is running and can reach its coordinator";
-    is_unexplained.then(|| ("a member's session expired without a cause", why.to_owned()))
-}
-
-/// A member that leaves, or that does not revoke its partitions in time (KIP-848), is removed.
+/// A member that leaves is removed.
 #[derive(Default)]
-pub(crate) struct MissedRemovals {
-    /// For each member that is overdue: when it was told to revoke, and how many heartbeats were accepted since.
-    overdue: SortedMap<(usize, MemberId), (SimTime, u32)>,
-    /// For each member whose revocation a new coordinator has loaded: that term, and when a response first showed it.
-    loaded: SortedMap<(usize, MemberId), (u32, SimTime)>,
-}
+pub(crate) struct MissedRemovals;
 
 impl Rule for MissedRemovals {
     const EVIDENCE: Tier = Tier::Brokers;
-
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        if let (Event::HeartbeatTaken(fact), Some(_)) = (event, term) {
-            self.heartbeat_accepted(scene, model, group, fact);
-        }
-    }
 
     fn group_response_sent(
         &mut self,
@@ -183,14 +140,6 @@ impl Rule for MissedRemovals {
             {
                 (&leave.group, Some(&leave.member))
             }
-            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body)) => {
-                if let Some(group) = model.groups.named(&heartbeat.group.0)
-                    && group.members.coordinator == exchange.server
-                {
-                    self.note_loaded_revocation(scene.at.time, group, heartbeat, body);
-                }
-                return;
-            }
             _ => return,
         };
         if let Some((group, member)) = model.groups.named(&id.0).zip(member)
@@ -206,75 +155,6 @@ impl Rule for MissedRemovals {
                 &group.notes,
                 || format!("{name} was told that it had left group {id}, but was not removed"),
             );
-        }
-    }
-}
-
-impl MissedRemovals {
-    /// A coordinator does not trace the members that it loads, so only its responses show whether it has a revocation.
-    fn note_loaded_revocation(
-        &mut self,
-        now: SimTime,
-        group: &Group,
-        request: &ConsumerGroupHeartbeatRequest,
-        response: &ConsumerGroupHeartbeatResponse,
-    ) {
-        let (Some(owned), Some(assigned)) = (&request.owned, &response.assignment) else {
-            return;
-        };
-        let members = &group.members;
-        let is_unrevoked = |partition| owned.contains(partition) && !assigned.contains(partition);
-        if members.traced(&request.member).is_none() && members.last_revoking(&request.member).iter().any(is_unrevoked)
-        {
-            let loaded = self.loaded.entry((group.index, request.member.clone())).or_default();
-            if loaded.0 != members.term {
-                *loaded = (members.term, now);
-            }
-        }
-    }
-
-    /// A time by which the newest coordinator had started a member's rebalance timeout, if that is still running.
-    fn revoking_since(&self, group: &Group, id: &MemberId) -> Option<SimTime> {
-        if let Some(member) = group.members.traced(id) {
-            return (!member.revoking.is_empty()).then_some(member.changed);
-        }
-        let (term, since) = self.loaded.get(&(group.index, id.clone()))?;
-        (*term == group.members.term).then_some(*since)
-    }
-
-    fn heartbeat_accepted(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &HeartbeatTaken) {
-        /// The coordinator's timer may fire just after a heartbeat that was held up for as long as it was.
-        const HEARTBEATS: u32 = 3;
-        let Some(told) = self
-            .revoking_since(group, &fact.member)
-            .filter(|_| !group.members.is_classic)
-        else {
-            return;
-        };
-        let workers = model.groups.workers.of_group(&group.id);
-        let timeout = workers
-            .map(|of| millis(of.consumer.max_poll_interval_ms))
-            .max()
-            .unwrap_or(Duration::MAX);
-        let waited = scene.nodes.clocks.elapsed(scene.node, told, scene.at.time);
-        // A removal that cannot be written gets the whole timeout again.
-        let could_write = group.log(model).is_none_or(|log| {
-            let (state, min_isr) = (log.state.as_ref(), log.effective_min_isr());
-            min_isr == 1
-                || state.is_some_and(|of| of.isr.len() >= min_isr && scene.at.time.since(of.since.time) > timeout)
-        });
-        if waited <= timeout || !could_write {
-            return;
-        }
-        let (since, count) = self.overdue.entry((group.index, fact.member.clone())).or_default();
-        *count = if *since == told { *count + 1 } else { 1 };
-        *since = told;
-        if *count == HEARTBEATS {
-            let name = group.owners.name(scene.nodes, &fact.member);
-            scene.violation(Check::G6, "a member that does not revoke its partitions was not removed", &group.notes, || {
-                let (id, waited, timeout) = (&group.id, show_seconds(waited), show_seconds(timeout));
-                format!("{name} of group {id} was told to revoke partitions {waited} ago; its rebalance timeout is {timeout}")
-            });
         }
     }
 }

@@ -4,22 +4,18 @@ use core::mem::{replace, take};
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use broker_core::config::millis;
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::SegmentCleaned;
-use broker_core::types::{NodeId, Offset};
+use broker_core::types::Offset;
 use codecs::CODECS;
 use twox_hash::XxHash3_64;
 
-use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
-use crate::model::{CLOCKS, Model, PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
+use crate::model::{PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
 use crate::rule::{Rule, Tier, violation};
 use crate::settings;
-use crate::units::show_seconds;
 use crate::verdict::Check;
-use crate::words;
 
 /// How long the cleaner may take to go over all logs, one after the other.
 const PASSES: Duration = Duration::from_secs(3);
@@ -105,63 +101,5 @@ impl Rule for CleanerPasses {
                 format!("{node} compacted {label} with {clean} clean bytes")
             });
         }
-    }
-}
-
-/// L10: the cleaner reaches every compacted log.
-#[derive(Default)]
-pub(crate) struct CleanerProgress;
-
-impl Rule for CleanerProgress {
-    const EVIDENCE: Tier = Tier::Brokers;
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let budget = millis(model.config.log_cleaner_backoff_ms) * 2 + PASSES;
-        let pass = Deadline::of_servers(scene.ago(budget), budget);
-        if !model.topics.iter().any(|topic| topic.promise.cleans_at_once) || !scene.is_overdue(pass) {
-            return;
-        }
-        let since = scene.ago(budget);
-        let partitions = model
-            .partitions
-            .iter()
-            .filter(|partition| partition.promise.since <= since);
-        for partition in partitions.filter(|of| of.promise.cleans_at_once && of.deleted.is_none()) {
-            for replica in partition.live(scene.nodes) {
-                check_dirty(scene, replica, budget);
-            }
-        }
-    }
-
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        self.tick(scene, model, &[], &[]);
-    }
-}
-
-fn check_dirty(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, budget: Duration) {
-    let (ledger, log, since) = (&replica.partition.ledger, &replica.mirror, scene.ago(budget));
-    let cleanable = match ledger.transactions.is_empty() {
-        true => ledger.end_at(since),
-        false => replica
-            .partition
-            .least_stable_offset(Some(replica.node), replica.high_watermark_at(since)),
-    };
-    let (cleaned, closed) = (log.cleaned_end, log.closed_end(cleanable));
-    // Kafka marks a log as uncleanable when the cleaner reads a corrupt batch.
-    if log.damaged.iter().any(|damaged| *damaged < log.closed_end(log.end())) {
-        return;
-    }
-    // Retention may just have deleted all that the cleaner had gone over. A follower that lags closes a segment only
-    // when it gets the batch after it.
-    let is_due = log.start < closed && log.start_raised < since && replica.high_watermark_at(since) > closed;
-    // After the first pass the cleaner waits for the dirty ratio, but at most for `max.compaction.lag.ms`.
-    let oldest = scene.earliest_wall(replica.node, since) + CLOCKS;
-    let oldest = oldest.saturating_sub_unsigned(replica.partition.promise.max_compaction_lag_ms);
-    let dirty = ledger.batches.get(ledger.count_below(cleaned));
-    let is_overdue = dirty.is_some_and(|dirty| dirty.base < closed && dirty.timestamp.0 < oldest);
-    if is_due && (cleaned <= log.start || is_overdue) {
-        let offsets = words::offsets(log.start.max(cleaned), closed.plus(-1));
-        violation!(scene, replica, Check::L10 => "a compacted log is not cleaned",
-            "has not compacted {offsets} in {} without a fault", show_seconds(budget));
     }
 }

@@ -32,7 +32,6 @@ impl<'a> Partition {
             replicas: self.set(&fact.replicas),
             isr: self.set(&fact.isr),
             leader: fact.leader.map(|leader| self.slot(leader)),
-            preferred: fact.replicas.first().map(|first| self.slot(*first)),
             leader_epoch: fact.leader_epoch,
             partition_epoch: fact.partition_epoch,
         };
@@ -296,7 +295,7 @@ impl<'a> Partition {
                     dropped_at: scene.at,
                 });
             }
-            (leading.maximal_isr, leading.proposal, leading.rejected) = (leading.isr, None, scene.at.time);
+            (leading.maximal_isr, leading.proposal) = (leading.isr, None);
         }
         Update::IsrSettled(None)
     }

@@ -35,8 +35,6 @@ pub(crate) struct Applied {
     own_rates: [Option<u64>; 2],
     default_rates: [Option<u64>; 2],
     topics: SortedMap<TopicId, [Listed; 2]>,
-    /// Since when it has throttled these partitions.
-    pub listed_since: SimTime,
     /// Since when it has had these throttles.
     pub throttles_since: SimTime,
 }
@@ -120,7 +118,6 @@ impl Limits {
                 self.has_throttles |= listed.iter().any(|side| *side != Listed::default());
                 let applied = self.applied(scene);
                 if applied.topics.insert(fact.topic, listed.clone()).unwrap_or_default() != listed {
-                    applied.listed_since = now;
                     applied.throttles_since = now;
                 }
             }

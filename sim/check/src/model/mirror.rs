@@ -469,19 +469,6 @@ impl Mirror {
         self.uncut.last().is_some_and(|last| last.to >= self.flushed)
     }
 
-    /// Whether its last segment has grown beyond so many bytes, and stays open for a cut that is not durable.
-    pub fn is_overgrown(&self, most: u64) -> bool {
-        if !self.has_unsynced_cut() || self.is_cleaned {
-            return false;
-        }
-        let active = &self.batches[count_below(
-            &self.batches,
-            self.segments.last().map_or(self.start, |base| self.start.max(*base)),
-        )..];
-        let behind_cut = |cut: &Uncut| active.iter().filter(|batch| batch.base >= cut.to).count();
-        self.uncut.last().map(behind_cut) > Some(1) && bytes(active) > most
-    }
-
     fn forget_durable_cuts(&mut self) {
         if !self.has_unsynced_cut() {
             self.uncut.clear();

@@ -102,8 +102,6 @@ pub(crate) struct ControllerState {
     pub leader: Option<usize>,
     /// The last leader, while there is none.
     pub last_known_leader: Option<usize>,
-    /// The preferred leader.
-    pub preferred: Option<usize>,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
 }
@@ -402,18 +400,6 @@ impl Partition {
         works.then(|| scene.at.time.since(leading.isr_since.max(self.promise.since)))
     }
 
-    /// How soon a replica's log has to be flushed, if at all.
-    pub fn flush_due_within(&self, slot: usize) -> Option<Duration> {
-        let (log, promise) = (&self.replicas[slot].mirror, &self.promise);
-        match u64::try_from(log.end().0 - log.flushed.max(log.start).0).unwrap_or(0) {
-            0 => None,
-            unflushed if unflushed >= promise.flush_messages || log.is_overgrown(promise.segment_bytes) => {
-                Some(Duration::ZERO)
-            }
-            _ => promise.flushes_within,
-        }
-    }
-
     /// Whether nothing is expected of its replicas, however much time passes: only its preferred leader leads, it has
     /// committed everything and proposes no ISR, and all replicas are in sync, have everything and need no flush.
     pub fn is_idle(&self) -> bool {
@@ -427,13 +413,9 @@ impl Partition {
         let Some(leading) = &leader.leading else { return false };
         let end = leader.mirror.end();
         let has_fetched_all = |member| member == slot || leading.fetched_by(member).is_some_and(|of| of.end == end);
-        let is_in_sync = |member| {
-            state.isr.contains(member)
-                && self.replicas[member].mirror.end() == end
-                && self.flush_due_within(member).is_none()
-        };
+        let is_in_sync = |member| state.isr.contains(member) && self.replicas[member].mirror.end() == end;
         leader.high_watermark == end
-            && (Some(slot), leader.epoch) == (state.preferred, state.leader_epoch)
+            && leader.epoch == state.leader_epoch
             && self.replicas.iter().filter(|of| of.leading.is_some()).count() == 1
             && leading.proposal.is_none()
             && leading.isr.iter().all(has_fetched_all)

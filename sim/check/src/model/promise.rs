@@ -18,8 +18,6 @@ pub(crate) struct Promise {
     pub flushes_each: bool,
     /// After this long everything is durable, if `flush.ms` sees to that.
     pub flushes_within: Option<Duration>,
-    /// Whatever is committed and in a closed segment may be compacted at once.
-    pub cleans_at_once: bool,
     /// A replica outside the ISR may be elected: the config allows it, or an administrator asked for it.
     pub may_elect_unclean: bool,
     /// The highest `min.insync.replicas` that a broker may have. The config has the lowest.
@@ -85,10 +83,6 @@ impl Promise {
             may_flush_each: topic.flush_messages == 1,
             flushes_each: topic.flush_messages == 1,
             flushes_within: flushes_within(topic, broker),
-            cleans_at_once: broker.log_cleaner_enable
-                && kafka::compacts(topic.cleanup_policy)
-                && topic.min_cleanable_dirty_ratio < Ratio::ONE
-                && topic.min_compaction_lag_ms == 0,
         }
     }
 
@@ -134,7 +128,6 @@ impl Promise {
                 .flushes_within
                 .zip(new.flushes_within)
                 .map(|(old, new)| old.max(new)),
-            cleans_at_once: false,
             may_elect_unclean: self.may_elect_unclean || new.may_elect_unclean,
             highest_min_isr: self.highest_min_isr.max(new.highest_min_isr),
             may_flush_each: self.may_flush_each || new.may_flush_each,
@@ -151,7 +144,6 @@ impl Promise {
             since: now.max(new.since),
             highest_min_isr: new.highest_min_isr,
             may_flush_each: new.may_flush_each,
-            cleans_at_once: new.cleans_at_once && self.max_compaction_lag_ms == new.max_compaction_lag_ms,
             ..self.clone()
         };
         for key in [

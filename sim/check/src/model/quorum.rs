@@ -40,8 +40,6 @@ pub(crate) struct Voter {
     pub epoch: LeaderEpoch,
     /// Since when it has had that role and epoch.
     pub since: SimTime,
-    /// Since when it has known a leader.
-    pub knows_leader: Option<SimTime>,
     /// When it first got entries from the leader that it follows.
     pub hears_leader: Option<SimTime>,
     pub high_watermark: Offset,
@@ -55,7 +53,6 @@ impl Voter {
             role: QuorumRole::Unattached,
             epoch: LeaderEpoch::NONE,
             since: SimTime::default(),
-            knows_leader: None,
             hears_leader: None,
             high_watermark: Offset::ZERO,
             durable_epoch: LeaderEpoch::NONE,
@@ -101,13 +98,6 @@ impl Quorum {
     pub fn running<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (NodeId, &'a Voter)> {
         let all = self.nodes.iter().map(|(node, voter)| (*node, voter));
         all.filter(|(node, voter)| nodes.is_in_run(*node, voter.mirror.life))
-    }
-
-    /// The state of a node, if it is of the node's latest run.
-    pub fn current(&self, nodes: &Nodes, node: NodeId) -> Option<&Voter> {
-        self.nodes
-            .get(&node)
-            .filter(|voter| voter.mirror.life == nodes.life(node))
     }
 
     /// When the newest leader was elected.
@@ -233,7 +223,6 @@ impl Quorum {
         if (replace(&mut voter.role, role), epoch_before) != (role, epoch) {
             (voter.since, voter.hears_leader) = (scene.at.time, None);
         }
-        voter.knows_leader = leader.and(voter.knows_leader.or(Some(scene.at.time)));
         let mut missing = None;
         if role == QuorumRole::Leader {
             self.leaders.entry(epoch).or_insert(scene.node);

@@ -120,8 +120,6 @@ pub(crate) struct Leading {
     pub maximal_isr: ReplicaSet,
     /// Its pending AlterPartition proposal.
     pub proposal: Option<Proposal>,
-    /// When a proposal was last rejected.
-    pub rejected: SimTime,
     /// The last fetch of each follower, by slot.
     pub(super) fetched: Vec<Option<Fetched>>,
     /// The base offset and the time of each of its appends.

@@ -28,16 +28,3 @@ pub(crate) fn fetched(partition: &FetchPartitionResponse) -> u64 {
     let whole: usize = partition.records.iter().map(|batch| batch.bytes().len()).sum();
     (whole + partition.partial_batch.len()) as u64
 }
-
-/// The size of a Fetch response of version 18 with these partitions, less their records.
-pub(crate) fn replication_headers(partitions: &[&FetchPartitionResponse]) -> u64 {
-    const RESPONSE: usize = 16;
-    const TOPIC: usize = 18;
-    const PARTITION: usize = 36;
-    let topics = partitions
-        .chunk_by(|one, next| one.partition.topic == next.partition.topic)
-        .count();
-    let varint = |value: u64| (0..u64::BITS).step_by(7).filter(|shift| value >> shift > 0).count();
-    let lengths: usize = partitions.iter().map(|partition| varint(fetched(partition) + 1)).sum();
-    (RESPONSE + TOPIC * topics + PARTITION * partitions.len() + lengths) as u64
-}

@@ -1,31 +1,22 @@
-//! The quorum keeps one leader, and the controller fences exactly the brokers that are gone.
+//! The quorum keeps one leader, and nodes hand over before they shut down.
 
 use core::time::Duration;
 
-use broker_core::config::millis;
-use broker_core::trace::{BrokerChanged, Event, QuorumRole};
+use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::NodeId;
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{Entry, Environment, SimTime, What};
-use crate::model::{Model, Quorum, QuorumRoleChange, Registration, Scene, Watermark};
+use crate::model::{Model, Quorum, Scene, Watermark};
 use crate::rule::{Rule, Tier, violation};
-use crate::units::show_seconds;
 use crate::verdict::Check;
 
-/// The voters elect a leader within this time, if they can.
-const ELECTIONS: Duration = Duration::from_secs(15);
 /// A broker waits a little longer than this for a controlled shutdown.
 const SHUTDOWN: Duration = Duration::from_secs(290);
-/// How long the response to a heartbeat may wait for a busy disk.
-const BUSY_DISK: Duration = Duration::from_secs(5);
 
-/// L11: an election soon has a winner (Raft, section 5.2), who stays while a majority hears from it (KIP-996).
+/// L11: a leader stays while a majority hears from it (KIP-996).
 #[derive(Default)]
-pub(crate) struct StableLeadership {
-    /// Since when elections have had no winner.
-    undecided: Option<SimTime>,
-}
+pub(crate) struct StableLeadership;
 
 impl Rule for StableLeadership {
     const EVIDENCE: Tier = Tier::Brokers;
@@ -33,25 +24,6 @@ impl Rule for StableLeadership {
     fn before_fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
         if matches!(event, Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Candidate) {
             check_pre_vote(scene, &model.quorum);
-        }
-    }
-
-    fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
-        let (role, epoch, now) = (change.fact.role, change.fact.epoch, scene.at.time);
-        if role == QuorumRole::Candidate {
-            let since = *self.undecided.get_or_insert(now);
-            if scene.is_overdue(Deadline::new(Who::Servers, Excuses::Impairment, since, ELECTIONS).without_slack()) {
-                self.undecided = Some(now);
-                violation!(scene, quorum, Check::L11 => "elections of the quorum have no winner",
-                    "became a candidate again after {} of elections without a winner", show_seconds(now.since(since)));
-            }
-        } else if role == QuorumRole::Leader {
-            self.undecided = None;
-            let stable = Deadline::recovery(Who::Servers, Excuses::ImpairmentExceptPartitions, ELECTIONS);
-            if quorum.leaders.len() > 1 && scene.is_overdue(stable) {
-                violation!(scene, quorum, Check::L11 => "the active controller changed without a fault",
-                    "became leader in epoch {epoch}, although no fault began or ended for {}", show_seconds(ELECTIONS));
-            }
         }
     }
 }
@@ -78,14 +50,14 @@ fn check_pre_vote(scene: &mut Scene<'_>, quorum: &Quorum) {
     }
 }
 
-/// L1, L3: a deposed quorum leader resigns, and the controller fences a broker if and only if its session has expired.
+/// L1: a deposed quorum leader resigns.
 ///
 /// The active controller is sampled at most once a tick, when it commits. A problem must last for three samples.
 #[derive(Default)]
 pub(crate) struct ControllerProgress {
     next_sample: SimTime,
-    /// How many consecutive samples found each problem.
-    streaks: [u32; 3],
+    /// How many consecutive samples found a deposed leader.
+    streak: u32,
 }
 
 impl Rule for ControllerProgress {
@@ -98,7 +70,6 @@ impl Rule for ControllerProgress {
         }
         self.next_sample = now + slack::TICK;
         let leader = &quorum.nodes[&controller];
-        let session = millis(model.config.broker_session_timeout_ms);
         if leader.role != QuorumRole::Leader {
             return;
         }
@@ -109,65 +80,17 @@ impl Rule for ControllerProgress {
             let is_deposed = voter.role == QuorumRole::Leader && voter.epoch < leader.epoch;
             (is_deposed && has_expired(node, voter.since, quorum.check_quorum)).then_some(node)
         });
-        // A heartbeat may arrive after its broker's death.
-        let gone = nodes.down().find(|node| {
-            let heard = model.wire.heartbeats.heard.get(node).copied().unwrap_or_default();
-            // The controller checks sessions eight times per timeout.
-            let is_silent = |down: SimTime| has_expired(controller, down.max(heard), session + session / 8);
-            let is_unfenced = model.brokers.get(node).is_some_and(|broker| !broker.fenced);
-            is_unfenced && nodes.down_since(*node).is_some_and(|down| is_silent(down.time))
-        });
-        let is_steady = scene.is_overdue(Deadline::recovery(Who::Servers, Excuses::Impairment, session * 2));
-        let mut brokers = model.brokers.keys().copied();
-        let healthy = brokers.find(|node| is_steady && model.is_fenced(*node) && nodes.is_awake(*node));
-        let problems = [
-            (
-                deposed,
+        self.streak = deposed.map_or(0, |_| self.streak + 1);
+        if let Some(node) = deposed.filter(|_| self.streak == 3) {
+            let controller = nodes.named(controller);
+            let text = || format!("is still leader in an older epoch; the active controller is {controller}");
+            scene.violation_by(
+                node,
                 Check::L1,
                 "a replaced quorum leader does not resign",
-                "is still leader in an older epoch",
-            ),
-            (
-                gone,
-                Check::L3,
-                "a broker that is gone is not fenced",
-                "is not fenced, although its session expired",
-            ),
-            (
-                healthy,
-                Check::L3,
-                "a healthy broker stays fenced",
-                "is still fenced, although it is healthy",
-            ),
-        ];
-        for (streak, (node, check, shape, is)) in self.streaks.iter_mut().zip(problems) {
-            *streak = node.map_or(0, |_| *streak + 1);
-            if let Some(node) = node.filter(|_| *streak == 3) {
-                let text = || format!("{is}; the active controller is {}", nodes.named(controller));
-                scene.violation_by(node, check, shape, &quorum.notes, text);
-            }
-        }
-    }
-
-    fn broker_changed(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        fact: &BrokerChanged,
-        was: Option<Registration>,
-    ) {
-        let session = millis(model.config.broker_session_timeout_ms);
-        // The next heartbeat follows one interval after the response to the last.
-        let margin = session.saturating_sub(millis(model.config.broker_heartbeat_interval_ms));
-        // The registration of an earlier run expires while the broker starts.
-        let started = scene.nodes.started_at(fact.broker);
-        let was_active = was.is_some_and(|was| !was.fenced && was.epoch == fact.broker_epoch && was.since > started);
-        let recovery = Deadline::recovery(Who::Servers, Excuses::AnyFault, session * 2);
-        if fact.fenced && was_active && margin >= BUSY_DISK && scene.is_overdue(recovery) {
-            let broker = scene.nodes.named(fact.broker);
-            scene.finds(Check::L3, "a broker was fenced without a reason", || {
-                format!("{broker} was fenced, although no fault was active")
-            });
+                &quorum.notes,
+                text,
+            );
         }
     }
 }

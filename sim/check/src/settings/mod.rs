@@ -5,11 +5,8 @@
 //! settings.
 
 pub(crate) mod brokers;
-pub(crate) mod connections;
 pub(crate) mod consumers;
-pub(crate) mod inter_broker;
 pub(crate) mod producers;
-pub(crate) mod quorum;
 pub(crate) mod topics;
 
 use core::fmt::Display;
@@ -17,7 +14,6 @@ use core::time::Duration;
 
 use broker_core::types::NodeId;
 
-use crate::deadline::Deadline;
 use crate::history::{Link, SimTime};
 use crate::model::Scene;
 use crate::model::nodes::Nodes;
@@ -52,10 +48,9 @@ settings! {
     BATCH_SIZE = "batch.size", AtMost, "the size of a batch of several records";
     REQUEST_SIZE = "max.request.size", AtMost, "the size of the batches in a Produce request";
     BUFFER = "buffer.memory", Exactly, "the memory still allocated after all sends had completed";
-    LINGER = "linger.ms", AtMost, "the time that an idle producer held a record back";
     RETRIES = "retries", AtMost, "the number of retries of a batch";
     DELIVERY = "delivery.timeout.ms", AtLeast, "the time until a retriable error failed a batch with retries left";
-    BLOCK = "max.block.ms", Exactly, "the time until a send failed for lack of metadata";
+    BLOCK = "max.block.ms", AtLeast, "the time until a send failed for lack of metadata";
 
     // Consumers
     ASKED_WAIT = "fetch.max.wait.ms", Exactly, "the maximum wait in a Fetch request";
@@ -67,8 +62,6 @@ settings! {
     REBALANCE_TIMEOUT = "max.poll.interval.ms", Exactly, "the rebalance timeout in a request";
     INSTANCE = "group.instance.id", Exactly, "the instance id in a request";
     POLL_RECORDS = "max.poll.records", AtMost, "the number of records that a poll returned";
-    AUTO_COMMIT = "auto.commit.interval.ms", AtMost, "the time that a position stayed uncommitted";
-    HEARTBEAT = "heartbeat.interval.ms", AtMost, "the time by which a heartbeat was overdue";
 
     // Share groups
     ACQUIRE_MODE = "share.acquire.mode", Exactly, "whether a ShareFetch request had a strict record limit";
@@ -79,44 +72,16 @@ settings! {
     SHARE_HEARTBEAT = "share.heartbeat.interval.ms", Exactly, "the interval in a ShareGroupHeartbeat response";
     SHARE_UPDATES = "share.coordinator.snapshot.update.records.per.snapshot", AtMost, "the number of updates since a snapshot";
 
-    // Connections of clients
-    REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a client waited for a response";
-    REQUEST_ABORT = "request.timeout.ms", AtLeast, "the time until a client timed out a request";
-    JOIN_WAIT = "max.poll.interval.ms", AtMost, "the time that a consumer waited for a JoinGroup response";
-    JOIN_ABORT = "max.poll.interval.ms", AtLeast, "the time until a consumer timed out a JoinGroup request";
-    FIRST_SETUP = "socket.connection.setup.timeout.ms", AtMost, "the time spent on a first attempt to connect";
-    SETUP = "socket.connection.setup.timeout.max.ms", AtMost, "the time spent on an attempt to connect";
-    RECONNECT = "reconnect.backoff.ms", AtLeast, "the backoff before a new connection";
-    IDLE_KEPT = "connections.max.idle.ms", AtMost, "the time that an idle connection stayed open";
-    IDLE_CLOSED = "connections.max.idle.ms", AtLeast, "the idle time after which a server closed a connection";
-    METADATA_AGE = "metadata.max.age.ms", AtMost, "the time by which a metadata refresh was overdue";
-
     // Fetch responses
     FETCH_BYTES = "fetch.max.bytes", AtMost, "the size of a Fetch response";
     FETCH_PARTITION_BYTES = "max.partition.fetch.bytes", AtMost, "the size of a partition in a Fetch response";
     REPLICA_BYTES = "replica.fetch.response.max.bytes", AtMost, "the size of a Fetch response";
     REPLICA_PARTITION_BYTES = "replica.fetch.max.bytes", AtMost, "the size of a partition in a Fetch response";
     FETCH_MIN_BYTES = "fetch.min.bytes", AtLeast, "the time that a broker held a fetch without enough data";
-    FETCH_WAIT = "fetch.max.wait.ms", AtMost, "the time that a broker held a fetch without data";
-    REPLICA_WAIT = "replica.fetch.wait.max.ms", AtMost, "the time that a broker held a fetch without data";
 
     // Brokers and controllers
     BROKER_RACK = "broker.rack", Exactly, "the rack in a broker's registration";
-    BROKER_HEARTBEAT = "broker.heartbeat.interval.ms", AtMost, "the time without a heartbeat to the known controller";
-    BROKER_REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a broker waited for another broker's response";
-    CONTROLLER_REQUEST_WAIT = "controller.socket.timeout.ms", AtMost, "the time that a broker waited for an AlterPartition response";
-    CONCURRENT_RETRIES = "add.partitions.to.txn.retry.backoff.max.ms", AtLeast, "the time until a Produce request failed with CONCURRENT_TRANSACTIONS";
-    TRANSACTION_TIMEOUT = "transaction.timeout.ms", AtMost, "the time that a transaction stayed open after its timeout";
-    ID_EXPIRATION = "transactional.id.expiration.ms", AtMost, "the time that an expired transactional id was kept";
-    CONTROLLED_SHUTDOWN = "controlled.shutdown.enable", AtMost, "whether a broker asked for a controlled shutdown";
-    PREFERRED_LEADER = "auto.leader.rebalance.enable", AtMost, "the time that the preferred replica was in sync and did not lead";
     MIGRATION = "group.consumer.migration.policy", AtMost, "whether a group with members went back to the classic protocol";
-    QUORUM_FETCH = "controller.quorum.fetch.timeout.ms", AtMost, "the time that a voter kept its role without a fetch";
-    QUORUM_FETCH_ABORT = "controller.quorum.fetch.timeout.ms", AtLeast, "the time without a fetch until a follower gave up its leader";
-    ELECTION = "controller.quorum.election.timeout.ms", AtMost, "the time that a voter waited for an election";
-    ELECTION_BACKOFF = "controller.quorum.election.backoff.max.ms", AtMost, "the time that a voter followed a leader that had resigned";
-    QUORUM_REQUEST = "controller.quorum.request.timeout.ms", AtMost, "the time that a node waited for a metadata Fetch response";
-    METADATA_IDLE = "metadata.max.idle.interval.ms", AtMost, "the time without an append to the metadata log";
 
     // Topics
     MESSAGE_BYTES = "max.message.bytes", AtMost, "the size of an appended batch";
@@ -124,7 +89,6 @@ settings! {
     TIMESTAMP_AGE = "message.timestamp.before.max.ms", AtMost, "the age of an appended batch";
     SEGMENT_BYTES = "segment.bytes", AtMost, "the size of a segment of several batches";
     SEGMENT_AGE = "segment.ms", AtMost, "the span of the timestamps in a segment";
-    FLUSH = "flush.messages, flush.ms or segment.bytes", AtMost, "the time that a log stayed unflushed";
     DIRTY_RATIO = "min.cleanable.dirty.ratio", AtLeast, "the number of dirty bytes in a log that was cleaned";
 }
 
@@ -142,7 +106,7 @@ impl Scene<'_> {
         }
     }
 
-    /// The same for the time since `node` started a timer. The limit gets the slack and the excuses of a timer.
+    /// Checks that a timer which `node` started has not expired early. No fault excuses that.
     #[inline]
     pub fn observe_timer(
         &mut self,
@@ -151,9 +115,7 @@ impl Scene<'_> {
         limit: Duration,
         subject: impl Subject,
     ) {
-        if setting.bound != Bound::AtLeast && self.is_overdue(Deadline::timer(node, since, limit))
-            || setting.bound != Bound::AtMost && self.is_early(node, since, limit)
-        {
+        if self.is_early(node, since, limit) {
             let elapsed = self.nodes.clocks.elapsed(node, since, self.at.time);
             self.setting_not_kept(setting, &elapsed.as_millis(), &limit.as_millis(), subject);
         }

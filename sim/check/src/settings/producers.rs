@@ -3,9 +3,8 @@
 use broker_core::config::{AcksSetting, millis};
 use broker_core::protocol::{ErrorCode, Request};
 use broker_core::trace::{BatchCompleted, BatchSent};
-use broker_core::types::{NodeId, ProducerId};
+use broker_core::types::ProducerId;
 
-use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Entry, SendPromise, What};
 use crate::kafka::is_retriable;
 use crate::model::wire::Connection;
@@ -103,42 +102,6 @@ impl Rule for ProducerRetries {
             }
             What::BufferHeld(bytes) => scene.observe(BUFFER, *bytes, 0, node),
             _ => {}
-        }
-    }
-}
-
-/// A producer with nothing in flight and nothing to back off from sends a record once it has lingered.
-#[derive(Default)]
-pub(crate) struct Linger;
-
-impl Rule for Linger {
-    const EVIDENCE: Tier = Tier::Clients;
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        let wire = &model.wire;
-        for (node, oldest) in model.sends.oldest_of_each() {
-            let (Some(config), Some(client)) = (wire.clients.producer(node), wire.clients.get(node)) else {
-                continue;
-            };
-            let (send, linger) = (&model.sends.sends[oldest], millis(config.linger_ms));
-            let since = send.invoked.time.max(client.interrupted + client.timing.backoffs * 2);
-            let sent = Deadline::new(
-                Who::ServersAnd(node),
-                Excuses::AnyFault,
-                since,
-                scene.at.time.since(since),
-            );
-            // At acks=0 nothing is in flight while a socket is full.
-            if sent.budget > linger
-                && !model.has_lost_partition(&model.sends.topic(send).0, node, send.invoked.time)
-                && scene.is_overdue(sent.without_slack())
-                && wire.connections.of(node).all(|connection| connection.waits().is_none())
-            {
-                let producer = scene.nodes.named(node);
-                scene.observe_timer(LINGER, (node, since), linger, || {
-                    format!("{} of {producer}", model.sends.record(send))
-                });
-            }
         }
     }
 }

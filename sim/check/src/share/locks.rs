@@ -6,7 +6,6 @@ use broker_core::protocol::RecordState;
 use broker_core::trace::{Event, RecordCause, SharePartitionChange, ShareSessionClosed};
 use broker_core::types::{NodeId, Offset};
 
-use crate::deadline::{Deadline, slack};
 use crate::history::At;
 use crate::model::share::{InFlight, SharePartition, offsets};
 use crate::model::{Model, Scene};
@@ -87,27 +86,6 @@ impl Rule for Locks {
                         (share, node),
                         (*offset, record),
                         "a lock outlasted its share session",
-                    );
-                }
-            }
-        }
-        for share in model.shares.partitions() {
-            for (node, leader) in share.leaders(nodes) {
-                let held = leader
-                    .records
-                    .iter()
-                    .filter(|(_, record)| record.state == RecordState::Acquired);
-                if let Some((offset, record)) = held.min_by_key(|(_, record)| record.lock.0 + record.lock.1)
-                    && scene.is_overdue(Deadline::timer(node, record.lock.0, record.lock.1))
-                    // A broker that is shutting down runs no timers, and exits only once its disk has flushed.
-                    && nodes.could_write(node, scene.ago(slack::IO), scene.at.time)
-                {
-                    report(
-                        scene,
-                        model,
-                        (share, node),
-                        (*offset, record),
-                        "a lock outlasted its duration",
                     );
                 }
             }

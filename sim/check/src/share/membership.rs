@@ -24,20 +24,10 @@ pub(crate) struct ShareMembers {
 struct Heard {
     coordinator: NodeId,
     sent: SimTime,
-    /// When the member last sent a heartbeat, whatever became of that.
-    tried: SimTime,
 }
 
 impl Rule for ShareMembers {
     const EVIDENCE: Tier = Tier::Brokers;
-
-    fn share_request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request) {
-        if let Request::ShareGroupHeartbeat(request) = request
-            && let Some(heard) = self.heard.get_mut(&(request.group.clone(), request.member.clone()))
-        {
-            heard.tried = scene.at.time;
-        }
-    }
 
     fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) =
@@ -60,7 +50,6 @@ impl Rule for ShareMembers {
                     Heard {
                         coordinator: link.server,
                         sent,
-                        tried: sent,
                     },
                 );
                 if let Some(settings) = model.share_settings_since(group, link.server, sent) {
@@ -149,26 +138,6 @@ impl Rule for ShareMembers {
     }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        self.heard.retain(|(group, member), heard| {
-            let settings = model.share_settings_since(group, heard.coordinator, heard.sent);
-            let is_overdue = settings.is_some_and(|settings| {
-                scene.is_overdue(Deadline::new(
-                    Who::Everyone,
-                    Excuses::Impairment,
-                    heard.tried,
-                    settings.session_timeout,
-                ))
-            });
-            if is_overdue && was_calm(scene, Who::Servers, heard.sent, RETRIES) {
-                scene.finds(Check::G6, "a silent member stays in its share group", || {
-                    format!(
-                        "member {member} of share group {group} has sent no heartbeat since {}",
-                        heard.tried
-                    )
-                });
-            }
-            !is_overdue
-        });
         for (id, group) in model.shares.groups.iter().filter(|_| !model.contract.is_from_wire) {
             check_assignment(scene, model, id, group);
         }

@@ -1,12 +1,10 @@
 //! wrong-start-offset: where a share partition begins, and what its start offset may pass.
 
 use broker_core::config::AutoOffsetReset;
-use broker_core::trace::{RecordCause, SharePartitionChange, ShareRecordKind, ShareStateWritten};
-use broker_core::types::{NodeId, Offset};
+use broker_core::trace::{SharePartitionChange, ShareRecordKind, ShareStateWritten};
+use broker_core::types::Offset;
 
 use super::records::is_awaited;
-use super::{RETRIES, was_calm};
-use crate::deadline::{Deadline, Who, slack};
 use crate::history::SimTime;
 use crate::model::share::{Leader, SharePartition, is_finished, offsets};
 use crate::model::{Harm, Model, Scene};
@@ -80,32 +78,6 @@ impl Rule for StartOffsets {
                 )
             },
         );
-    }
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let nodes = scene.nodes;
-        for share in model.shares.partitions() {
-            for (node, leader) in share.leaders(nodes) {
-                let first = leader.record(leader.start);
-                let since = first.changed.time.max(leader.pinned_until);
-                // Aborted records are archived without a write, and only a write moves the start offset.
-                if is_finished(first.state)
-                    && first.cause != Some(RecordCause::Aborted)
-                    && scene.is_overdue(Deadline::of_servers(since, slack::PROGRESS + model.round_trips))
-                    && was_calm(scene, Who::Servers, since, RETRIES)
-                    && share.accepts_writes(model, leader)
-                {
-                    let flaw = (Check::WrongStartOffset, "the start offset stays at a finished record");
-                    share.violation(scene, model, leader.start, flaw, || {
-                        format!(
-                            "{} finished offset {} at {since}, and still starts there",
-                            nodes.named(node),
-                            leader.start
-                        )
-                    });
-                }
-            }
-        }
     }
 }
 

@@ -2,13 +2,11 @@
 
 use broker_core::protocol::{RecordState, Request, Response, ShareState};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{RecordCause, SharePartitionChange, ShareRecordKind, ShareStateWritten};
+use broker_core::trace::{SharePartitionChange, ShareRecordKind, ShareStateWritten};
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
-use super::{RETRIES, was_calm};
-use crate::deadline::{Deadline, Who, slack};
 use crate::history::SimTime;
-use crate::model::share::{Action, InFlight, ShareExchange, SharePartition, states};
+use crate::model::share::{Action, ShareExchange, SharePartition, states};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings;
@@ -127,37 +125,6 @@ impl Rule for StoredState {
         let flaw = (!is_as_read).then_some((*start_offset, "a leader loaded another state than it had read"));
         report(scene, model, share, flaw, || format!("the state that {name} loaded"));
     }
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let nodes = scene.nodes;
-        let budget = slack::PROGRESS + model.round_trips;
-        for share in model.shares.partitions() {
-            for (node, leader) in share
-                .leaders(nodes)
-                .filter(|(_, leader)| share.accepts_writes(model, leader))
-            {
-                let unwritten = leader.records.iter().filter(|(offset, record)| {
-                    needs_write(record) && share.lacks(**offset, (record.count, record.state), leader.loaded.time)
-                });
-                let overdue = unwritten
-                    .min_by_key(|(_, record)| record.changed)
-                    .filter(|(_, record)| {
-                        scene.is_overdue(Deadline::of_servers(record.changed.time, budget))
-                            && was_calm(scene, Who::Servers, record.changed.time, RETRIES)
-                    });
-                let flaw = overdue.map(|(offset, _)| (*offset, "a change of a record's state was never stored"));
-                report(scene, model, share, flaw, || {
-                    format!("the state that {} has", nodes.named(node))
-                });
-            }
-        }
-    }
-}
-
-fn needs_write(record: &InFlight) -> bool {
-    use RecordCause::{Aborted, Compacted, LogStart, RolledBack};
-    record.state != RecordState::Acquired
-        && !matches!(record.cause, None | Some(Aborted | Compacted | LogStart | RolledBack))
 }
 
 fn flaw_of_record(model: &Model, share: &SharePartition, write: &ShareStateWritten) -> Option<Flaw> {

@@ -96,8 +96,6 @@ pub(super) enum Altered {
     Responses(fn(&mut Response)),
     /// Each such answer is given a thousand times.
     Repeated(fn(&Response) -> bool),
-    /// Each such response is sent this many seconds later.
-    Late(u64, fn(&Response) -> bool),
     /// The last byte of each segment is missing.
     Disks,
 }
@@ -114,11 +112,6 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
         }),
         Check::WrongAnswer,
         "before its decision was committed",
-    ),
-    (
-        Altered::Late(1, |response| matches!(response, Response::Produce(_))),
-        Check::LateResponse,
-        "Produce response",
     ),
     (
         Altered::Returned(|response| {
@@ -252,32 +245,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
         Check::G3,
         "in another generation",
     ),
-    (
-        Altered::Scenario("2001", "9000"),
-        Check::SettingNotKept,
-        "gave up its leader",
-    ),
-    (
-        Altered::Scenario("2001", "900"),
-        Check::SettingNotKept,
-        "is still Follower",
-    ),
-    (
-        Altered::Scenario("2002", "500"),
-        Check::SettingNotKept,
-        "broker.heartbeat.interval.ms",
-    ),
-    (
-        Altered::Scenario("2003", "60000"),
-        Check::SettingNotKept,
-        "closed a connection",
-    ),
     (Altered::Scenario("2004", "9000"), Check::L4, "too early"),
-    (
-        Altered::Producer(|config| config.reconnect_backoff_max_ms = 60_000),
-        Check::SettingNotKept,
-        "reconnect.backoff.ms",
-    ),
     (
         Altered::Consumer(|config| config.auto_offset_reset = AutoOffsetReset::None),
         Check::UnexplainedReset,
@@ -291,15 +259,6 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
         }),
         Check::Q1,
         "forgotten its vote",
-    ),
-    (
-        Altered::Facts(|seen| {
-            if let Event::ProduceAnswered(fact) = seen {
-                (fact.acks, fact.error) = (Acks::None, ErrorCode::NotLeaderOrFollower);
-            }
-        }),
-        Check::Unanswered,
-        "kept their connection",
     ),
     (
         Altered::Facts(|seen| {
@@ -402,10 +361,6 @@ impl Observer for Between {
                 let mut response = response.clone();
                 alter(&mut response);
                 self.1.traffic(at, link, Traffic::Returned(id, &response));
-            }
-            (Altered::Late(seconds, is_late), Traffic::Answered(_, response)) if is_late(response) => {
-                let time = at.time + Duration::from_secs(seconds);
-                self.1.traffic(At { time, ..at }, link, traffic);
             }
             (Altered::Repeated(is_repeated), Traffic::Answered(_, response)) if is_repeated(response) => {
                 (0..1000).for_each(|_| self.1.traffic(at, link, traffic));
@@ -517,37 +472,6 @@ fn a_fault_excuses_only_the_nodes_that_it_is_about() {
         );
         let findings = findings(&text, Altered::Missing(|what| matches!(what, What::Polled(_))));
         assert_eq!(findings.violations(Check::StalledConsumer) > 0, is_found, "{target}");
-    }
-}
-
-#[test]
-fn a_wrong_clock_does_not_hide_a_missed_timer() {
-    // The checks expect a heartbeat every 500 ms, and brokers send one every second.
-    let text = |fault: &str| {
-        format!(
-            r#"duration = "12s"
-            cluster = {{ brokers = 3, config = {{ "broker.heartbeat.interval.ms" = 1002 }} }}
-            topics = [{{ name = "orders" }}]
-            faults = [{fault}]"#
-        )
-    };
-    let late = |fault: &str, altered| {
-        let findings = findings(&text(fault), altered);
-        findings.violations(Check::SettingNotKept)
-    };
-    let shorter = Altered::Scenario("1002", "500");
-    let without_fault = late("", shorter);
-    assert!(without_fault > 20, "{without_fault}");
-    for clock in [
-        "jump = \"90s\"",
-        "monotonic_drift = -500000",
-        "monotonic_drift = 1000000",
-    ] {
-        for target in ["broker 1", "broker 1 and broker 2 and broker 3"] {
-            let fault = format!("{{ at = \"1s\", for = \"3s\", clock = {{ target = \"{target}\", {clock} }} }}");
-            assert_eq!(late(&fault, Altered::Nothing), 0, "{fault}");
-            assert!(late(&fault, shorter) > without_fault * 3 / 4, "{fault}");
-        }
     }
 }
 

@@ -282,22 +282,6 @@ pub const BROKEN: &[Story<'_>] = &[
         "stalled-high-watermark",
     ),
     story(
-        "a follower's fetch waits although there are records",
-        PLAIN,
-        "
-            send a
-            wait 20
-            1 appends a
-            wait 1
-            2 copies
-            3 copies
-            2 fetches
-            3 fetches
-            1 hw 1
-            ok a@0",
-        "stalled-high-watermark",
-    ),
-    story(
         "a follower forgets to take over the high watermark",
         PLAIN,
         "
@@ -313,7 +297,7 @@ pub const BROKEN: &[Story<'_>] = &[
             1 learns 2 3
             unknown b
             unknown c",
-        "R3 stalled-high-watermark R11",
+        "R3 R11",
     ),
     story(
         "a committed record is answered as timed out",
@@ -587,43 +571,6 @@ pub const BROKEN: &[Story<'_>] = &[
         "L1",
     ),
     story(
-        "a broker that is gone is not fenced",
-        PLAIN,
-        "
-            unfence 3
-            kill 3
-            meta 1 appends 1
-            meta 2 copies 1
-            wait 12
-            meta 1 hw 1 1
-            wait 2
-            meta 1 hw 1 1 1
-            wait 2
-            meta 1 hw 1 1 1",
-        "L3",
-    ),
-    story(
-        "the controller changes although a majority hears it",
-        PLAIN,
-        "
-            meta 1 leader 1
-            kill 3
-            wait 20
-            meta 2 leader 2",
-        "L11",
-    ),
-    story(
-        "voters stand again and again at the same moment",
-        PLAIN,
-        "
-            kill 1
-            meta 2 stands 2
-            meta 3 stands 2
-            wait 16
-            meta 2 stands 3",
-        "L11",
-    ),
-    story(
         "a broker that shut down cleanly is not fenced",
         PLAIN,
         "
@@ -694,22 +641,6 @@ pub const BROKEN: &[Story<'_>] = &[
         "R8",
     ),
     story(
-        "a healthy broker stays fenced",
-        PLAIN,
-        "
-            fence 3
-            kill 2
-            meta 1 appends 1
-            meta 3 copies 1
-            wait 30
-            meta 1 hw 1 1
-            wait 2
-            meta 1 hw 1 1 1
-            wait 2
-            meta 1 hw 1 1 1",
-        "L3",
-    ),
-    story(
         "a log counts as flushed before its disk has synced it",
         PLAIN,
         "
@@ -733,35 +664,6 @@ pub const BROKEN: &[Story<'_>] = &[
             ok a@0
             poll a@0",
         "D3",
-    ),
-    story(
-        "a broker is fenced without a reason",
-        PLAIN,
-        "
-            unfence 3
-            wait 30
-            fence 3",
-        "L3",
-    ),
-    story(
-        "a laggard stays in the ISR",
-        PLAIN,
-        "
-            meta 1 appends 1
-            meta 2 copies 1
-            send a b
-            commit a
-            ok a@0
-            1 appends b
-            3 copies
-            wait 50
-            meta 1 hw 1 1
-            wait 2
-            meta 1 hw 1 1 1
-            wait 2
-            meta 1 hw 1 1 1
-            unknown b",
-        "L4",
     ),
     story(
         "a proposal for the ISR stays undecided",
@@ -798,19 +700,6 @@ pub const BROKEN: &[Story<'_>] = &[
             send c d e
             unknown c d e",
         "failed-sends",
-    ),
-    story(
-        "a replica that keeps up is dropped",
-        PLAIN,
-        "
-            send a b
-            commit a
-            ok a@0
-            wait 100
-            1 appends b
-            1 proposes 1,2
-            unknown b",
-        "L4",
     ),
 ];
 

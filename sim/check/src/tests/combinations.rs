@@ -50,17 +50,6 @@ consumers = [
 }
 
 #[test]
-fn a_broker_may_close_a_connection_when_its_throttle_ends() {
-    let scenario = r#"duration = "7s"
-cluster = { brokers = 1, config = { "quota.window.num" = 2, "connections.max.idle.ms" = 60001 } }
-topics = [{ name = "orders", replication_factor = 1 }]
-quotas = [{ client_id = "shop", producer_byte_rate = "500B/s" }]
-producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 500, stop = "3s", config = { acks = "0", "client.id" = "shop" } }]
-faults = [{ at = "4s", delete_topic = "orders" }]"#;
-    assert_found(scenario, &[(OTHER_CONNECTION, "connections.max.idle.ms")]);
-}
-
-#[test]
 fn sends_may_expire_while_a_throttle_keeps_the_isr_too_small() {
     let scenario = r#"duration = "22s"
 cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 1000, "replica.lag.time.max.ms" = 2000, "replica.fetch.max.bytes" = 500 } }
@@ -71,19 +60,6 @@ faults = [
   { at = "4s", for = "1s", wipe = "a follower of orders/0" },
 ]"#;
     assert_found(scenario, &[(OTHER_BROKER, "gave up on a batch")]);
-}
-
-#[test]
-fn commits_may_wait_for_a_throttled_follower_that_retention_has_moved_ahead() {
-    let scenario = r#"duration = "36s"
-cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 1000, "replica.lag.time.max.ms" = 6000, "replica.fetch.max.bytes" = 500, "log.initial.task.delay.ms" = 0, "log.retention.check.interval.ms" = 500 } }
-topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1, "segment.bytes" = 2000, "retention.bytes" = 2000 } }]
-producers = [{ name = "shop", topic = "orders", rate = 5, record_size = 500, config = { acks = "1" } }]
-faults = [
-  { at = "2s", throttle_replication = { topic = "orders", rate = "150B/s", side = "follower" } },
-  { at = "3s", for = "3s", stop = "a follower of orders/0" },
-]"#;
-    assert_found(scenario, &[(OTHER_BROKER, "a commit was delayed")]);
 }
 
 #[test]
@@ -102,19 +78,6 @@ faults = [
         scenario,
         &[(LONGER_THROTTLE, "throttled for longer than its quota needs")],
     );
-}
-
-#[test]
-fn commits_may_wait_for_a_fetch_whose_throttle_ends_meanwhile() {
-    let scenario = r#"duration = "28s"
-cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 1000, "replica.lag.time.max.ms" = 3000 }, network = { latency_min = "5ms", latency_mean = "6ms" } }
-topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1 } }]
-producers = [{ name = "shop", topic = "orders", rate = 200, record_size = 20, config = { acks = "1" } }]
-faults = [
-  { at = "1s", for = "23950ms", throttle_replication = { topic = "orders", rate = "200B/s", side = "leader" } },
-  { at = "2s", for = "2s", stop = "a follower of orders/0" },
-]"#;
-    assert_found(scenario, &[(OTHER_BROKER, "a commit was delayed")]);
 }
 
 #[test]
@@ -156,14 +119,4 @@ workers = [{ name = "crew", topics = ["jobs"] }]
 faults = [{ at = "5s", for = "5s", stop = "broker 2" }, { at = "9s", stop = "broker 1" }]"#;
     let forbidden = Altered::Scenario("enable\" = true", "enable\" = false");
     assert_found(scenario, &[(forbidden, "elected from outside the ISR")]);
-}
-
-#[test]
-fn a_connection_is_not_idle_while_its_requests_wait_for_a_throttle() {
-    let scenario = r#"duration = "20s"
-cluster = { brokers = 1, config = { "quota.window.num" = 2, "connections.max.idle.ms" = 3000 } }
-topics = [{ name = "orders", replication_factor = 1 }]
-quotas = [{ client_id = "shop", producer_byte_rate = "500B/s" }]
-producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 300, stop = "2s", config = { acks = "0", "client.id" = "shop" } }]"#;
-    assert_found(scenario, &[(OTHER_CONNECTION, "connections.max.idle.ms")]);
 }

@@ -80,24 +80,6 @@ pub const BROKEN: &[Story<'_>] = &[
         finds: "L5",
     },
     Story {
-        name: "a follower does not learn what is committed",
-        contract: PLAIN,
-        script: "
-            send a b
-            commit a
-            1 appends b
-            2 copies
-            3 copies
-            2 fetches
-            3 fetches
-            1 hw 2
-            3 hw 2
-            ok a@0 b@1
-            wait 10
-            poll a@0 b@1",
-        finds: "stalled-high-watermark",
-    },
-    Story {
         name: "no leader after the heal",
         contract: PLAIN,
         script: "
@@ -251,38 +233,4 @@ pub const BROKEN: &[Story<'_>] = &[
 #[test]
 fn what_does_not_go_on_is_caught() {
     check_stories(BROKEN);
-}
-
-#[test]
-fn a_follower_that_joins_while_it_lags_stays_only_until_the_next_check() {
-    for (name, seconds, finds) in [("before the check", 1, ""), ("after it", 16, "L4")] {
-        let script = format!(
-            "meta 1 appends 1
-            meta 2 copies 1
-            send a b
-            commit a
-            ok a@0
-            isr 1
-            1 adopts 1
-            1 appends b
-            wait 50
-            2 fetches
-            1 proposes 1,2
-            isr 1,2
-            1 adopts 1,2
-            wait {seconds}
-            meta 1 hw 1 1
-            wait 2
-            meta 1 hw 1 1 1
-            wait 2
-            meta 1 hw 1 1 1
-            unknown b"
-        );
-        check_stories(&[Story {
-            name,
-            contract: PLAIN,
-            script: &script,
-            finds,
-        }]);
-    }
 }

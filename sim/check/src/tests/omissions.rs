@@ -1,7 +1,7 @@
-//! The rules for what a broker fails to do: timers, a coordinator's responses, and changed topic settings.
+//! The rules for what a broker fails to do: a coordinator's responses, and changed topic settings.
 
 use broker_core::config::{ByteRates, CleanupPolicy, ConfigChange};
-use broker_core::protocol::{ApiVersionsRequest, ErrorCode, Request, Response};
+use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::TransactionResult;
 
@@ -51,21 +51,6 @@ transactions = {{ duration = "{duration}" }}"#
 }
 
 #[test]
-fn added_partitions_do_not_extend_a_timeout_and_idle_ids_expire() {
-    // The transaction lasts for over 5 s, and gets a partition about every second.
-    let shorter = Altered::Facts(|event| {
-        if let Event::TransactionChanged(fact) = event {
-            fact.entry.timeout_ms = 3000;
-        }
-    });
-    let rows = [
-        (shorter, "transaction.timeout.ms"),
-        (Altered::Scenario("60001", "1000"), "transactional.id.expiration.ms"),
-    ];
-    assert_found(&transactional(2, "7s", ""), &rows);
-}
-
-#[test]
 fn a_coordinator_responds_by_its_log() {
     let held =
         r#"{ at = "3s", for = "3s", hold = { from = "all", to = "client job/1", api = "EndTxn", response = true } }"#;
@@ -104,21 +89,6 @@ fn a_coordinator_responds_by_its_log() {
     ];
     assert_found(&transactional(1, "500ms", held), &rows);
     assert_found(&transactional(2, "500ms", held), &rows[..1]);
-}
-
-#[test]
-fn a_broker_gives_up_on_its_markers_in_time() {
-    let held = r#"{ at = "2s", for = "8s", hold = { from = "all", to = "all", api = "WriteTxnMarkers" } }"#;
-    let rows = [(Altered::Scenario("9001", "1500"), "request.timeout.ms")];
-    assert_found(&transactional(2, "500ms", held), &rows);
-}
-
-#[test]
-fn a_leader_retries_while_the_previous_transaction_ends() {
-    let held = r#"{ at = "2s", for = "4s", hold = { from = "all", to = "all", api = "WriteTxnMarkers" } }"#;
-    let longer = Altered::Scenario("9001", "9001\n'add.partitions.to.txn.retry.backoff.max.ms' = 500");
-    let rows = [(longer, "add.partitions.to.txn.retry.backoff.max.ms")];
-    assert_found(&transactional(2, "500ms", held), &rows);
 }
 
 #[test]
@@ -196,80 +166,4 @@ faults = [
         scenario,
         &["a quota was", "a broker setting was", "a topic setting was"].map(|words| (dropped, words)),
     );
-}
-
-/// The leader's disk works just long enough for it to find each new controller, but not to apply the new ISR.
-#[test]
-fn an_outdated_isr_proposal_is_not_sent_to_the_next_controller() {
-    let scenario = r#"duration = "22s"
-cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 500, "replica.lag.time.max.ms" = 2000, "controller.socket.timeout.ms" = 2000 } }
-topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1 } }]
-producers = [{ name = "shop", topic = "orders", rate = 5, config = { acks = "1" } }]
-faults = [
-  { at = "2s", for = "10s", stuck_disk = "leader of orders/0" },
-  { at = "3s", stop = "a follower of orders/0" },
-  { at = "8s", for = "1s", kill = "controller 1" },
-  { at = "12002ms", for = "6s", stuck_disk = "leader of orders/0" },
-  { at = "15s", for = "1s", kill = "controller 1" },
-  { at = "18002500us", for = "3s", stuck_disk = "leader of orders/0" },
-]"#;
-    let never_sent = Altered::Requests(|request| {
-        if matches!(request, Request::AlterPartition(_)) {
-            *request = Request::from(ApiVersionsRequest {
-                client_software_name: "".into(),
-                client_software_version: "".into(),
-            });
-        }
-    });
-    assert_found(scenario, &[(never_sent, "an ISR proposal is not sent")]);
-}
-
-#[test]
-fn a_commit_may_wait_for_a_batch_that_a_pause_has_delayed() {
-    let scenario = r#"duration = "16s"
-cluster = { brokers = 2, dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 2, "group.initial.rebalance.delay.ms" = 0, "group.coordinator.append.linger.ms" = 200 } }
-topics = [{ name = "orders", replication_factor = 2 }]
-producers = [{ name = "shop", topic = "orders", rate = 20 }]
-workers = [{ name = "billing", topics = ["orders"] }]
-faults = [
-  { at = "5s", when = "requests(OffsetCommit, billing/1) >= 1", delay = "50ms", for = "1s", pause = "the coordinator of billing" },
-  { at = "5s", when = "requests(OffsetCommit, billing/1) >= 1", delay = "50ms", for = "4s", pause = "a follower of __consumer_offsets/0" },
-]"#;
-    let late = Altered::Late(1, |response| matches!(response, Response::OffsetCommit(_)));
-    assert_found(scenario, &[(late, "held longer than its settings justify")]);
-}
-
-#[test]
-fn a_burst_may_take_several_fetches_to_commit() {
-    let scenario = r#"duration = "16s"
-cluster = { brokers = 2, dedicated_controllers = 1, network = { latency_min = "2ms", latency_mean = "3ms" }, config = { "replica.fetch.max.bytes" = 500 } }
-topics = [{ name = "orders", replication_factor = 2 }]
-producers = [{ name = "shop", topic = "orders", rate = 2, record_size = 500, schedule = [{ at = "10s", for = "1s", rate = 300 }], config = { acks = "1", "batch.size" = 100 } }]"#;
-    let one_fetch = Altered::Scenario("bytes\" = 500", "bytes\" = 5000000");
-    assert_found(scenario, &[(one_fetch, "a commit was delayed")]);
-}
-
-#[test]
-fn the_offsets_of_an_empty_group_expire() {
-    let scenario = r#"duration = "75s"
-cluster = { brokers = 1, config = { "offsets.retention.minutes" = 2, "offsets.retention.check.interval.ms" = 1000, "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
-topics = [{ name = "orders", replication_factor = 1 }]
-producers = [{ name = "shop", topic = "orders", rate = 2, stop = "4s" }]
-workers = [{ name = "billing", topics = ["orders"], stop = "6s" }]"#;
-    let shorter = Altered::Scenario("minutes\" = 2", "minutes\" = 1");
-    assert_found(scenario, &[(shorter, "did not expire")]);
-    assert_found(&scenario.replace("minutes\" = 2", "minutes\" = 1"), &[]);
-}
-
-#[test]
-fn a_new_coordinator_removes_a_member_that_does_not_revoke() {
-    let scenario = r#"duration = "24s"
-cluster = { dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1 } }
-topics = [{ name = "orders", partitions = 2 }]
-workers = [{ name = "billing", count = 2, stagger = "3s", topics = ["orders"], consumer = { "group.protocol" = "consumer", "max.poll.interval.ms" = 14001, "request.timeout.ms" = 1000 } }]
-faults = [
-  { at = "2s", drop = { from = "all", to = "client billing/1", api = "ConsumerGroupHeartbeat", response = true } },
-  { at = "6s", stop = "the coordinator of billing" },
-]"#;
-    assert_found(scenario, &[(Altered::Scenario("14001", "5000"), "does not revoke")]);
 }

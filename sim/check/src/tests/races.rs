@@ -36,41 +36,6 @@ faults = [
     assert_found(scenario, &[(enough_replicas, "illegal state transition")]);
 }
 
-#[test]
-fn a_pause_postpones_the_extension_of_the_initial_rebalance_delay() {
-    let scenario = r#"duration = "20s"
-cluster = { brokers = 1, dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
-topics = [{ name = "orders", replication_factor = 1 }]
-workers = [{ name = "billing", count = 2, topics = ["orders"], start = "3s", stagger = "500ms" }]
-faults = [{ at = "5s", for = "6s", pause = "broker 1" }]"#;
-    let extended_twice = Altered::Late(
-        3,
-        |response| matches!(response, Response::JoinGroup(join) if join.error.is_ok()),
-    );
-    assert_found(scenario, &[(extended_twice, "a JoinGroup response was held")]);
-}
-
-#[test]
-fn a_broker_that_shuts_down_with_a_stuck_disk_times_no_request_out() {
-    let scenario = r#"duration = "14s"
-cluster = { brokers = 2, dedicated_controllers = 1, config = { "request.timeout.ms" = 3000 } }
-topics = [{ name = "orders", replication_factor = 2 }]
-producers = [{ name = "shop", topic = "orders", rate = 5, stop = "2s" }]
-faults = [
-  { at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [2] }] } },
-  { at = "4s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [2, 1] }] } },
-  { at = "5s", for = "7s", pause = "broker 2" },
-  { at = "5s", for = "7s", stuck_disk = "broker 1" },
-  { at = "6s", for = "7s", stop = "broker 1" },
-]"#;
-    let staying = Altered::Requests(|request| {
-        if let Request::BrokerHeartbeat(heartbeat) = request {
-            heartbeat.want_shut_down = false;
-        }
-    });
-    assert_found(scenario, &[(staying, "request.timeout.ms")]);
-}
-
 /// For an order of events that only some seeds have: all trials are clean, and the near miss shows in one at least.
 fn assert_found_in_some(seeds: u64, scenario: &str, near_miss: Altered, words: &str) {
     for seed in 0..seeds {
@@ -79,27 +44,6 @@ fn assert_found_in_some(seeds: u64, scenario: &str, near_miss: Altered, words: &
     }
     let mut altered = (0..seeds).map(|seed| findings_of_seed(scenario, seed, near_miss));
     assert!(altered.any(|found| found.kept().iter().any(|finding| finding.signature().contains(words))));
-}
-
-#[test]
-fn a_prospective_voter_ignores_a_resignation() {
-    let scenario = r#"duration = "16s"
-cluster = { brokers = 1, dedicated_controllers = 2, config = { "controller.quorum.election.backoff.max.ms" = 200 } }
-topics = [{ name = "orders", replication_factor = 1 }]
-faults = [
-  { at = "5s", for = "10s", drop = { from = "controller 2", to = "controller 1", api = "Fetch" } },
-  { at = "5s", for = "10s", drop = { from = "controller 2", to = "controller 1", api = "Vote" } },
-  { at = "7500ms", for = "3s", pause = "controller 2" },
-  { at = "7550ms", for = "7s", stop = "controller 1" },
-]"#;
-    let still_following = Altered::Facts(|event| {
-        if let Event::QuorumRoleChanged(fact) = event
-            && fact.role == QuorumRole::Prospective
-        {
-            fact.role = QuorumRole::Follower;
-        }
-    });
-    assert_found_in_some(10, scenario, still_following, "election.backoff.max.ms");
 }
 
 #[test]
@@ -456,24 +400,4 @@ fn added_partitions_do_not_count_as_a_recreation() {
 fn a_producer_without_a_marker_in_a_recreated_topic_must_be_in_sequence() {
     let scenario = MARKER_IN_RECREATED_TOPIC.replace(r#"stop = "8500ms""#, r#"start = "7100ms", stop = "8s""#);
     assert_out_of_sequence_is_found(&scenario);
-}
-
-/// The L4 violations if broker 3 restarts, does this, and is dropped from the ISR much later.
-fn violations_of_shrink_after_restart(steps: &str) -> u64 {
-    let script = format!("{BEGIN}send a b; commit a; kill 3; start 3; {steps} wait 100; 1 appends b; 1 proposes 1,2");
-    let findings = judge(&script.replace(';', "\n"), super::ONE).findings;
-    findings.violations(Check::L4)
-}
-
-#[test]
-fn a_restarted_follower_that_has_not_opened_its_log_may_leave_the_isr() {
-    assert_eq!(violations_of_shrink_after_restart(""), 0);
-}
-
-#[test]
-fn a_restarted_follower_that_keeps_up_stays_in_the_isr() {
-    assert_eq!(
-        violations_of_shrink_after_restart("3 recovers; 3 follows; 3 fetches;"),
-        1
-    );
 }

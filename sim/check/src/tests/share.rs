@@ -151,21 +151,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
             }
             hide(event, RecordCause::Accepted);
         }),
-        &[
-            (Check::WrongLock, "outlasted its duration"),
-            (Check::WrongStartOffset, "ahead of every leader"),
-        ],
-    ),
-    (
-        Altered::Facts(|event| {
-            if let Event::ShareSessionClosed(_) | Event::ShareMemberRemoved(_) = event {
-                *event = NOTHING;
-            }
-        }),
-        &[
-            (Check::WrongLock, "outlasted its connection"),
-            (Check::G6, "a silent member stays"),
-        ],
+        &[(Check::WrongStartOffset, "ahead of every leader")],
     ),
     (
         Altered::Facts(|event| {
@@ -277,10 +263,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
                 *event = NOTHING;
             }
         }),
-        &[
-            (Check::StalledConsumer, "a record was available"),
-            (Check::WrongAnswer, "not acquired for it"),
-        ],
+        &[(Check::WrongAnswer, "not acquired for it")],
     ),
     (
         Altered::Entries(|what| match step(what) {
@@ -441,31 +424,4 @@ fn a_group_that_receives_nothing_is_no_pass() {
         undecided.contains("share group crew received nothing") && undecided.contains("starts at the end"),
         "{undecided}"
     );
-}
-
-const SHORT_LOCKS: &str = r#"duration = "14s"
-cluster = { version = "4.4", dedicated_controllers = 1, config = { "controlled.shutdown.enable" = false, "offsets.topic.num.partitions" = 1, "share.coordinator.state.topic.num.partitions" = 1, "group.share.min.record.lock.duration.ms" = 1000 } }
-topics = [{ name = "jobs" }]
-groups = [{ name = "crew", config = { "share.auto.offset.reset" = "earliest", "share.record.lock.duration.ms" = 2000 } }]
-producers = [{ name = "shop", topic = "jobs", rate = 5 }]
-workers = [{ name = "crew", share = {}, topics = ["jobs"], processing = "300ms", consumer = { "max.poll.records" = 1 } }]
-"#;
-
-#[test]
-fn a_broker_that_flushes_a_stuck_disk_to_shut_down_expires_no_locks() {
-    let faults = r#"faults = [{ at = "8s", for = "5s", stuck_disk = "leader of jobs/0" }, { at = "8100ms", for = "1s", stop = "leader of jobs/0" }]"#;
-    super::omissions::assert_found(&format!("{SHORT_LOCKS}{faults}"), &[]);
-}
-
-#[test]
-fn a_lock_that_was_due_during_a_disk_fault_must_have_ended_after_it() {
-    let scenario = SHORT_LOCKS.replace("rate = 5", r#"rate = 5, stop = "1s""#)
-        + r#"faults = [{ at = "1s", for = "10s", slow_disk = { target = "all", factor = 2 } }]"#;
-    let never_ends = Altered::Facts(|event| {
-        if let Some(SharePartitionChange::StartMoved { .. }) = change(event) {
-            *event = NOTHING;
-        }
-        hide(event, RecordCause::Accepted);
-    });
-    super::omissions::assert_found(&scenario, &[(never_ends, "outlasted its duration")]);
 }

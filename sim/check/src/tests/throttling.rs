@@ -94,14 +94,8 @@ faults = [
     )
 }
 
-fn change_rate(event: &mut Event, rate: &str) {
-    if let Event::BrokerConfigured(fact) = event {
-        fact.configs.iter_mut().for_each(|(_, value)| rate.clone_into(value));
-    }
-}
-
 #[test]
-fn replicas_are_held_to_their_throttles_and_no_further() {
+fn a_throttle_holds_back_only_its_replicas() {
     let unlisted = Altered::Facts(|event| {
         if let Event::TopicConfigured(fact) = event {
             fact.overrides.clear();
@@ -112,21 +106,9 @@ fn replicas_are_held_to_their_throttles_and_no_further() {
             fact.follower.0 += 10;
         }
     });
-    let rows = [
-        (unlisted, "without a throttle"),
-        (
-            Altered::Facts(|event| change_rate(event, "100000")),
-            "below its throttled rate",
-        ),
-        (of_another, "does not replicate"),
-    ];
-    let lower = [(
-        Altered::Facts(|event| change_rate(event, "100")),
-        "faster than its throttle",
-    )];
+    let rows = [(unlisted, "without a throttle"), (of_another, "does not replicate")];
     for side in ["leader", "follower"] {
         assert_found(&throttled(side), &rows);
-        assert_found(&throttled(side).replace("rate = 1000,", "rate = 4000,"), &lower);
     }
 }
 
@@ -203,23 +185,6 @@ stop = "5s"
 config = { "request.timeout.ms" = 1000 }"#;
     let higher = Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 8_000));
     assert_found(scenario, &[(higher, "longer than its quota needs")]);
-}
-
-#[test]
-fn a_throttle_that_is_off_by_half_is_found_on_either_side() {
-    let rows = [
-        (
-            Altered::Facts(|event| change_rate(event, "2000")),
-            "faster than its throttle",
-        ),
-        (
-            Altered::Facts(|event| change_rate(event, "8000")),
-            "below its throttled rate",
-        ),
-    ];
-    for side in ["leader", "follower"] {
-        assert_found(&throttled(side).replace("rate = 1000,", "rate = 4000,"), &rows);
-    }
 }
 
 #[test]

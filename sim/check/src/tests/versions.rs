@@ -85,9 +85,6 @@ faults = [
     { at = "1s", when = "transactions(Ongoing) >= 1", delay = "200ms", kill = "client job/1" },
     { at = "5s", for = "1s", stop = "leader of __transaction_state/0" },
 ]"#;
-    let near_misses = [
-        (Altered::Scenario("= 10000", "= 500"), "not aborted after its timeout"),
-        (Altered::Scenario("4.4", "4.1"), "transaction.timeout.ms"),
-    ];
+    let near_misses = [(Altered::Scenario("= 10000", "= 500"), "not aborted after its timeout")];
     assert_found(scenario, &near_misses);
 }

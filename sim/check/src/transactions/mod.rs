@@ -31,7 +31,6 @@ pub(crate) mod responses;
 pub(crate) mod stability;
 pub(crate) mod states;
 pub(crate) mod timeouts;
-pub(crate) mod timers;
 
 use broker_core::types::ProducerId;
 

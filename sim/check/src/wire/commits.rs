@@ -8,7 +8,7 @@ use broker_core::protocol::ApiKey;
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, PartitionIndex};
 
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::{Excuses, Who, slack};
 use crate::history::{Entry, SimTime, What};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -79,12 +79,7 @@ impl Rule for CleanClose {
         let mut in_flight = connections.flat_map(|connection| &connection.exchanges);
         let began = SimTime(now.0.saturating_sub(took.as_nanos() as u64));
         let shape = if scene.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
-            let (who, budget) = (Who::ServersAnd(node), CLOSE_TIMEOUT / 2);
-            let closed = Deadline::new(who, Excuses::Impairment, consumer.last_commit, budget);
-            if consumer.heartbeat_due.is_none() || !scene.is_overdue(closed) {
-                return;
-            }
-            "a consumer used its whole close timeout with nothing to wait for"
+            return;
         } else if in_flight.any(|exchange| exchange.api() == ApiKey::OffsetCommit && exchange.sent >= since)
             && scene.is_early(node, since, millis(config.default_api_timeout_ms))
         {

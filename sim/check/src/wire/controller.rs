@@ -6,31 +6,21 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{BrokerChanged, Event, QuorumRole};
 use broker_core::types::{BrokerEpoch, NodeId};
 
-use crate::deadline::{Deadline, slack};
 use crate::history::SimTime;
-use crate::model::wire::{Connection, Exchange};
+use crate::model::wire::Exchange;
 use crate::model::{Model, Registration, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
-/// A broker is unfenced only once it has caught up, and not fenced within its session. While its heartbeats get through, so
-/// do its ISR proposals.
+/// A broker is unfenced only once it has caught up, and not fenced within its session.
 #[derive(Default)]
 pub(crate) struct BrokerSessions {
     /// Each broker's last heartbeat that left it unfenced: the controller, the registration, and when it was sent.
     accepted: SortedMap<NodeId, (NodeId, BrokerEpoch, SimTime)>,
-    /// When each broker last sent an AlterPartition request.
-    proposed: SortedMap<NodeId, SimTime>,
 }
 
 impl Rule for BrokerSessions {
     const EVIDENCE: Tier = Tier::Brokers;
-
-    fn control_request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Connection, request: &Request) {
-        if let Request::AlterPartition(_) = request {
-            self.proposed.insert(scene.node, scene.at.time);
-        }
-    }
 
     fn control_response_sent(
         &mut self,
@@ -85,39 +75,6 @@ impl Rule for BrokerSessions {
         {
             violation!(scene, scene.name(), Check::L3 => "a broker was fenced before its session had expired",
                 "fenced broker {}, although it had accepted its heartbeat of {sent}", fact.broker);
-        }
-    }
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        let (clocks, timeout) = (&scene.nodes.clocks, millis(model.config.controller_socket_timeout_ms));
-        for (_, partition) in model
-            .partitions
-            .active()
-            .filter(|(_, partition)| partition.deleted.is_none())
-        {
-            for (slot, replica) in partition.replicas.iter().enumerate() {
-                let Some(proposal) = replica.leading.as_ref().and_then(|leading| leading.proposal) else {
-                    continue;
-                };
-                let (node, since) = (replica.node, proposal.at.time);
-                // Heartbeats keep using the controller that they have, while other requests wait for the quorum's leader.
-                let since = match model.quorum.nodes.get(&node).map(|voter| voter.knows_leader) {
-                    Some(None) => continue,
-                    known => since.max(known.flatten().unwrap_or_default()),
-                };
-                // Only one AlterPartition request is in flight at a time. After one that was rejected as outdated, the
-                // proposal stays until the broker has new metadata.
-                let was_free = |last: &SimTime| {
-                    *last < proposal.at.time && clocks.elapsed(node, *last, since) > timeout + slack::TIMER
-                };
-                if let Some(&(.., heartbeat)) = self.accepted.get(&node).filter(|(.., sent)| *sent > since)
-                    && self.proposed.get(&node).is_none_or(was_free)
-                    && scene.is_overdue(Deadline::timer(node, since, clocks.elapsed(node, since, heartbeat)))
-                {
-                    violation!(scene, partition.replica(slot), Check::L4 => "an ISR proposal is not sent",
-                        "has wanted another ISR since {since}, and has sent no AlterPartition request");
-                }
-            }
         }
     }
 }

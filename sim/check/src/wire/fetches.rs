@@ -7,7 +7,7 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use crate::history::{Link, SimTime};
 use crate::model::format;
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
-use crate::model::{Model, Scene};
+use crate::model::{Model, Nodes, Partition, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Clause, Ruling};
 
@@ -184,7 +184,17 @@ impl Rule for FetchFairness {
         }
     }
 
-    fn disconnected(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection, _by_client: bool) {
+    fn disconnected(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection) {
         self.sessions.remove(&connection.link.number);
+    }
+}
+
+impl Partition {
+    /// When `leader` committed the record at `offset`, if it appended it in the newest epoch. What earlier leaders
+    /// committed, it learns only from its followers.
+    fn committed_by(&self, leader: NodeId, offset: Offset, nodes: &Nodes) -> Option<SimTime> {
+        let (replica, leading) = self.led_by(leader, SimTime(u64::MAX), nodes)?;
+        let commit = self.ledger.commits.get(self.ledger.count_below(offset))?;
+        (offset >= leading.start && replica.epoch == self.newest_epoch()).then_some(commit.at.time)
     }
 }

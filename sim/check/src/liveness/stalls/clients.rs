@@ -7,17 +7,15 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, FetchServed};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use super::{Kind, Stall, Stalled, Survey, survey};
+use super::{Stall, Stalled, Survey, survey};
 use crate::deadline::{Obligations, Who, slack};
 use crate::history::SimTime;
-use crate::model::groups::Group;
 use crate::model::reads::Stream;
 use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Partition, Scene};
 
 use crate::liveness::outages::held_up_by;
 use crate::rule::{Rule, Tier};
-use crate::settings;
 use crate::verdict::{Check, Ruling};
 
 #[derive(Default)]
@@ -33,10 +31,7 @@ pub(crate) struct ClientStalls {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Owed {
     Ack(NodeId, usize),
-    Metadata(NodeId, SimTime),
     Records(NodeId, usize, Option<Offset>, Option<Offset>),
-    AutoCommit(NodeId, usize, Option<Offset>),
-    Heartbeat(NodeId, SimTime),
     EndTxn(NodeId, SimTime),
 }
 
@@ -45,7 +40,7 @@ impl Stall for Owed {
         let label = |index: usize| &model.partitions[index].label;
         let (kind, node, partition, awaited) = match *self {
             Owed::Ack(node, send) => {
-                let kind = Kind::Check(
+                let kind = (
                     Check::StalledProducer,
                     "a send waits although its topic has all of its leaders",
                 );
@@ -53,14 +48,8 @@ impl Stall for Owed {
                 let (record, topic) = (model.sends.record(send), model.sends.topic(send));
                 (kind, node, None, format!("the acknowledgement of {record} by {topic}"))
             }
-            Owed::Metadata(node, _) => (
-                Kind::Setting(settings::METADATA_AGE),
-                node,
-                None,
-                "a Metadata response".to_owned(),
-            ),
             Owed::Records(node, index, next, _) => {
-                let kind = Kind::Check(
+                let kind = (
                     Check::StalledConsumer,
                     "a consumer makes no progress although its leader is healthy",
                 );
@@ -69,20 +58,8 @@ impl Stall for Owed {
                 });
                 (kind, node, Some(index), format!("{what} {}", label(index)))
             }
-            Owed::AutoCommit(node, index, _) => (
-                Kind::Setting(settings::AUTO_COMMIT),
-                node,
-                Some(index),
-                format!("an auto-commit of {}", label(index)),
-            ),
-            Owed::Heartbeat(node, due) => (
-                Kind::Setting(settings::HEARTBEAT),
-                node,
-                None,
-                format!("the heartbeat that was due at {due}"),
-            ),
             Owed::EndTxn(node, invoked) => (
-                Kind::Check(
+                (
                     Check::StalledProducer,
                     "a producer does not go on after its throttle time",
                 ),
@@ -141,10 +118,8 @@ impl Rule for ClientStalls {
                 return;
             }
             for (node, oldest) in model.sends.oldest_of_each() {
-                survey.metadata(node);
                 survey.producer(node, oldest);
             }
-            awaited.iter().for_each(|node| survey.metadata(*node));
             // A user's program need not abort a transaction whose commit has failed.
             if model.limits.has_quotas && !model.contract.has_user_programs {
                 model
@@ -171,20 +146,6 @@ impl Rule for ClientStalls {
 }
 
 impl Survey<'_, '_, Owed> {
-    fn metadata(&mut self, node: NodeId) {
-        if let Some(client) = self.model.wire.clients.get(node)
-            && let Some(refreshed) = client.refreshed
-            && self.scene.at.time.since(refreshed) > client.timing.metadata_max_age
-            && self.is_free(node)
-        {
-            self.owe(
-                Owed::Metadata(node, refreshed),
-                Who::ServersAnd(node),
-                client.timing.backoffs,
-            );
-        }
-    }
-
     fn producer(&mut self, node: NodeId, oldest: usize) {
         let (model, send) = (self.model, &self.model.sends.sends[oldest]);
         let (Some(config), Some(client)) = (model.wire.clients.producer(node), model.wire.clients.get(node)) else {
@@ -255,9 +216,6 @@ impl Survey<'_, '_, Owed> {
             if !group.owns(nodes, node, partition.id) || !self.has_coordinator(group) {
                 return;
             }
-            if let Some(due) = consumer.heartbeat_due.filter(|due| *due < self.scene.at.time) {
-                self.owe(Owed::Heartbeat(node, due), who, Duration::ZERO);
-            }
             // It gets no committed offset, and may fetch nothing, while a transaction has a pending one.
             if model.pending_offsets(group.index).any(|write| {
                 let stream = model
@@ -275,20 +233,6 @@ impl Survey<'_, '_, Owed> {
         {
             // A user's program may have moved on to other partitions.
             return;
-        }
-        // A consumer that assigns itself partitions can commit only to a group without members.
-        let is_its_own =
-            |group: &&Group| config.group_id.as_deref() == Some(&group.id.0) && group.has_never_had_members();
-        if config.enable_auto_commit
-            && let Some(group) = membership.or_else(|| model.groups.list().iter().find(is_its_own))
-            && group.rebalance().is_none()
-            && group.position(partition.id) < next
-            && model.exists(partition)
-            && !stream.is_seeking()
-            && self.has_coordinator(group)
-        {
-            let budget = millis(config.auto_commit_interval_ms) + client.timing.backoffs;
-            self.owe(Owed::AutoCommit(node, index, group.position(partition.id)), who, budget);
         }
         // A consumer stays with its read replica until its lease expires, even if a throttle holds that replica back.
         if let Some((follower, since)) = redirect

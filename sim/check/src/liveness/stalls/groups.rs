@@ -3,7 +3,7 @@
 use broker_core::config::millis;
 use broker_core::types::{GroupEpoch, MemberId, NodeId};
 
-use super::{Kind, Stall, Stalled, survey};
+use super::{Stall, Stalled, survey};
 use crate::deadline::{Obligations, Who};
 use crate::history::SimTime;
 use crate::kafka::Change;
@@ -26,14 +26,14 @@ impl Stall for Owed {
     fn describe<'a>(&self, model: &'a Model, _: &Scene<'_>) -> Stalled<'a> {
         let (kind, index, awaited) = match self {
             Owed::Rebalance(index, epoch, _) => {
-                let kind = Kind::Check(
+                let kind = (
                     Check::L7,
                     "a rebalance does not complete although no program holds it up",
                 );
                 (kind, index, format!("the rebalance of epoch {epoch} to complete"))
             }
             Owed::Removal(index, member, heard) => {
-                let kind = Kind::Check(Check::G6, "a member that is silent stays in its group");
+                let kind = (Check::G6, "a member that is silent stays in its group");
                 (
                     kind,
                     index,

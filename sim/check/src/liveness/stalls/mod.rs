@@ -18,7 +18,6 @@ use crate::liveness::wait::last_error;
 use crate::model::groups::Group;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Partition, Scene};
-use crate::settings::Setting;
 use crate::verdict::{Check, Ruling};
 
 /// Something that is owed. It includes how far its owner is, so that any progress makes it another one.
@@ -33,7 +32,8 @@ trait Stall: Ord + Clone {
 
 /// A stall in words.
 struct Stalled<'a> {
-    kind: Kind,
+    /// The check and the shape of its finding.
+    kind: (Check, &'static str),
     /// The waiter, if it is a client.
     client: Option<NodeId>,
     waiter: String,
@@ -42,11 +42,6 @@ struct Stalled<'a> {
     notes: Option<&'a Notes>,
     /// The partition, if the waiter reads it from its leader.
     reads: Option<&'a Partition>,
-}
-
-enum Kind {
-    Check(Check, &'static str),
-    Setting(&'static Setting),
 }
 
 /// The health of the cluster at one tick, and the stalls listed so far.
@@ -71,35 +66,22 @@ fn survey<S: Stall>(
         list(&mut survey);
     }
     open.renew(survey.owed);
-    for (stall, Deadline { since, budget, .. }) in open.overdue(scene) {
+    for (stall, Deadline { since, .. }) in open.overdue(scene) {
         let Stalled {
-            kind,
+            kind: (check, shape),
             client,
             waiter,
             awaited,
             notes,
             reads,
         } = stall.describe(model, scene);
-        let (check, shape, prefix) = match kind {
-            Kind::Check(check, shape) => (check, shape, String::new()),
-            Kind::Setting(setting) => {
-                let waited = scene.at.time.since(since).as_millis();
-                (
-                    Check::SettingNotKept,
-                    setting.key,
-                    setting.breach(&waited, &budget.as_millis()) + "; ",
-                )
-            }
-        };
         let error = client
             .and_then(|client| last_error(model, scene.nodes, client))
             .filter(|error| error.at.time >= since);
         let corrupt = reads.and_then(|partition| corrupt_leader(partition, scene.nodes));
         let reason = corrupt.as_ref().or(error.as_ref().map(|error| &error.text));
         let reason = reason.map_or("no fault or timer explains it", String::as_str);
-        let evidence = Evidence::from(format!(
-            "{prefix}{waiter} has waited for {awaited} since {since}: {reason}"
-        ));
+        let evidence = Evidence::from(format!("{waiter} has waited for {awaited} since {since}: {reason}"));
         let evidence = evidence
             .because(scene.at, format!("{waiter} was still waiting for {awaited}"))
             .and(error);

@@ -108,11 +108,6 @@ impl Members {
         all.filter(|(_, member)| member.term == self.term && member.removed.is_none())
     }
 
-    /// The partitions that the last coordinator to trace a member told it to revoke.
-    pub fn last_revoking(&self, member: &MemberId) -> &[TopicPartition] {
-        self.all.get(member).map_or(&[], |member| &member.revoking)
-    }
-
     pub fn is_static(&self, member: &MemberId) -> bool {
         self.all.get(member).is_some_and(|member| member.instance.is_some())
     }

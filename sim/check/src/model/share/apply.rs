@@ -44,8 +44,6 @@ impl Model {
                     loaded: scene.at,
                     epoch: *leader_epoch,
                     start: *start_offset,
-                    pinned_until: SimTime(0),
-                    start_moved: scene.at.time,
                     records: records.collect(),
                 };
                 share.leaders.insert(scene.node, leader);
@@ -74,7 +72,7 @@ impl Model {
                         record.settle(scene.at, passed.state, passed.count);
                     }
                 }
-                leader.move_start(scene.at.time, *to);
+                leader.move_start(*to);
             }
             SharePartitionChange::Records(change) => self.change_records(scene, fact, change),
         }

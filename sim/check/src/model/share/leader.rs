@@ -17,9 +17,6 @@ pub(crate) struct Leader {
     /// The epoch in which it loaded the state.
     pub epoch: LeaderEpoch,
     pub start: Offset,
-    pub start_moved: SimTime,
-    /// When the last lock on a deleted record ends. Until then Kafka keeps the start offset where it is.
-    pub pinned_until: SimTime,
     /// The records from `start` on. Those that are absent are available, and were never delivered.
     pub records: BTreeMap<Offset, InFlight>,
 }
@@ -81,9 +78,6 @@ impl Leader {
     pub(super) fn change(&mut self, at: At, change: &RecordsChanged) {
         for offset in offsets(change.first_offset.max(self.start), change.last_offset) {
             let record = self.records.entry(offset).or_insert(InFlight::UNDELIVERED);
-            if change.cause == RecordCause::LogStart && record.state == RecordState::Acquired {
-                self.pinned_until = self.pinned_until.max(record.lock.0 + record.lock.1);
-            }
             record.state = change.state;
             record.count = change.delivery_count;
             record.changed = at;
@@ -95,9 +89,8 @@ impl Leader {
         }
     }
 
-    pub(super) fn move_start(&mut self, now: SimTime, to: Offset) {
+    pub(super) fn move_start(&mut self, to: Offset) {
         self.start = to;
-        self.start_moved = now;
         self.records.extract_if(..to, |_, _| true).for_each(drop);
     }
 }

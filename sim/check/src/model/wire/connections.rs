@@ -53,8 +53,6 @@ pub(crate) struct Exchange {
     pub sent: SimTime,
     /// When the server could start on it: it handles the requests of a connection one at a time.
     pub turn: SimTime,
-    /// The throttle times that the client has learned of since it sent the request. They extend its timeout.
-    pub throttled: Duration,
     pub asked: Asked,
     is_received: bool,
     is_answered: bool,
@@ -65,7 +63,6 @@ pub(crate) enum Asked {
     Produce {
         size: u64,
         largest_batch: u64,
-        acks: Acks,
         is_transactional: bool,
     },
     Fetch(Fetch),
@@ -140,13 +137,6 @@ impl Connections {
         self.open().filter(move |connection| connection.link.client == client)
     }
 
-    /// Whether a node waits for the response to a request of this API.
-    pub fn awaits(&self, node: NodeId, api: ApiKey) -> bool {
-        self.of(node)
-            .flat_map(|connection| &connection.exchanges)
-            .any(|exchange| exchange.api() == api)
-    }
-
     /// A connection also ends with the process of its client.
     pub fn forget_closed(&mut self, nodes: &Nodes) {
         let is_open =
@@ -183,7 +173,6 @@ impl Connection {
                     .map(|(_, batch)| batch.size())
                     .max()
                     .unwrap_or(0),
-                acks: produce.acks,
                 is_transactional: produce.transaction.is_some(),
             },
             _ => Asked::Other(Box::new(request.clone())),
@@ -193,7 +182,6 @@ impl Connection {
             id,
             sent: now,
             turn: now,
-            throttled: Duration::ZERO,
             asked,
             is_received: false,
             is_answered: false,
@@ -231,17 +219,12 @@ impl Connection {
 
     /// The client receives a response. Returns its exchange, if the client still waits for it.
     #[inline]
-    pub fn returned(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<Exchange> {
+    pub fn returned(&mut self, now: SimTime, id: RequestId) -> Option<Exchange> {
         self.used = now;
         let exchange = match self.index_of(id)? {
             0 => self.exchanges.pop_front(),
             index => self.exchanges.remove(index),
         };
-        if !throttle.is_zero() {
-            self.exchanges
-                .iter_mut()
-                .for_each(|behind| behind.throttled += throttle);
-        }
         exchange.filter(|_| self.is_open)
     }
 

@@ -11,8 +11,6 @@ use crate::history::SimTime;
 pub(crate) struct Heartbeats {
     /// When each broker last sent one.
     pub sent: SortedMap<NodeId, SimTime>,
-    /// When one of each broker last reached a node.
-    pub heard: SortedMap<NodeId, SimTime>,
     /// When each node's quorum role or leader last changed. It ignores responses to earlier requests.
     pub turned: SortedMap<NodeId, SimTime>,
     /// The registration that each broker uses, and whether it has heard that it is unfenced in that.
@@ -44,12 +42,12 @@ impl Heartbeats {
     }
 
     #[inline]
-    pub fn received(&mut self, now: SimTime, broker: NodeId, exchange: &Exchange) {
-        if let Some(Request::BrokerHeartbeat(heartbeat)) = exchange.request() {
-            self.heard.insert(broker, now);
-            if !heartbeat.want_shut_down && self.is_leaving(heartbeat.broker_epoch) {
-                self.overtaken.entry(heartbeat.broker_epoch).or_insert(now);
-            }
+    pub fn received(&mut self, now: SimTime, exchange: &Exchange) {
+        if let Some(Request::BrokerHeartbeat(heartbeat)) = exchange.request()
+            && !heartbeat.want_shut_down
+            && self.is_leaving(heartbeat.broker_epoch)
+        {
+            self.overtaken.entry(heartbeat.broker_epoch).or_insert(now);
         }
     }
 

@@ -21,8 +21,6 @@ pub(crate) struct Libraries(SortedMap<NodeId, Library>);
 pub(crate) struct Library {
     kind: Kind,
     pub timing: Timing,
-    /// When it last received metadata.
-    pub refreshed: Option<SimTime>,
     /// The broker that last denied it a producer id, while they are connected and it has none.
     pub denied_id_by: Option<NodeId>,
     /// When it last did anything but exchange records without an error.
@@ -49,8 +47,6 @@ pub(crate) struct Consumer {
     pub open_commits: u32,
     /// Since when there have been any.
     pub committing_since: SimTime,
-    /// When the last one completed.
-    pub last_commit: SimTime,
     pub committed_epochs: CommittedEpochs,
     /// Its last request to the coordinator gave up its generation.
     is_leaving: bool,
@@ -59,9 +55,7 @@ pub(crate) struct Consumer {
 /// The times for which both producers and consumers have settings.
 pub(crate) struct Timing {
     pub request_timeout: Duration,
-    pub max_idle: Duration,
     pub setup_timeout: Duration,
-    pub metadata_max_age: Duration,
     /// The shortest pause before anything is retried.
     pub least_backoff: Duration,
     /// How long it may pause in all to find a leader, connect to it and get its turn.
@@ -74,9 +68,7 @@ macro_rules! timing {
         let (retry, reconnect) = (config.retry_backoff_ms, config.reconnect_backoff_ms);
         Timing {
             request_timeout: millis(config.request_timeout_ms),
-            max_idle: millis(config.connections_max_idle_ms),
             setup_timeout: millis(setup.max(config.socket_connection_setup_timeout_max_ms)),
-            metadata_max_age: millis(config.metadata_max_age_ms),
             least_backoff: millis(retry.min(config.retry_backoff_max_ms).min(reconnect)),
             backoffs: millis(retry.max(config.retry_backoff_max_ms)) * 2
                 + millis(reconnect.max(config.reconnect_backoff_max_ms)),
@@ -178,7 +170,6 @@ impl Libraries {
         let library = Library {
             kind,
             timing,
-            refreshed: None,
             denied_id_by: None,
             interrupted: scene.at.time,
             transacted: scene.at.time,
@@ -252,8 +243,7 @@ impl Libraries {
             Response::ListOffsets(body) if body.partitions.iter().any(|of| of.error.is_ok() && of.offset.is_none()) => {
                 library.found_no_offset = Some(scene.at.time);
             }
-            Response::Produce(_) | Response::Fetch(_) => {}
-            Response::Metadata(_) => library.refreshed = Some(scene.at.time),
+            Response::Produce(_) | Response::Fetch(_) | Response::Metadata(_) => {}
             Response::InitProducerId(body) => library.denied_id_by = (!body.error.is_ok()).then_some(server),
             _ => {
                 if let Some(consumer) = library.consumer_mut() {
@@ -297,7 +287,7 @@ impl Consumer {
                 }
                 self.open_commits += 1;
             }
-            What::CommitEnded(_) => (self.open_commits, self.last_commit) = (self.open_commits.saturating_sub(1), now),
+            What::CommitEnded(_) => self.open_commits = self.open_commits.saturating_sub(1),
             _ => {}
         }
     }

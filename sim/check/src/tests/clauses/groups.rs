@@ -326,13 +326,6 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, &format!("{joins}; tick; open 301; {refusals}; tick"))
             .allows(Clause::FencedJoin, Check::L11)
             .unless_under(Kind::Script(newer(AFTER))),
-        group(
-            AFTER,
-            "meta 1 leader 1; 2 coordinates; request 301 join as w1; read 0; request 301 join as w1 again; read 1
-            reply 1 None; wait 600; tick",
-        )
-        .allows(Clause::ReplacedRequest, Check::Unanswered)
-        .unless("as w1 again", "as w2"),
     ]
 }
 

@@ -128,15 +128,6 @@ pub(super) fn losses() -> Vec<Pair> {
             .allows(Clause::DeletionIgnoresConsumers, Check::DeletedUnread)
             .unless("gone 0 1", "gone 1 2")
             .violating(Check::UnexplainedReset),
-        script(
-            PLAIN,
-            "send a b; commit a; 1 appends b; 2 copies; 3 copies; 2 fetches; 3 fetches; 1 hw 2; 3 hw 2
-            elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows; wait 30; ok a@0 b@1",
-        )
-        .allows(Clause::DiscardedFetchResponse, Check::StalledHighWatermark)
-        .unless("elect 1", "elect 3")
-        .unless("1 leads", "3 leads")
-        .unless("3 follows", "1 follows"),
     ]
 }
 

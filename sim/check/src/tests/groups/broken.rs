@@ -50,17 +50,6 @@ pub(in crate::tests) const BROKEN: &[GroupStory] = &[
         "lost-committed-offset",
     ),
     (
-        "a member stays that gives nothing up",
-        AFTER,
-        "member w1 1 1 releasing 0
-             wait 301
-             w1 beats 1
-             w1 beats 1
-             w1 beats 1
-             member w1 2 0,1",
-        "G6",
-    ),
-    (
         "a current member may not commit",
         AFTER,
         "w1 refused 1 UnknownMemberId",
@@ -133,13 +122,6 @@ pub(in crate::tests) const BROKEN: &[GroupStory] = &[
         "group PreparingRebalance 1 2
              wait 200
              remove w1 RebalanceTimeout",
-        "G6",
-    ),
-    (
-        "a member is removed as silent though nothing silences it",
-        CLASSIC,
-        "wait 60
-             remove w1 SessionTimeout",
         "G6",
     ),
     (

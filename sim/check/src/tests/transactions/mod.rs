@@ -285,7 +285,7 @@ pub(super) const BROKEN: &[Case] = &[
     ("an aborted transaction is not listed", V2, "run 0 abort a:0; serve 0 0 2 2", "R14"),
     ("a committed transaction is listed", V2, "run 0 commit a:0; serve 0 0 2 2 0", "R14"),
     ("an abort is listed beyond its marker", V2, "run 0 abort a:0; run 1 commit b:0; serve 0 2 4 4 0", "R14"),
-    ("a transaction never times out", V2, "state Ongoing 0 0; wait 1; wait 25", "L6 setting-not-kept"),
+    ("a transaction never times out", V2, "state Ongoing 0 0; wait 1; wait 25", "L6"),
     ("a transaction is never completed", V2, "state Ongoing 0 0; state PrepareCommit 1 0; wait 1; wait 45", "L6"),
     ("a producer is fenced without a cause", V2, "fails ProducerFenced", "failed-sends"),
     ("the cleaner passes an open transaction", V2, "begin 0; state Ongoing 0 0; send a; write a 0 0; clean 0 1 0", "C2"),
