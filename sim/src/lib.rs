@@ -120,7 +120,9 @@ pub use sim_world::{gauge, panics, world};
 
 #[doc(hidden)]
 pub mod check {
-    pub use sim_check::{Checks, Contract, Derived, Finish, Judged, RULES, RuleInfo, Tier, TopicContract, id_of};
+    pub use sim_check::{
+        Checks, Contract, Derived, Finish, Judged, RULES, RuleInfo, RuleKind, Tier, TopicContract, id_of,
+    };
 }
 
 #[doc(hidden)]

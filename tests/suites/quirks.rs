@@ -76,7 +76,8 @@ fn is_caught(caught: Caught) -> Result<(), Failed> {
 }
 
 fn is_clean(caught: Caught, seeds: Range<u64>) -> Result<(), Failed> {
-    let scenario = story(caught);
+    let mut scenario = story(caught);
+    scenario.self_test = true;
     let failed = seeds.into_par_iter().find_map_first(|seed| {
         let outcome = run(&scenario, seed, Wanted::default());
         (outcome.verdict != Verdict::Pass).then_some((seed, outcome.verdict))

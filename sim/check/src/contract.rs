@@ -7,8 +7,9 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use sim_schemas::Registry;
 
+use crate::policy::Policy;
 use crate::scenario::{Authorization, ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
-use crate::verdict::{Check, Weakness};
+use crate::verdict::Check;
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
 #[derive(Clone, Default, Debug)]
@@ -60,8 +61,7 @@ pub struct Contract {
     pub pipelines: Vec<Pipeline>,
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
     pub(crate) forbidden: Vec<Check>,
-    /// The weaknesses of Kafka whose findings do not fail the trial.
-    pub(crate) allowed_weaknesses: Vec<Weakness>,
+    pub(crate) policy: Policy,
     /// The commands that judge the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
@@ -141,11 +141,7 @@ impl Contract {
                 .iter()
                 .filter_map(|name| Check::from_name(name))
                 .collect(),
-            allowed_weaknesses: scenario
-                .allow
-                .iter()
-                .filter_map(|name| Weakness::from_name(name))
-                .collect(),
+            policy: Policy::of(scenario),
             invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),
@@ -156,6 +152,13 @@ impl Contract {
             names: names.clone(),
             has_user_programs: false,
         }
+    }
+
+    /// Turns on every kind of rule, as a scenario's `self_test` does. It is for code that hosts or changes the core.
+    #[must_use]
+    pub fn with_self_test(mut self) -> Contract {
+        self.policy.is_self_test = true;
+        self
     }
 
     /// Adds the real clients: the node of the `command`, and a node for each of [`Scenario::instances`].

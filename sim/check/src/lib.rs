@@ -17,7 +17,7 @@ macro_rules! scene {
             node: $node,
             reporter: $crate::rules::SETTLING,
             nodes: &$checks.nodes,
-            allowed: &$checks.allowed,
+            policy: &$checks.policy,
             findings: &mut $checks.findings,
             drafts: &mut $checks.drafts,
         }
@@ -25,6 +25,7 @@ macro_rules! scene {
 }
 
 mod authorization;
+mod calm;
 mod client;
 mod contract;
 mod deadline;
@@ -37,6 +38,7 @@ mod liveness;
 mod log;
 mod model;
 mod outputs;
+mod policy;
 mod quorum;
 mod real_brokers;
 mod replication;
@@ -67,12 +69,13 @@ use sim_scenario::scenario;
 
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Printed, Traffic};
 use crate::scenario::Scenario;
-use crate::verdict::{Findings, Weakness};
+use crate::verdict::Findings;
 use deadline::{Deadline, Excuses, Who, slack};
 use liveness::settling::Settling;
 use model::Model;
 use model::nodes::Nodes;
 use model::witness::{Draft, Noted};
+use policy::Policy;
 use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
@@ -82,9 +85,11 @@ pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::ids::id_of;
 #[doc(hidden)]
+pub use policy::MODEL_DEFECT;
+pub use policy::{RuleInfo, RuleKind, Tier};
+#[doc(hidden)]
 pub use real_brokers::is_checked_on_kafka;
-pub use rule::Tier;
-pub use rules::{RULES, RuleInfo};
+pub use rules::RULES;
 #[doc(hidden)]
 pub use sequence::{Sequence, Step, StepKind};
 
@@ -96,7 +101,8 @@ pub struct Checks {
     model: Model,
     nodes: Nodes,
     rules: Rules,
-    allowed: Vec<Weakness>,
+    policy: Policy,
+    periods: calm::Periods,
     findings: Findings,
     drafts: Vec<Draft>,
     output: Vec<Printed>,
@@ -166,11 +172,15 @@ impl Checks {
         if contract.has_real_brokers {
             rules.retain(|rule| real_brokers::RULES.iter().any(|(name, _)| *name == rule.name));
         }
+        let mut policy = contract.policy.clone();
+        policy.has_programs = contract.has_user_programs || !contract.real_clients.is_empty();
+        rules.retain(|rule| rule.kind != RuleKind::Timer || policy.needs_timers());
         Checks {
             model: Model::new(contract),
             nodes,
             rules,
-            allowed: contract.allowed_weaknesses.clone(),
+            policy,
+            periods: calm::Periods::default(),
             findings: Findings::default(),
             drafts: Vec::new(),
             output: Vec::new(),
@@ -183,6 +193,7 @@ impl Checks {
     #[must_use]
     pub fn with_own_programs(mut self, has_any: bool) -> Checks {
         self.model.contract.has_user_programs = has_any;
+        self.policy.has_programs |= has_any;
         self
     }
 
@@ -246,8 +257,8 @@ impl Checks {
         Judged {
             sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
             unchecked: [outputs.unchecked, shares.unchecked, programs.unchecked].concat(),
-            undecided: shares
-                .undecided
+            undecided: verdict::model_defect(&self.findings)
+                .or(shares.undecided)
                 .or(programs.undecided)
                 .or(outputs.undecided)
                 .or(invariants.undecided),
@@ -320,6 +331,15 @@ impl Observer for Checks {
         self.model
             .end_recreations(scene, |sent| scene.is_overdue(delivery(sent)));
         self.rules.route_share_commits(scene, &mut self.model);
+        if self.policy.needs_timers() {
+            self.periods.tick(scene, &self.model);
+        }
+        if let Some(period) = self.periods.fault_free {
+            self.rules.fault_free_tick(scene, &self.model, period);
+        }
+        if let Some(period) = self.periods.calm {
+            self.rules.calm_tick(scene, &self.model, period);
+        }
         self.rules.tick(scene, &self.model, awaited, hindered);
     }
 

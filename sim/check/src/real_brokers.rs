@@ -42,13 +42,16 @@ pub fn is_checked_on_kafka(check: Check) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::Tier;
+    use crate::{RuleKind, Tier};
 
     #[test]
     fn each_rule_exists_and_runs_with_real_clients() {
         for (name, _) in super::RULES {
             let rule = crate::RULES.iter().find(|rule| rule.name == *name);
-            assert!(rule.is_some_and(|rule| rule.evidence <= Tier::Brokers), "{name}");
+            assert!(
+                rule.is_some_and(|rule| rule.evidence <= Tier::Brokers && rule.kind == RuleKind::Guarantee),
+                "{name}"
+            );
         }
     }
 }

@@ -13,6 +13,7 @@ pub(crate) use broker_core::types::GroupEpoch;
 pub(crate) use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition};
 
 pub(crate) use crate::Finish;
+pub(crate) use crate::calm::Calm;
 pub(crate) use crate::contract::Contract;
 pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
 pub(crate) use crate::history::{Entry, Link, Neglect, ShareEvent, Traffic};
@@ -27,18 +28,7 @@ pub(crate) use crate::model::{
     Append, Batch, FollowerFetch, Log, Model, Partition, Proposal, Quorum, QuorumRoleChange, Recovered, Registration,
     ReplicaRef, ReplicaSet, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
-
-/// The evidence that a rule needs. Each tier includes the ones before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Tier {
-    /// Requests and responses.
-    Requests,
-    /// The facts that brokers and controllers trace, their disks, and the sends and transactions that requests imply.
-    /// This is all there is for an external client.
-    Brokers,
-    /// The inside of Trial's own clients and programs.
-    Clients,
-}
+pub(crate) use crate::policy::Tier;
 
 /// Reports a violation in a replica, a log, a partition or the quorum: the check, the shape that groups findings of one
 /// cause, and a format string that continues the name of the subject. It is only formatted if the finding is kept.
@@ -53,7 +43,7 @@ pub(crate) use violation;
 /// The calls are static, so a rule costs nothing for the hooks that it leaves out.
 macro_rules! hooks {
     ($($(#[$doc:meta])* fn $hook:ident($($arg:ident: $type:ty),* $(,)?);)*) => {
-        /// One guarantee of Kafka, or a few that share their state.
+        /// One property, or a few that share their state.
         ///
         /// A rule implements the hooks that it needs. It reads the model, keeps what only it needs in its own fields,
         /// and reports to the scene. Unless a hook says otherwise, the model already reflects the event.
@@ -93,6 +83,10 @@ hooks! {
     fn entry(model: &Model, entry: &Entry);
     /// About a second has passed. Programs wait for the `awaited` consumers, and a fault affects the `hindered` nodes.
     fn tick(model: &Model, awaited: &[NodeId], hindered: &[NodeId]);
+    /// Before `tick`, in a calm period. Timers report only here.
+    fn calm_tick(model: &Model, calm: Calm);
+    /// The same for the timers of throttles, for which throttling does not end the period.
+    fn fault_free_tick(model: &Model, calm: Calm);
     /// The trial has ended.
     fn finish(model: &Model, end: &Finish<'_>);
     /// A node was woken this often within a second without doing anything.

@@ -5,8 +5,8 @@ use core::iter::{once, once_with};
 
 pub(crate) use sim_history::verdict::{Ruling as Worded, *};
 
-use crate::RuleInfo;
 use crate::history::At;
+use crate::policy::{MODEL_DEFECT, Policy, RuleInfo, Treatment};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Ruling {
@@ -77,11 +77,11 @@ impl Ruling {
         }
     }
 
-    /// Adds a finding with this ruling, in a scenario that has `allowed` these weaknesses.
+    /// Adds a rule's finding with this ruling.
     pub fn report<'a>(
         &self,
         findings: &mut Findings,
-        allowed: &[Weakness],
+        policy: &Policy,
         (rule, check): (&RuleInfo, Check),
         at: At,
         count: Count,
@@ -89,9 +89,15 @@ impl Ruling {
     ) {
         // Damage has one cause for all checks, but its clause excuses only those that it lists.
         if matches!(self, Ruling::Allowed(clause, _) if !clause.excuses().contains(&check)) {
-            return Ruling::Violation.report(findings, allowed, (rule, check), at, count, describe);
+            return Ruling::Violation.report(findings, policy, (rule, check), at, count, describe);
         }
-        let worded = self.worded(check, allowed);
+        // A weakness is Kafka's, whichever rule finds it.
+        let treatment = (*self == Ruling::Violation).then(|| policy.treatment(rule.kind, check));
+        let worded = match treatment {
+            Some(Treatment::Ignored) => return,
+            Some(Treatment::Inconclusive) => Worded::Unknown(MODEL_DEFECT.to_owned()),
+            _ => self.worded(check, &policy.allowed),
+        };
         if let Ruling::Weakness(weakness) = self {
             findings.attribute(check, &worded, *weakness);
         }
@@ -99,7 +105,10 @@ impl Ruling {
             findings.record_rule(check, &worded, rule.name);
         }
         findings.report(check, worded, at, count, |check, worded| {
-            let description = describe(&worded);
+            let mut description = describe(&worded);
+            if matches!(treatment, Some(Treatment::ModelViolation | Treatment::Inconclusive)) {
+                description.evidence += &format!("; the defect is in Trial's model of Kafka (rule {})", rule.name);
+            }
             self.finding(check, worded, description)
         });
     }
@@ -125,6 +134,18 @@ impl Ruling {
             witness: description.witness,
         }
     }
+}
+
+/// Why a trial is inconclusive, if a self-check failed beside a user's programs.
+pub(crate) fn model_defect(findings: &Findings) -> Option<String> {
+    let ruling = Worded::Unknown(MODEL_DEFECT.to_owned());
+    let first = findings.kept().iter().find(|finding| finding.ruling == ruling)?;
+    Some(format!(
+        "{MODEL_DEFECT}: {} at {}: {}",
+        first.check.title(),
+        first.at.time,
+        first.evidence
+    ))
 }
 
 impl From<Weakness> for Ruling {

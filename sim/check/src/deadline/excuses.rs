@@ -82,6 +82,16 @@ impl Disturbances {
         restarts.chain(drained).chain(throttled).fold(since, SimTime::max)
     }
 
+    /// Whether any node had a fault or a backlog in an interval. A node that is down counts only as it stops or starts.
+    pub fn had_fault(&self, from: SimTime, until: SimTime) -> bool {
+        self.congested_until(Who::Everyone, until) >= Some(from)
+            || self.during(from, until).any(|(disturbance, ended)| {
+                !matches!(disturbance.cause, Cause::Down | Cause::Stopped)
+                    || ended.is_some()
+                    || disturbance.began.time >= from
+            })
+    }
+
     /// Whether these nodes had a lasting excuse at some moment of an interval.
     pub(super) fn excuse(&self, who: Who, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
         let mut during = self.during(from, until).map(|(disturbance, _)| disturbance);

@@ -61,11 +61,6 @@ impl Deadline {
         Deadline::new(who, excuses, SimTime(0), budget).without_slack()
     }
 
-    /// Work of the servers, which any fault of theirs may delay. The budget includes its margin.
-    pub fn of_servers(since: SimTime, budget: Duration) -> Deadline {
-        Deadline::new(Who::Servers, Excuses::AnyFault, since, budget).without_slack()
-    }
-
     /// The same for a budget that includes its margin.
     pub fn without_slack(self) -> Deadline {
         Deadline {

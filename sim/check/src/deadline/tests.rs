@@ -84,7 +84,7 @@ fn ask_congested<T>(
     }
     question(&Scene {
         reporter: crate::rules::SETTLING,
-        allowed: &[],
+        policy: &Default::default(),
         at: at(second),
         node: BROKER,
         nodes: &nodes,
@@ -143,7 +143,7 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
         let is_overdue = |second: &u64| {
             let scene = Scene {
                 reporter: crate::rules::SETTLING,
-                allowed: &[],
+                policy: &Default::default(),
                 at: at(*second),
                 node: BROKER,
                 nodes: &nodes,

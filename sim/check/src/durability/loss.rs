@@ -66,7 +66,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
     let at = lost_at.unwrap_or_default().max(ack.at);
     ruling.report(
         scene.findings,
-        scene.allowed,
+        scene.policy,
         (scene.reporter, Check::LostWrite),
         at,
         Count::ONE,

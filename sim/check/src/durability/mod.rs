@@ -109,7 +109,7 @@ impl Site<'_> {
         let nodes = scene.nodes;
         ruling.report(
             scene.findings,
-            scene.allowed,
+            scene.policy,
             (scene.reporter, check),
             at,
             count,

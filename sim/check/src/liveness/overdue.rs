@@ -99,7 +99,7 @@ impl Settling<'_> {
                 }
             };
             let finder = (scene.reporter, wait.check);
-            ruling.report(scene.findings, scene.allowed, finder, self.now, Count::ONE, |_| {
+            ruling.report(scene.findings, scene.policy, finder, self.now, Count::ONE, |_| {
                 self.describe(wait)
             });
         }

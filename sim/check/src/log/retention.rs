@@ -2,13 +2,13 @@
 
 use broker_core::config::millis;
 use broker_core::trace::{Branch, Event, LogStartRaised, StartCause};
-use broker_core::types::{NodeId, Offset};
+use broker_core::types::Offset;
 
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::{Batch, Model, PerReplica, ReplicaRef, Scene, bytes, count_below};
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{Calm, Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 use crate::words;
@@ -94,11 +94,11 @@ impl Rule for RetentionProgress {
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn calm_tick(&mut self, scene: &mut Scene<'_>, model: &Model, calm: Calm) {
         let config = &model.config;
         let budget = millis(config.log_initial_task_delay_ms) + millis(config.log_retention_check_interval_ms) * 2;
         let (since, nodes) = (scene.ago(budget), scene.nodes);
-        if !scene.is_overdue(Deadline::of_servers(since, budget)) {
+        if since < calm.since {
             return;
         }
         let partitions = model
@@ -125,10 +125,6 @@ impl Rule for RetentionProgress {
                     "has not deleted {offsets} in {budget} without a fault");
             }
         }
-    }
-
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        self.tick(scene, model, &[], &[]);
     }
 }
 

@@ -6,9 +6,9 @@ use broker_core::types::NodeId;
 
 use super::witness::Draft;
 use super::{Evidence, Named, Nodes, Noted, Notes};
-use crate::RuleInfo;
 use crate::history::{At, SimTime};
-use crate::verdict::{Check, Count, Description, Findings, Ruling, Weakness};
+use crate::policy::{Policy, RuleInfo};
+use crate::verdict::{Check, Count, Description, Findings, Ruling};
 
 /// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
 pub(crate) const CLOCKS: i64 = 1_000;
@@ -23,8 +23,8 @@ pub(crate) struct Scene<'a> {
     pub reporter: &'static RuleInfo,
     /// What faults did to every node.
     pub nodes: &'a Nodes,
-    /// The weaknesses of Kafka that the scenario allows.
-    pub allowed: &'a [Weakness],
+    /// What the scenario says about findings.
+    pub policy: &'a Policy,
     /// Where findings go.
     pub findings: &'a mut Findings,
     /// Where the subjects of findings go.
@@ -106,7 +106,7 @@ impl<'a> Scene<'a> {
             node: self.node,
             reporter: self.reporter,
             nodes: self.nodes,
-            allowed: self.allowed,
+            policy: self.policy,
             findings: self.findings,
             drafts: self.drafts,
         }
@@ -139,7 +139,7 @@ impl<'a> Scene<'a> {
         evidence: Box<dyn FnOnce() -> Evidence + '_>,
     ) {
         let (at, nodes) = (self.at, self.nodes);
-        ruling.report(self.findings, self.allowed, (self.reporter, check), at, count, |_| {
+        ruling.report(self.findings, self.policy, (self.reporter, check), at, count, |_| {
             let mut evidence = evidence();
             self.drafts.extend(evidence.take_draft(check, at));
             Description {

@@ -1,31 +1,46 @@
 //! C1, L10: a share coordinator prunes its log up to the oldest snapshot that is still needed, and no further.
 
-use core::time::Duration;
-
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ShareRecordKind, ShareStateWritten};
-use broker_core::types::{NodeId, Offset, TopicPartition};
+use broker_core::types::{Offset, TopicPartition};
 
-use crate::deadline::{Deadline, slack};
+use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::share::SharePartition;
 use crate::model::{Harm, Model, NO_END, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{Calm, Rule, Tier, violation};
 use crate::verdict::Check;
 
-/// A write that is uncommitted for this long waits for a replica that is slow or gone.
-const SLOW_COMMIT: Duration = Duration::from_millis(500);
-
+/// C1: the latest snapshot of each share partition stays.
 #[derive(Default)]
-pub(crate) struct Pruning {
-    /// For each log, the offsets below which it has become redundant and is not pruned yet, and since when.
-    redundant: SortedMap<TopicPartition, Vec<(SimTime, Offset)>>,
-    /// When each log last had a slow commit. Pruning waits for all earlier writes, as in Kafka.
-    blocked: SortedMap<TopicPartition, SimTime>,
-}
+pub(crate) struct Pruning;
 
 impl Rule for Pruning {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if let Event::LogStartRaised(fact) = event
+            && let Some((share, snapshot)) = snapshots(model, fact.partition).find(|(_, snapshot)| *snapshot < fact.to)
+            && let Some(log) = model.find(fact.partition)
+            && !log.is_damaged(Harm::LostRecords.over(snapshot..NO_END))
+        {
+            let name = scene.name();
+            violation!(scene, log, Check::C1 => "the latest snapshot of a share partition was deleted",
+                "{name} deleted the records below offset {}, but offset {snapshot} has the state of {} in share group {}",
+                fact.to, model.label(share.id), share.group);
+        }
+    }
+}
+
+/// L10: redundant records are gone within two prune intervals.
+#[derive(Default)]
+pub(crate) struct PruningProgress {
+    /// For each log, the offsets below which it has become redundant and is not pruned yet, and since when.
+    redundant: SortedMap<TopicPartition, Vec<(SimTime, Offset)>>,
+}
+
+impl Rule for PruningProgress {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn share_stored(
@@ -47,33 +62,15 @@ impl Rule for Pruning {
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        if let Event::LogStartRaised(fact) = event
-            && let Some((share, snapshot)) = snapshots(model, fact.partition).find(|(_, snapshot)| *snapshot < fact.to)
-            && let Some(log) = model.find(fact.partition)
-            && !log.is_damaged(Harm::LostRecords.over(snapshot..NO_END))
-        {
-            let name = scene.name();
-            violation!(scene, log, Check::C1 => "the latest snapshot of a share partition was deleted",
-                "{name} deleted the records below offset {}, but offset {snapshot} has the state of {} in share group {}",
-                fact.to, model.label(share.id), share.group);
-        }
-    }
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn calm_tick(&mut self, scene: &mut Scene<'_>, model: &Model, calm: Calm) {
         for (id, redundant) in self.redundant.iter_mut() {
             let Some(log) = model.find(*id) else { continue };
             let budget = millis(model.config.share_coordinator_state_topic_prune_interval_ms) * 2 + slack::PROGRESS;
             redundant.retain(|(since, offset)| {
                 *offset > log.deleted_below && !log.is_damaged(Harm::LostRecords.since(*since))
             });
-            let blocked = self.blocked.entry(*id).or_default();
-            let uncommitted = log.append_of(log.ledger.end(), scene.at);
-            if uncommitted.is_some_and(|append| append.at.time < scene.ago(SLOW_COMMIT)) {
-                *blocked = scene.at.time;
-            }
             if let Some(&(since, offset)) = redundant.first()
-                && scene.is_overdue(Deadline::of_servers(since.max(*blocked), budget).needing(scene, log))
+                && calm.is_late(scene, since, budget)
             {
                 violation!(scene, log, Check::L10 => "the share state log is not pruned",
                     "it starts at offset {}, although the records below {offset} have been redundant since {since}",

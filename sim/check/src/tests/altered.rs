@@ -2,10 +2,9 @@
 //! checks.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig};
-use broker_core::protocol::{Acks, ErrorCode, Request, Response};
+use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::{Event, GroupState};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use crate::history::{At, Entry, Link, Observer, Traffic, What};
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::verdict::{Check, Findings};
-use crate::{Checks, Finish, Judged};
+use crate::{Checks, Contract, Finish, Judged};
 use sim_scenario::nemesis;
 use sim_world::world::{self, End, Report, Setup};
 
@@ -322,7 +321,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     ),
 ];
 
-struct Between(Altered, Checks);
+pub(super) struct Between(pub Altered, pub Checks);
 
 impl Observer for Between {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
@@ -406,7 +405,10 @@ pub(super) fn findings_of_seed(text: &str, seed: u64, altered: Altered) -> Findi
     let (report, Between(_, checks)) = run(
         &scenario,
         seed,
-        Between(altered, Checks::new(&judged, &world::names(&judged))),
+        Between(
+            altered,
+            Checks::of(&Contract::of(&judged, &world::names(&judged)).with_self_test()),
+        ),
     );
     finish(checks, &report)
 }

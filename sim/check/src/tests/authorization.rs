@@ -72,7 +72,7 @@ fn all_sends_may_fail_while_their_permission_is_revoked() {
 #[test]
 fn what_is_served_follows_from_the_acls_even_without_a_decision() {
     let scenario = r#"duration = "6s"
-cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1 } }
+cluster = { config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 } }
 topics = [{ name = "orders" }]
 producers = [{ name = "shop", topic = "orders", rate = 5, config = { "transactional.id" = "shop" } }]
 workers = [{ name = "billing", topics = ["orders"] }]
@@ -93,7 +93,8 @@ authorizer.acls = [
             _ => {}
         }
     }
-    assert!(findings(scenario, Altered::Facts(|event| omit(event, Operation::Write, "other"))).is_clean());
+    let permitted = findings(scenario, Altered::Facts(|event| omit(event, Operation::Write, "other")));
+    assert!(permitted.is_clean(), "{permitted:#?}");
     for (altered, api) in [
         (
             Altered::Facts(|event| omit(event, Operation::Write, "orders")),

@@ -781,6 +781,7 @@ fn every_check_has_a_story() {
     let stories = stories.chain(super::altered::BROKEN.iter().map(|(_, check, _)| check.id()));
     let stories = stories.chain(super::authorization::BROKEN.iter().map(|check| check.id()));
     let stories = stories.chain(super::throttling::BROKEN.iter().map(|check| check.id()));
+    let stories = stories.chain(super::racks::BROKEN.iter().map(|check| check.id()));
     let of_shares = super::share::BROKEN.iter().flat_map(|(_, found)| *found);
     let stories = stories.chain(of_shares.map(|(check, _)| check.id()));
     let finds: Vec<&str> = stories.collect();

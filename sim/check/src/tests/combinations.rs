@@ -1,6 +1,5 @@
 //! Zones, quotas and throttles meet rules that are about something else.
 
-use broker_core::machine::ConnectionId;
 use broker_core::protocol::Response;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
@@ -12,13 +11,6 @@ use super::omissions::assert_found;
 const OTHER_BROKER: Altered = Altered::Facts(|event| {
     if let Event::ReplicaThrottled(fact) = event {
         fact.follower = NodeId(9);
-    }
-});
-
-/// A quota mutes some other connection than the producer's.
-const OTHER_CONNECTION: Altered = Altered::Facts(|event| {
-    if let Event::ClientThrottled(fact) = event {
-        fact.connection = ConnectionId::Inbound(9999);
     }
 });
 
@@ -60,24 +52,6 @@ faults = [
   { at = "4s", for = "1s", wipe = "a follower of orders/0" },
 ]"#;
     assert_found(scenario, &[(OTHER_BROKER, "gave up on a batch")]);
-}
-
-#[test]
-fn a_quota_counts_a_batch_that_only_a_deposed_leader_has() {
-    let scenario = r#"duration = "16s"
-cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 2000, "broker.heartbeat.interval.ms" = 500, "quota.window.num" = 3 } }
-topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1, "unclean.leader.election.enable" = true } }]
-producers = [{ name = "shop", topic = "orders", rate = 20, record_size = 100, config = { "linger.ms" = 10000, "batch.size" = 100000, acks = "1" } }]
-consumers = [{ name = "billing", topic = "orders" }]
-faults = [
-  { at = "1s", for = "14s", quota = { client_id = "<default>", consumer_byte_rate = "1kB/s" } },
-  { at = "2s", for = "4s", stop = "a follower of orders/0" },
-  { at = "5s", for = "9s", partition = [["leader of orders/0"]] },
-]"#;
-    assert_found(
-        scenario,
-        &[(LONGER_THROTTLE, "throttled for longer than its quota needs")],
-    );
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! Histories in which logs are compacted: C2, C3 and C4.
 
-use broker_core::config::{CleanupPolicy, Limit};
+use broker_core::config::CleanupPolicy;
 
-use super::script::{Contract, PLAIN, judge};
+use super::script::{Contract, PLAIN};
 use super::{Story, check_stories};
-use crate::verdict::Check;
 
 const COMPACTED: Contract = Contract {
     cleanup: CleanupPolicy::Compact,

@@ -14,6 +14,7 @@ mod good;
 mod groups;
 mod idle;
 mod independence;
+mod kinds;
 mod late_expansion;
 mod liveness;
 mod lookalikes;

@@ -1,7 +1,7 @@
 //! Correct trials with a rare order of events, each with a near miss that is a defect.
 
 use broker_core::protocol::{ErrorCode, Request, Response};
-use broker_core::trace::{BecameFollower, BecameLeader, Event, QuorumRole};
+use broker_core::trace::{BecameFollower, BecameLeader, Event};
 use broker_core::types::{NodeId, Offset, Sequence};
 
 use super::BEGIN;

@@ -1,12 +1,14 @@
 //! Fetching from followers, in real trials that are altered on their way to the checks.
 
-use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 use crate::verdict::{Check, Findings};
+
+/// The checks that only these tests see violated.
+pub(super) const BROKEN: [Check; 1] = [Check::LateResponse];
 
 const SCENARIO: &str = r#"
 duration = "8s"
@@ -81,4 +83,16 @@ fn brokers_and_consumers_are_held_to_their_racks() {
             "{words}"
         );
     }
+}
+
+#[test]
+fn a_redirect_does_not_wait_for_records() {
+    let scenario = include_str!("../../../../scenarios/history/redirect-waits-for-records.toml");
+    let planted = format!("quirks = ['redirect-waits-for-records']\n{scenario}");
+    assert!(has(
+        &findings(&planted, Altered::Nothing),
+        Check::LateResponse,
+        "held back"
+    ));
+    assert_found(scenario, &[]);
 }

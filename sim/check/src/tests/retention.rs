@@ -266,7 +266,10 @@ fn a_consumer_that_starts_after_a_deletion_has_missed_what_it_had_not_read() {
 #[test]
 fn retention_deletes_what_is_due_and_nothing_else() {
     let rows: Vec<&Row> = GOOD.iter().chain([&GONE, &UNKNOWN]).chain(BROKEN).collect();
-    let scripts: Vec<String> = rows.iter().map(|(_, _, then, _)| format!("{FOUR}\n{then}")).collect();
+    let scripts: Vec<String> = rows
+        .iter()
+        .map(|(_, _, then, _)| with_ticks(&format!("{FOUR}\n{then}")))
+        .collect();
     let stories = rows
         .iter()
         .zip(&scripts)
@@ -321,4 +324,12 @@ fn a_follower_owes_no_flush_below_its_log_start_offset() {
         let found = judge(&script.replace(';', "\n"), contract).findings;
         assert_eq!(found.violations(Check::D5), violations, "{start}");
     }
+}
+
+/// Lets a calm period begin before each wait, and the timer of retention judge at the end.
+fn with_ticks(script: &str) -> String {
+    format!(
+        "meta 1 leader 1\n{}\ntick",
+        script.replace("wait ", "tick\ntick\nwait ")
+    )
 }

@@ -199,14 +199,6 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
     ),
     (
         Altered::Facts(|event| {
-            if let Event::LogStartRaised(_) = event {
-                *event = NOTHING;
-            }
-        }),
-        &[(Check::L10, "not pruned")],
-    ),
-    (
-        Altered::Facts(|event| {
             if let Some(records) = records(event, RecordCause::Released)
                 && records.state == RecordState::Archiving
             {
@@ -424,4 +416,14 @@ fn a_group_that_receives_nothing_is_no_pass() {
         undecided.contains("share group crew received nothing") && undecided.contains("starts at the end"),
         "{undecided}"
     );
+}
+
+#[test]
+fn the_state_log_is_pruned_in_a_calm_period() {
+    let unpruned = Altered::Facts(|event| {
+        if let Event::LogStartRaised(_) = event {
+            *event = NOTHING;
+        }
+    });
+    super::omissions::assert_found(&QUEUE.replace("12s", "16s"), &[(unpruned, "not pruned")]);
 }

@@ -9,12 +9,12 @@ use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use super::{Counted, ROUNDING, Usage, Windows, time_for};
-use crate::deadline::{Deadline, Excuses, Who};
+use crate::deadline::slack;
 use crate::history::Link;
 use crate::model::limit_settings::Quota;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Append, Model, ReplicaRef, Scene, sizes};
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{Calm, Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
@@ -146,12 +146,21 @@ impl Rule for ThrottleTimes {
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+    fn fault_free_tick(&mut self, scene: &mut Scene<'_>, model: &Model, calm: Calm) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
-        self.count_abandoned(scene, model);
-        for (key, sample) in core::mem::take(&mut self.latest) {
-            self.check(scene, model, windows, &key, &sample);
+        self.count_abandoned(scene, model, calm);
+        for (key, sample) in self
+            .latest
+            .iter()
+            .filter(|(_, sample)| sample.counted.from >= calm.since)
+        {
+            self.check(scene, model, windows, key, sample);
         }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
+        self.latest.clear();
         for ((broker, ..), usage) in self.usage.iter_mut() {
             usage.forget_old(scene, *broker, windows);
         }
@@ -160,7 +169,7 @@ impl Rule for ThrottleTimes {
 
 impl ThrottleTimes {
     /// A request whose connection has closed counts when it completes or times out, which no response shows.
-    fn count_abandoned(&mut self, scene: &Scene<'_>, model: &Model) {
+    fn count_abandoned(&mut self, scene: &Scene<'_>, model: &Model, calm: Calm) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
         self.abandoned.clear();
         self.serving.retain(|_, link| {
@@ -194,12 +203,7 @@ impl ThrottleTimes {
                 .longest()
                 .saturating_add(client.request_timeout + millis(verification));
             scene.nodes.started_at(link.server).time <= exchange.turn
-                && !scene.is_overdue(Deadline::new(
-                    Who::Node(link.server),
-                    Excuses::Io,
-                    exchange.turn,
-                    budget,
-                ))
+                && !calm.is_late(scene, exchange.turn, budget.saturating_add(slack::PROGRESS))
         });
     }
 
@@ -315,9 +319,7 @@ impl ThrottleTimes {
                 "throttled {client} for {} at {time}, although {least} bytes had counted against {setting}={rate} in {}",
                 show_seconds(delay), show_seconds(windows.remembered()));
         }
-        // A slow disk keeps a response from the checks long after it was counted, and a crash for good.
-        let may_lack_bytes = kind == QuotaKind::Produce && self.has_unanswered.contains(&broker)
-            || scene.is_excused(Who::Node(broker), Excuses::Io, counted.from, time);
+        let may_lack_bytes = kind == QuotaKind::Produce && self.has_unanswered.contains(&broker);
         let needed = time_for(most, rate).saturating_sub(span) + ROUNDING;
         if !may_lack_bytes && delay > needed {
             violation!(scene, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",

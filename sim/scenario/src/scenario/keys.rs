@@ -27,12 +27,13 @@ pub const INCLUDE: &str = "include";
 pub const ALIASES: &[(&str, &str)] = &[("simulated_services", "services")];
 
 /// The keys that speak of a whole run, and that no seed can draw.
-pub const OF_ALL_SEEDS: [&str; 8] = [
+pub const OF_ALL_SEEDS: [&str; 9] = [
     "teaches",
     "compare",
     "seeds",
     "expect",
     "quirks",
+    "self_test",
     "evidence",
     "wall_clock",
     "schemas",

@@ -184,6 +184,10 @@ section! {
         key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
     /// The same, as the core wants them.
     quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
+    self_test: bool => value(|value| value.boolean(), |is_on| is_on.then(|| is_on.to_string())),
+        key("self_test", Boolean, Value("false"),
+            "set it to true to test Trial's own cluster: timers run in calm periods, and a failed self-check is a \
+             violation even beside your programs");
     deployable: bool,
         key("deployable", Boolean, Value("true"),
             "set it to false if the scenario deliberately uses values that Kafka refuses, such as tiny segments. One \

@@ -224,6 +224,7 @@ impl Scenario {
                 name: self.name.clone(),
                 quirks: self.quirks.clone(),
                 quirk_set: self.quirk_set,
+                self_test: self.self_test,
                 allow: self.allow.clone(),
                 evidence: self.evidence,
                 wall_clock: self.wall_clock,

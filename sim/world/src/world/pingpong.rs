@@ -100,6 +100,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         allow: Vec::new(),
         at_most: Bounds::new(),
         at_least: Bounds::new(),
+        self_test: false,
         deployable: true,
         warm_up: Duration::ZERO,
         measures: Vec::new(),
