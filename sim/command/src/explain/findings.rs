@@ -62,7 +62,11 @@ pub fn clause(name: &str) -> Option<String> {
     Some(format!(
         "{name} (clause)\n  {}.\n  It can allow findings of: {}.\n",
         clause.sentence(),
-        checks.join(", ")
+        if checks.is_empty() {
+            "no check of this version".to_owned()
+        } else {
+            checks.join(", ")
+        }
     ))
 }
 

@@ -95,7 +95,13 @@ fn checks() -> String {
     format!(
         "\n## Catalogue\n{}\n## Clauses\n{}",
         table(header, Check::ALL.iter().map(check)),
-        table(["clause", "when it applies"], Clause::ALL.iter().map(clause))
+        table(
+            ["clause", "when it applies"],
+            Clause::ALL
+                .iter()
+                .filter(|clause| !clause.excuses().is_empty())
+                .map(clause)
+        )
     )
 }
 

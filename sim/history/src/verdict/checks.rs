@@ -114,10 +114,11 @@ checks! {
     R3 = "R3" "isr-member-lacks-committed", Times: "the leader or a running member of the ISR lacks committed records";
     R5 = "R5" "leader-acts-on-other-isr", Times: "a leader acts on an ISR other than the one that the controller committed";
     R6 = "R6" "premature-high-watermark", Times: "a high watermark advanced past what the whole maximal ISR holds, or while the ISR was below min.insync.replicas";
-    StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance to what the whole ISR holds, or records stay uncommitted without a cause";
+    StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance to what the whole ISR holds";
     R7 = "R7" "premature-isr-expansion", Times: "a replica joined the ISR although it lacked records, had restarted, or was not \
         proposed by the leader";
-    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, an internal topic has too few replicas, or a new partition spans too few racks, prefers a fenced broker or gets its leader out of turn";
+    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one \
+        without a replica is leader or in the ISR, or an internal topic has too few replicas";
     R9 = "R9" "leader-epoch-conflict", Times: "a leader epoch decreased, had two leaders, or increased without a leader change";
     R10 = "R10" "follower-log-diverges", Times: "a follower truncated too little and appended after records that differ from the leader's";
     R11 = "R11" "illegal-truncation", Times: "a replica truncated committed records, or truncated without a response from the leader";
@@ -167,14 +168,16 @@ checks! {
     G3 = "G3" "wrong-commit-fencing", Times: "a commit or heartbeat was accepted from a non-member or rejected from a current \
         member, or a commit for a deleted topic was accepted";
     G4 = "G4" "assigned-before-revoked", Times: "a partition was assigned before its previous owner had revoked it";
-    G5 = "G5" "early-offset-expiration", Times: "a committed offset expired too early, or its coordinator kept it beyond its retention or its topic's deletion";
-    G6 = "G6" "wrong-member-removal", Times: "a live member was removed from its group, or a silent or late one was kept";
+    G5 = "G5" "early-offset-expiration", Times: "a committed offset expired too early, or outlasted its topic";
+    G6 = "G6" "wrong-member-removal", Times: "a member was removed from its group too early, or one that is \
+        silent or has left was kept";
     G7 = "G7" "unfair-assignment", Times: "an assignment breaks its assignor's guarantees: subscribed topics only, complete, balanced and, where promised, sticky";
     L1 = "L1" "no-single-controller", Times: "the cluster has no single active controller after the faults ended, or a replaced controller does not resign";
     L2 = "L2" "partition-not-recovered", Times: "a partition has no leader although a replica is eligible, or its high watermark lags after the faults ended";
-    L3 = "L3" "wrong-broker-fencing", Times: "a dead broker was not fenced in time, a broker was fenced within its session or without a cause, or a node does not follow the metadata log";
-    L4 = "L4" "isr-does-not-follow", Times: "a lagging replica stayed in the ISR too long, a caught-up one was removed or stays \
-        out, a follower replicates nothing, or an AlterPartition request got no response";
+    L3 = "L3" "wrong-broker-fencing", Times: "a broker was fenced within its session, or shut down cleanly \
+        before its partitions were handed over";
+    L4 = "L4" "isr-does-not-follow", Times: "a replica was removed from the ISR before \
+        replica.lag.time.max.ms, or a follower replicates nothing";
     L5 = "L5" "unfinished-operation", Times: "an operation never completed after the faults ended, completed late, or failed without a cause";
     L6 = "L6" "stuck-last-stable-offset", Times: "a transaction stayed open long after its timeout or its decision, and holds back the \
         last stable offset";
@@ -184,13 +187,12 @@ checks! {
     L9 = "L9" "undrained-retry-topic", Times: "a retry topic still had unprocessed records after the faults ended";
     L10 = "L10" "overdue-deletion", Times: "a log kept a segment long after retention.ms or retention.bytes expired it or its \
         topic was deleted, a replica kept records after DeleteRecords, or the cleaner left work undone";
-    L11 = "L11" "livelock", Times: "rebalances or elections never stopped, the controller changed or a group rebalanced without \
-        a cause, or a node keeps retrying sooner than its back-off allows";
+    L11 = "L11" "livelock", Times: "an election or a rebalance began without a cause, or a node keeps retrying \
+        sooner than its back-off allows";
     WrongAnswer = "wrong-answer", Times: "a node responded with an unjustified error, or with data that contradicts its log or the metadata";
     SettingNotKept = "setting-not-kept", Times: "a client or broker did not respect a configured size, count or time; the finding \
         names the setting";
-    LateResponse = "late-response", Requests: "a broker held a Fetch, Produce, JoinGroup, SyncGroup or OffsetCommit response \
-        after it had everything that the request waits for";
+    LateResponse = "late-response", Requests: "a leader held a Fetch response that names a preferred read replica";
     StalledProducer = "stalled-producer", Times: "a send waited longer than linger.ms and all back-offs although every partition of its topic was available";
     StalledConsumer = "stalled-consumer", Times: "a consumer received nothing for longer than its back-offs explain although its leader was available and had records";
     MissingOutput = "missing-output", Records: "a pipeline or a worker moved past an input and has no output for it";
@@ -207,10 +209,9 @@ checks! {
         although it was, listed its replicas out of order, or dropped a replica without a new leader epoch";
     StrayReplica = "stray-replica", Times: "a broker kept a replica or its files after a reassignment had removed it, or \
         deleted one that is in sync";
-    RateAboveLimit = "rate-above-limit", Times: "a broker let a client exceed its quota, or a replica that is out of sync exceed a \
-        replication throttle";
-    UnjustifiedThrottle = "unjustified-throttle", Times: "a broker held back a client or a replica that has no limit, or for longer \
-        than its limit needs";
+    RateAboveLimit = "rate-above-limit", Times: "a broker let a client exceed its quota";
+    UnjustifiedThrottle = "unjustified-throttle", Times: "a broker held back a client or a replica that has no \
+        limit, or a client for longer than its quota needs";
     WrongAggregate = "wrong-aggregate", Keys: "the final result of a key is not the count, the sum or the last value of its inputs";
     OverlappingHolders = "overlapping-holders", Records: "a leader gave a record to a member of a share group while its \
         acquisition lock was held";
@@ -220,15 +221,15 @@ checks! {
         nor deleted, decreased, or began at the wrong offset";
     WrongRecordState = "wrong-record-state", Times: "a record of a share partition changed its state or delivery count in a way \
         that Kafka forbids, or that its holder did not ask for";
-    WrongLock = "wrong-lock", Times: "an acquisition lock ended early, or outlasted its duration or its member's share session";
+    WrongLock = "wrong-lock", Times: "an acquisition lock ended early, or outlasted its member's share session";
     WrongShareState = "wrong-share-state", Times: "the stored state of a share partition differs from what its leader wrote or \
         confirmed, or was written with a stale epoch";
     DeliveriesExhausted = "deliveries-exhausted", Records: "a share group gave up a record at its delivery limit, and no member \
         is known to have processed it";
     MissingDeadLetter = "missing-dead-letter", Records: "a share group with a dead-letter topic archived a rejected or exhausted \
         record without a dead letter";
-    WrongAuthorization = "wrong-authorization", Times: "a node allowed or denied an operation against its ACLs, or decided \
-        before it had loaded them";
+    WrongAuthorization = "wrong-authorization", Times: "a node served or denied an operation against its ACLs, or \
+        decided before it had loaded them";
 }
 
 impl Check {

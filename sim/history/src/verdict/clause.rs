@@ -171,11 +171,11 @@ clauses! {
         "fenced join: the coordinator fences a KIP-848 member that joins again before its session has expired, and the \
         client retries at once";
 
-    ReplacedRequest = "replaced-request", [Unanswered]:
+    ReplacedRequest = "replaced-request", []:
         "replaced request: a late JoinGroup or SyncGroup of the same member took its place, and the coordinator responds \
         only to that one";
 
-    DiscardedFetchResponse = "discarded-fetch-response", [StalledHighWatermark]:
+    DiscardedFetchResponse = "discarded-fetch-response", []:
         "discarded response: a follower ignores the high watermark in a Fetch response that is of an earlier leader epoch \
         or makes it truncate, and its fetch session does not repeat it";
 
