@@ -121,7 +121,7 @@ pub use sim_world::{gauge, panics, world};
 #[doc(hidden)]
 pub mod check {
     pub use sim_check::{
-        Checks, Contract, Derived, Finish, Judged, RULES, RuleInfo, RuleKind, Tier, TopicContract, id_of,
+        Checks, Contract, Derived, Finish, Judged, MODEL_DEFECT, RULES, RuleInfo, RuleKind, Tier, TopicContract, id_of,
     };
 }
 

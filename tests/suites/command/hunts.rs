@@ -19,6 +19,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_budget_of_trials_gives_one_hunt_on_any_number_of_threads,
     mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis,
     a_hunt_resumes_without_repeating_trials,
+    a_defect_of_the_model_does_not_end_a_hunt,
     shards_run_different_trials_and_merge,
     a_corpus_of_format_1_is_mutated,
     a_corpus_that_cannot_be_read_is_refused_and_left_alone,
@@ -177,4 +178,14 @@ fn a_corpus_that_cannot_be_read_is_refused_and_left_alone(place: &Place) {
     }
     hunt(place, "--trials 1 --corpus nowhere").ended(64);
     hunt(place, "--out no-budget").ended(64);
+}
+
+fn a_defect_of_the_model_does_not_end_a_hunt(place: &Place) {
+    for (outcome, trials) in [("defective", 5), ("endless", 1)] {
+        place.scenario("one", outcome, "");
+        let said = place.trial(&format!(
+            "hunt scenarios --trials 5 --fail-fast --no-shrink --json --out {outcome}"
+        ));
+        assert_eq!(said.ended(2).json().len(), trials, "{outcome}");
+    }
 }

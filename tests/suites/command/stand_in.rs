@@ -61,6 +61,10 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
                     reason: "the limit of 5 events".to_owned(),
                 }
             }
+            "defective" => {
+                let reason = format!("{}: R8", sim::check::MODEL_DEFECT);
+                verdict = Verdict::Inconclusive { reason };
+            }
             "lasts" => {
                 let gauge = wanted.gauge.expect("a run watches its trials");
                 while gauge.reason().is_none() {

@@ -55,7 +55,8 @@ pub fn observe(
             ..Wanted::default()
         },
     );
-    let (Some(observation), true) = (&outcome.observation, outcome.judgement.word.is_as_expected()) else {
+    let is_usable = outcome.judgement.word.is_as_expected() || outcome.judgement.is_model_defect();
+    let (Some(observation), true) = (&outcome.observation, is_usable) else {
         return Observed::Failure(outcome.judgement.headline());
     };
     let options = Options {
@@ -99,7 +100,7 @@ fn try_second_instances(base: &Scenario, alone: &Observation, executor: &dyn Exe
     let mut reasons = single_instance_reasons(&doubled, &outcome.observation.unwrap_or_default());
     reasons.retain(|name, _| members.contains(&name.as_str()));
     // An instance that gets no partition may never be ready, for example.
-    if reasons.is_empty() && outcome.judgement.word == Word::Inconclusive {
+    if reasons.is_empty() && outcome.judgement.word == Word::Inconclusive && !outcome.judgement.is_model_defect() {
         reasons.extend(
             members
                 .iter()

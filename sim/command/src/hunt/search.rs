@@ -147,7 +147,7 @@ impl Search<'_> {
         let is_last = |job: &Job, outcome: &Outcome| {
             // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
             let is_open = round[job.scenario].derived().is_some() && outcome.judgement.word == Word::Inconclusive;
-            self.ends_at_failure && signature(outcome).is_some() && !is_open
+            self.ends_at_failure && signature(outcome).is_some() && !is_open && !outcome.judgement.is_model_defect()
         };
         let engine = Engine {
             scenarios: cases.clone(),

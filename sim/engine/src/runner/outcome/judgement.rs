@@ -148,6 +148,12 @@ impl Judgement {
         self.cause.as_ref().filter(|_| !self.word.is_as_expected())
     }
 
+    /// Whether a failed self-check kept the trial from judging a user's programs.
+    #[doc(hidden)]
+    pub fn is_model_defect(&self) -> bool {
+        matches!(&self.cause, Some(Signature::Inconclusive(reason)) if reason == sim_check::MODEL_DEFECT)
+    }
+
     /// The word and the signature, for a reader.
     #[doc(hidden)]
     pub fn headline(&self) -> String {
