@@ -1,5 +1,6 @@
 //! What a violation means depends on its rule's kind, and on whose trial it is.
 
+use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 use sim_world::world;
@@ -102,4 +103,25 @@ fn a_timer_judges_only_before_a_fault_and_after_the_recovery() {
     };
     assert!(first_found("at = '10s', for = '2s'") < 10.0);
     assert!(first_found("at = '2s', for = '8s'") > 11.0);
+}
+
+#[test]
+fn only_a_real_administrators_arguments_may_be_invalid() {
+    fn refuse(response: &mut Response, error: ErrorCode) {
+        if let Response::IncrementalAlterConfigs(body) = response {
+            body.error = error;
+        }
+    }
+    let invalid = Altered::Responses(|response| refuse(response, ErrorCode::InvalidRequest));
+    let unknown = Altered::Responses(|response| refuse(response, ErrorCode::UnknownServerError));
+    let keys = "self_test = true
+        faults = [{ at = '3s', alter_config = { topic = 'orders', config = { 'segment.ms' = 2000 } } }]";
+    for (programs, altered, is_found) in [
+        (REAL, invalid, false),
+        (REAL, unknown, true),
+        (SIMULATED, invalid, true),
+    ] {
+        let findings = judged(keys, programs, altered).findings;
+        assert_eq!(findings.violations(Check::WrongAnswer) > 0, is_found, "{findings:#?}");
+    }
 }
