@@ -112,3 +112,14 @@ fn only_the_topic_with_other_timestamps_is_timed_from_its_requests() {
         );
     }
 }
+
+#[test]
+fn a_bound_on_dead_letters_is_not_met_from_the_wire() {
+    let workers = "workers = [{ name = 'billing', topics = ['orders'] }]";
+    let bound = "measures = [{ that = 'dead_lettered(billing)', below = 1 }]";
+    assert_eq!(trial(&[SHOP, workers, bound]).run(0).judgement.word, Word::Pass);
+    assert_eq!(
+        trial(&[SHOP, workers, bound, WIRE]).run(0).judgement.word,
+        Word::Inconclusive
+    );
+}

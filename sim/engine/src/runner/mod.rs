@@ -269,7 +269,14 @@ fn conclude(
     };
     let measures = scenario.measures.iter();
     let measures: Vec<_> = measures
-        .filter_map(|measure| Some(series.as_ref()?.measured(measure, length)))
+        .filter_map(|measure| {
+            let series = series.as_ref()?;
+            Some(if scenario.is_judged_from_wire() {
+                series.measured_from_wire(measure, length)
+            } else {
+                series.measured(measure, length)
+            })
+        })
         .collect();
     let open_measure = measures.iter().find(|measured| measured.is_met.is_none());
     let open_measure = open_measure.map(|measured| format!("a measure could not be judged: {}", measured.evidence));

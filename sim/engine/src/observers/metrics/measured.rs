@@ -90,6 +90,25 @@ impl Series {
         }
     }
 
+    /// The same for a trial that is judged from the wire. That shows retries and dead letters only for share groups.
+    pub(crate) fn measured_from_wire(&self, measure: &Measure, length: Length) -> Measured {
+        let measured = self.measured(measure, length);
+        let is_shown = |name: &String| self.operations.share_groups.iter().any(|share| share.group == *name);
+        let mut groups = self.groups.iter().map(|series| &series.group);
+        let is_hidden = matches!(measure.quantity, Quantity::Retried | Quantity::DeadLettered)
+            && !measure.of.as_ref().map_or_else(|| groups.all(is_shown), is_shown);
+        if !is_hidden {
+            return measured;
+        }
+        Measured {
+            value: None,
+            at: None,
+            is_met: None,
+            evidence: format!("{measure} cannot be seen in a consumer group's requests; bound `acked(TOPIC)` instead"),
+            ..measured
+        }
+    }
+
     /// The values that a measure looks at, up to `until`, of a trial that ended at `end`; none if whose they should be never
     /// appeared.
     fn values(&self, measure: &Measure, until: Duration, end: Duration) -> Option<Vec<Figure>> {
