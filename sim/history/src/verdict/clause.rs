@@ -7,7 +7,7 @@ use super::{Check, Ruling};
 
 /// `Variant = "name", [checks that it excuses]: "sentence";`
 macro_rules! clauses {
-    ($($variant:ident = $name:literal, [$($check:ident),+]: $sentence:literal;)*) => {
+    ($($variant:ident = $name:literal, [$($check:ident),*]: $sentence:literal;)*) => {
         /// A condition under which Kafka allows what a check found.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
         #[non_exhaustive]
@@ -26,7 +26,7 @@ macro_rules! clauses {
             /// The checks whose findings it can allow.
             #[must_use]
             pub fn excuses(self) -> &'static [Check] {
-                match self { $(Clause::$variant => &[$(Check::$check),+],)* }
+                match self { $(Clause::$variant => &[$(Check::$check),*],)* }
             }
 
             /// When it applies, as a sentence without a full stop. The text before the first colon is a label short
