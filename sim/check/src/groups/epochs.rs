@@ -109,11 +109,9 @@ fn is_legal(before: &Status, next: &GroupChanged) -> bool {
     }
 }
 
-/// When groups rebalance.
+/// L11: a group does not keep rebalancing.
 #[derive(Default)]
 pub(crate) struct Rebalances {
-    /// Stable groups that have lost a member, and when.
-    orphaned: SortedMap<usize, SimTime>,
     /// When and in which epoch each group first settled with its present members and partitions.
     settled: SortedMap<usize, (Shape, SimTime, GroupEpoch)>,
     since_heal: SortedMap<usize, u64>,
@@ -126,22 +124,13 @@ impl Rule for Rebalances {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        self.check_orphaned(scene, model);
         let is_newest = term.is_some_and(|term| term.is_newest);
         match event {
-            Event::MemberRemoved(fact) if is_newest => {
+            Event::MemberRemoved(_) if is_newest => {
                 self.settled.remove(&group.index);
-                if group.members.in_state(GroupState::Stable).is_some() && fact.cause != RemovalCause::Replaced {
-                    self.orphaned.entry(group.index).or_insert(scene.at.time);
-                }
             }
-            Event::GroupChanged(fact) => {
-                if is_newest {
-                    self.orphaned.remove(&group.index);
-                }
-                if model.groups.is_healed && group.members.epoch != Some(fact.epoch) {
-                    self.count_after_heal(scene, model, group);
-                }
+            Event::GroupChanged(fact) if model.groups.is_healed && group.members.epoch != Some(fact.epoch) => {
+                self.count_after_heal(scene, model, group);
             }
             _ => {}
         }
@@ -174,6 +163,49 @@ impl Rule for Rebalances {
             });
         }
     }
+}
+
+impl Rebalances {
+    /// Once the faults have ended, each worker may join, leave and have its partitions moved in two steps.
+    fn count_after_heal(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group) {
+        let workers = model.groups.workers.of_group(&group.id);
+        let most = 10 + 4 * workers.map(|workers| u64::from(workers.count)).sum::<u64>();
+        let count = self.since_heal.entry(group.index).or_default();
+        *count += 1;
+        if *count == most + 1 {
+            let shape = "a group kept rebalancing after the faults ended";
+            scene.violation(Check::L11, shape, &group.notes, || {
+                format!(
+                    "group {} rebalanced more than {most} times after the faults ended",
+                    group.id
+                )
+            });
+        }
+    }
+}
+
+/// G2: the removal of a member starts a rebalance.
+#[derive(Default)]
+pub(crate) struct OrphanedPartitions {
+    /// Stable groups that have lost a member, and when.
+    orphaned: SortedMap<usize, SimTime>,
+}
+
+impl Rule for OrphanedPartitions {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        self.check_orphaned(scene, model);
+        let is_stable = group.members.in_state(GroupState::Stable).is_some();
+        match event {
+            _ if !term.is_some_and(|term| term.is_newest) => {}
+            Event::MemberRemoved(fact) if is_stable && fact.cause != RemovalCause::Replaced => {
+                self.orphaned.entry(group.index).or_insert(scene.at.time);
+            }
+            Event::GroupChanged(_) => _ = self.orphaned.remove(&group.index),
+            _ => {}
+        }
+    }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         self.check_orphaned(scene, model);
@@ -184,7 +216,7 @@ impl Rule for Rebalances {
     }
 }
 
-impl Rebalances {
+impl OrphanedPartitions {
     /// A coordinator starts the rebalance in the same step as the removal, so no fault excuses a delay.
     fn check_orphaned(&mut self, scene: &mut Scene<'_>, model: &Model) {
         self.orphaned.retain(|index, since| {
@@ -204,22 +236,5 @@ impl Rebalances {
             }
             !is_late
         });
-    }
-
-    /// Once the faults have ended, each worker may join, leave and have its partitions moved in two steps.
-    fn count_after_heal(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group) {
-        let workers = model.groups.workers.of_group(&group.id);
-        let most = 10 + 4 * workers.map(|workers| u64::from(workers.count)).sum::<u64>();
-        let count = self.since_heal.entry(group.index).or_default();
-        *count += 1;
-        if *count == most + 1 {
-            let shape = "a group kept rebalancing after the faults ended";
-            scene.violation(Check::L11, shape, &group.notes, || {
-                format!(
-                    "group {} rebalanced more than {most} times after the faults ended",
-                    group.id
-                )
-            });
-        }
     }
 }
