@@ -250,7 +250,11 @@ impl Settling<'_> {
             )),
             On::Group(id, _) => {
                 let is_of_group = |wait: &&Wait| matches!(&wait.on, On::Group(group, _) if group == id);
-                let group_waits: Vec<&Wait> = waits.iter().filter(is_of_group).collect();
+                let group_waits: Vec<&Wait> = waits
+                    .iter()
+                    .filter(is_of_group)
+                    .filter(|wait| self.standstill(wait).is_none())
+                    .collect();
                 Some((
                     Client::Group(id.clone()),
                     model.groups.fate(id, &group_waits, (model, nodes), now)?,
