@@ -92,6 +92,8 @@ pub use real_brokers::is_checked_on_kafka;
 pub use rules::RULES;
 #[doc(hidden)]
 pub use sequence::{Sequence, Step, StepKind};
+#[doc(hidden)]
+pub use verdict::model_defect;
 
 /// All checks of one trial.
 ///

@@ -136,10 +136,15 @@ impl Ruling {
     }
 }
 
-/// Why a trial is inconclusive, if a self-check failed beside a user's programs.
-pub(crate) fn model_defect(findings: &Findings) -> Option<String> {
+/// Why a trial is inconclusive, if a self-check failed beside a user's programs. The defect may have caused any later
+/// violation, so only an earlier one counts.
+pub fn model_defect(findings: &Findings) -> Option<String> {
     let ruling = Worded::Unknown(MODEL_DEFECT.to_owned());
     let first = findings.kept().iter().find(|finding| finding.ruling == ruling)?;
+    let is_earlier = |finding: &Finding| finding.ruling == Worded::Violation && finding.at < first.at;
+    if findings.kept().iter().any(is_earlier) {
+        return None;
+    }
     Some(format!(
         "{MODEL_DEFECT}: {} at {}: {}",
         first.check.title(),

@@ -28,6 +28,9 @@ pub enum Verdict {
 impl Verdict {
     /// A violation outweighs the reason for which a trial is `undecided`: what was seen before its end was seen.
     pub(crate) fn of(findings: &Findings, undecided: Option<String>) -> Verdict {
+        if let Some(reason) = sim_check::model_defect(findings) {
+            return Verdict::Inconclusive { reason };
+        }
         let violations = findings
             .kept()
             .iter()
@@ -77,6 +80,9 @@ impl Judgement {
         let found = Check::ALL.iter().copied();
         let found = found.filter(|check| is_expected(*check) && is_found(*check));
         let found: Vec<&'static str> = found.map(Check::id).collect();
+        if let Some(reason) = sim_check::model_defect(findings) {
+            return Judgement::inconclusive(&reason, found);
+        }
         let earliest = |is_meant: &dyn Fn(&Finding) -> bool| {
             let meant = findings.kept().iter().filter(|finding| is_meant(finding));
             meant.min_by_key(|finding| earliness(finding))
@@ -112,10 +118,7 @@ impl Judgement {
             return Judgement::new(Word::Missed, Some(first.signature.clone()), evidence.join("; "), found);
         }
         if let Verdict::Inconclusive { reason } = verdict {
-            // What follows the colon is of this seed alone.
-            let (head, rest) = reason.split_once(": ").unwrap_or((reason, ""));
-            let cause = Signature::Inconclusive(head.to_owned());
-            return Judgement::new(Word::Inconclusive, Some(cause), rest.to_owned(), found);
+            return Judgement::inconclusive(reason, found);
         }
         let shown = earliest(&|finding| is_expected(finding.check) && !matches!(finding.ruling, Ruling::Unknown(_)));
         if let Some(finding) = shown {
@@ -124,6 +127,13 @@ impl Judgement {
         let is_allowed = Check::ALL.iter().any(|check| findings.allowed(*check) > 0);
         let word = if is_allowed { Word::Allowed } else { Word::Pass };
         Judgement::new(word, None, String::new(), found)
+    }
+
+    fn inconclusive(reason: &str, found: Vec<&'static str>) -> Judgement {
+        // What follows the colon is of this seed alone.
+        let (head, rest) = reason.split_once(": ").unwrap_or((reason, ""));
+        let cause = Signature::Inconclusive(head.to_owned());
+        Judgement::new(Word::Inconclusive, Some(cause), rest.to_owned(), found)
     }
 
     /// A trial that Trial itself broke.
@@ -350,6 +360,27 @@ mod tests {
         }
         let judgement = Judgement::of(&scenario, &findings, &Verdict::of(&findings, None), &[]);
         assert_eq!(judgement.signature.as_deref(), Some("R3: a shape"));
+    }
+
+    #[test]
+    fn a_program_is_blamed_only_for_what_precedes_a_defect_of_the_model() {
+        let scenario = parse("s", "s.toml", "topics = [{ name = 'orders' }]").unwrap().scenario;
+        let at = |step| At {
+            step,
+            time: SimTime(step),
+        };
+        for (lost_at, word) in [(4, Word::Violation), (5, Word::Inconclusive), (6, Word::Inconclusive)] {
+            let mut findings = Findings::default();
+            let defect = finding(Check::R8, Ruling::Unknown(sim_check::MODEL_DEFECT.to_owned()));
+            findings.add(Finding { at: at(5), ..defect });
+            findings.add(Finding {
+                at: at(lost_at),
+                ..finding(Check::MissingOutput, Ruling::Violation)
+            });
+            let judgement = Judgement::of(&scenario, &findings, &Verdict::of(&findings, None), &[]);
+            assert_eq!(judgement.word, word);
+            assert_eq!(judgement.is_model_defect(), word == Word::Inconclusive);
+        }
     }
 
     fn finding(check: Check, ruling: Ruling) -> Finding {
