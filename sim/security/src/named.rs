@@ -6,7 +6,7 @@ use sim_scenario::scenario::Role;
 
 /// A name that has one of these anywhere is a secret's, unless it ends in one of [`ATTRIBUTES`].
 const STEMS: [&str; 4] = ["passw", "passphrase", "secret", "credential"];
-const ATTRIBUTES: [&str; 24] = [
+const ATTRIBUTES: [&str; 27] = [
     "file",
     "path",
     "dir",
@@ -16,7 +16,10 @@ const ATTRIBUTES: [&str; 24] = [
     "uri",
     "endpoint",
     "env",
-    "id",
+    "keyid",
+    "tokenid",
+    "credentialid",
+    "credentialsid",
     "name",
     "arn",
     "stdin",
@@ -33,7 +36,8 @@ const ATTRIBUTES: [&str; 24] = [
     "ttl",
 ];
 /// These are attributes only as a whole word, since `account` ends in `count`.
-const ATTRIBUTE_WORDS: [&str; 18] = [
+const ATTRIBUTE_WORDS: [&str; 19] = [
+    "id",
     "topic",
     "queue",
     "table",
@@ -72,6 +76,23 @@ const PLAIN_KEYS: [&str; 14] = [
     "object",
     "public",
 ];
+/// These may follow the name of a key, as in `STRIPE_KEY_PROD` or `SIGNING_KEY_V2`.
+const VARIANTS: [&str; 10] = [
+    "live",
+    "prod",
+    "production",
+    "staging",
+    "test",
+    "dev",
+    "old",
+    "new",
+    "hex",
+    "v",
+];
+/// With one of these in its name, a short number is a setting.
+const BOUNDS: [&str; 7] = ["max", "min", "num", "interval", "attempts", "expiry", "expiration"];
+/// What precedes the credentials in an `Authorization` header.
+const SCHEMES: [&str; 2] = ["Bearer ", "Basic "];
 /// Such a value is the path of a key, and not the key.
 const KEY_FILES: [&str; 3] = [".pem", ".key", ".p12"];
 /// Values that switch something on or off.
@@ -105,26 +126,31 @@ pub fn is_secret(name: &str, value: &str) -> bool {
     let lowercase = name
         .trim_end_matches(|character: char| character.is_ascii_digit())
         .to_ascii_lowercase();
-    let words: Vec<&str> = words(&lowercase).collect();
+    let mut words: Vec<&str> = words(&lowercase).collect();
+    words.pop_if(|last| VARIANTS.contains(last));
     let joined = words.concat();
     let ends_in = |endings: &[&str]| endings.iter().any(|ending| joined.ends_with(ending));
     match words[..] {
         _ if SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch)) => false,
         [] | ["no", ..] => false,
-        ["max" | "min" | "num", ..] if value.is_empty() && joined.ends_with("tokens") || is_quantity(value) => false,
+        ["max" | "min" | "num", ..] if value.is_empty() && joined.ends_with("tokens") => false,
+        _ if is_quantity(value) && words.iter().any(|word| BOUNDS.contains(word)) => false,
+        // Vault's AppRole calls its password so.
+        ["vault", .., "secret", "id"] => true,
         [.., "pass" | "pwd" | "pw"] | ["oldpwd"] => name != "PWD" && name != "OLDPWD",
         [.., last] if ATTRIBUTE_WORDS.contains(&last) || ends_in(&ATTRIBUTES) => false,
         _ if STEMS.iter().any(|stem| joined.contains(stem)) || ends_in(&ENDINGS) => true,
         _ if KEY_FILES.iter().any(|extension| value.ends_with(extension)) => false,
-        [.., "header"] => false,
+        [.., "header"] => SCHEMES.iter().any(|scheme| value.starts_with(scheme)),
         // A Kafka tool's `--key` is that of a record.
         ["key"] => name == "KEY",
         [.., kind, "key"] => !PLAIN_KEYS.contains(&kind),
+        [.., "signing" | "encryption" | "access", "keys"] => true,
         [.., last] if last.ends_with("key") => !PLAIN_KEYS.contains(&last.trim_end_matches("key")),
         [.., last] if last.ends_with("pass") => !ends_in(&["bypass", "compass", "askpass"]),
         _ if joined.contains("apikey") || joined.contains("privatekey") => true,
         _ if joined.contains("jaas") => value.contains('='),
-        _ => words.iter().any(|word| matches!(*word, "token" | "tokens")) && !is_quantity(value),
+        _ => words.iter().any(|word| word.ends_with("token") || *word == "tokens") && !is_quantity(value),
     }
 }
 
@@ -205,6 +231,13 @@ fn in_login(text: &str, word: Range<usize>) -> Option<Named> {
         });
     }
     let (password, host) = rest.rsplit_once('@')?;
+    // Oracle has `jdbc:oracle:thin:user/VALUE@host`.
+    if name == "jdbc" && password.starts_with("oracle:") {
+        return Some(Named {
+            name: "ORACLE_PASSWORD".to_owned(),
+            range: word.end + 2 + password.find('/')?..word.end + 1 + password.len(),
+        });
+    }
     let starts_value = text[..word.start]
         .chars()
         .next_back()
@@ -247,13 +280,16 @@ fn after_name(text: &str, word: Range<usize>, is_jaas: bool) -> Option<Named> {
     let rest = &text[word.end..];
     let name = &text[word];
     let offset = |tail: &str| text.len() - tail.len();
-    let is_secret = |value: &str| is_secret(name, value) || is_jaas && name.starts_with("user_");
+    let is_query_key = name == "key" && before.ends_with(['?', '&']);
+    let is_secret = |value: &str| is_secret(name, value) || is_query_key || is_jaas && name.starts_with("user_");
     if !is_secret("") || before.ends_with('$') {
         return None;
     }
     let range = if before.ends_with("${") {
         let start = offset(rest.strip_prefix(":-")?);
         start..end_of(text, start, |character| character == '}')
+    } else if is_jaas && let Some(value) = rest.trim_start().strip_prefix('=') {
+        value_at(text, offset(value.trim_start()))
     } else if let Some(value) = rest.strip_prefix('=') {
         let value = value_at(text, offset(value));
         // In `cache:6379,password=VALUE,ssl=true`, commas separate the options.
@@ -267,9 +303,7 @@ fn after_name(text: &str, word: Range<usize>, is_jaas: bool) -> Option<Named> {
             .iter()
             .find_map(|separator| rest.strip_prefix(separator))?
             .trim_start();
-        let credentials = ["Bearer ", "Basic "]
-            .iter()
-            .find_map(|scheme| value.strip_prefix(scheme));
+        let credentials = SCHEMES.iter().find_map(|scheme| value.strip_prefix(scheme));
         value_at(text, offset(credentials.unwrap_or(value)))
     };
     // In SQL, `a.order_key = b.order_key` compares two columns.
@@ -368,6 +402,22 @@ mod tests {
                 "a b",
             ),
             ("API_KEY_LIVE=abc", "abc"),
+            ("API_TOKEN_SENDGRID=abc", "abc"),
+            ("CLIENT_SECRET_ANDROID=abc", "abc"),
+            ("VAULT_SECRET_ID=abc", "abc"),
+            ("ACCESSTOKEN_PROD=abc", "abc"),
+            ("PAYMENT_KEY_LIVE=abc", "abc"),
+            ("ENCRYPTION_KEY_V2=abc", "abc"),
+            ("SIGNING_KEYS=abc", "abc"),
+            ("MAPS_URL=https://maps.invalid/api?key=abc&q=1", "abc"),
+            ("JAAS=PlainLoginModule required password= 'a' user_me ='b';", "a b"),
+            ("AUTH_TOKEN_HEADER=Bearer abc", "Bearer abc"),
+            ("DB=jdbc:oracle:thin:me/abc@db:1521/x", "abc"),
+            ("PASSWORD_MAX_ATTEMPTS=5", ""),
+            ("SECRET_ROTATION_INTERVAL=30s", ""),
+            ("LLM_MAX_TOKEN=512", ""),
+            ("PARTITION_KEY_V2=customer", ""),
+            ("ACCESS_KEY_ID=abc", ""),
             ("API_KEY_HEADER=X-Key", ""),
             ("TLS_KEY=certs/client.pem", ""),
             ("MAX_TOKENS=512", ""),
