@@ -11,7 +11,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 pub fn named(name: &str) -> Vec<String> {
     let name = name.to_lowercase().replace('-', " ");
     entries()
-        .filter(|(term, _)| name == *term || name == "glossary")
+        .filter(|(term, _)| name == term.replace('-', " ") || name == "glossary")
         .map(|(term, text)| render(term, text))
         .collect()
 }
