@@ -188,9 +188,8 @@ impl Catalog<'_> {
             (1..=cluster.brokers).map(|id| lasting(seconds(4) * (id - 1), SECOND, StopInSync(Target::Broker(id))));
         // A restarted broker registers only when its old session has ended, and the next one waits for that.
         let restart = Duration::from_millis(cluster.config.broker_session_timeout_ms) + REJOIN;
-        self.add(
-            attempt(Kind::RollingRestart, "the cluster", stops.collect()).waiting(restart * (cluster.brokers - 1)),
-        );
+        let wait = MOVE.max(restart * (cluster.brokers - 1));
+        self.add(attempt(Kind::RollingRestart, "the cluster", stops.collect()).waiting(wait));
 
         let replace = |broker, throttle| {
             let plan = Plan::Drain {
