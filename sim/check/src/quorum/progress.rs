@@ -82,15 +82,9 @@ impl Rule for ControllerProgress {
         });
         self.streak = deposed.map_or(0, |_| self.streak + 1);
         if let Some(node) = deposed.filter(|_| self.streak == 3) {
-            let controller = nodes.named(controller);
-            let text = || format!("is still leader in an older epoch; the active controller is {controller}");
-            scene.violation_by(
-                node,
-                Check::L1,
-                "a replaced quorum leader does not resign",
-                &quorum.notes,
-                text,
-            );
+            violation!(scene, nodes.named(node), Check::L1 => "a replaced quorum leader does not resign",
+                "still acts as the quorum's leader, although another controller has led epoch {} since {}",
+                leader.epoch, leader.since);
         }
     }
 }
