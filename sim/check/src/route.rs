@@ -32,7 +32,7 @@ impl Checks {
             Event::BatchSent(fact) => self.rules.batch_sent(scene, &self.model, fact),
             Event::BatchCompleted(fact) => {
                 self.rules.batch_completed(scene, &self.model, fact);
-                self.model.note_failed_batch(scene, fact);
+                self.model.note_completed_batch(scene, fact);
             }
             _ => self.route_other_fact(at, node, event),
         }

@@ -12,14 +12,19 @@ use crate::history::SimTime;
 use crate::kafka::is_retriable;
 use crate::verdict::Clause;
 
-/// An overtaken batch is among a producer's five in flight, so this many of its last batches show the gap.
-const RECENT_BATCHES: usize = 10;
+/// A leader recognises the retry of this many of a producer's last batches.
+const REMEMBERED: usize = 5;
+/// How many of a producer's last batches are searched for a gap.
+const RECENT_BATCHES: usize = 2 * REMEMBERED;
 
 /// The epoch in which a producer numbers its batches for one partition.
 #[derive(Clone, Copy)]
 pub(super) struct Numbering {
     identity: (ProducerId, ProducerEpoch),
     since: SimTime,
+    /// The base sequence of the newest batch, and of the last one that was sent after a newer one.
+    newest: Sequence,
+    resent: Option<Sequence>,
     /// A batch of this epoch has failed, and the producer does not know that it may have left a gap.
     has_unnoticed_gap: bool,
 }
@@ -31,17 +36,28 @@ impl Model {
             let new = Numbering {
                 identity: (batch.producer_id(), batch.producer_epoch()),
                 since: scene.at.time,
+                newest: batch.base_sequence(),
+                resent: None,
                 has_unnoticed_gap: false,
             };
             let numbering = self.numberings.entry((scene.node, *partition)).or_insert(new);
             if numbering.identity != new.identity {
                 *numbering = new;
+            } else if new.newest.0 < numbering.newest.0 {
+                numbering.resent = Some(new.newest);
+            } else {
+                numbering.newest = new.newest;
             }
         }
     }
 
     /// The producer suspects a gap only after a batch that expired while it was being retried.
-    pub fn note_failed_batch(&mut self, scene: &Scene<'_>, batch: &BatchCompleted) {
+    pub fn note_completed_batch(&mut self, scene: &Scene<'_>, batch: &BatchCompleted) {
+        if batch.attempts > 1
+            && let Some(numbering) = self.numberings.get_mut(&(scene.node, batch.partition))
+        {
+            numbering.resent = None;
+        }
         if is_retriable(batch.error)
             && let Some(numbering) = self.numberings.get_mut(&(scene.node, batch.partition))
         {
@@ -73,8 +89,6 @@ impl Model {
 }
 
 impl Numbering {
-    /// Whether the leader's log has a recent batch without its predecessor. A leader accepts any sequence number of a
-    /// producer that it does not know (KAFKA-19880).
     fn was_overtaken(&self, partition: &Partition, leader: NodeId) -> bool {
         let Some(slot) = partition.slot_of(leader) else {
             return false;
@@ -88,11 +102,55 @@ impl Numbering {
             .filter(|batch| (batch.producer, batch.epoch) == self.identity && !matches!(batch.kind, Kind::Marker(_)))
             .take(RECENT_BATCHES)
             .collect();
-        let starts_late =
-            recent.len() < RECENT_BATCHES && recent.last().is_some_and(|oldest| oldest.first != Sequence(0));
-        starts_late
-            || recent
-                .windows(2)
-                .any(|pair| pair[1].first.plus(pair[1].records) != pair[0].first)
+        has_gap(&recent) || self.resent.is_some_and(|resent| is_forgotten(&recent, resent))
+    }
+}
+
+/// Whether one of a producer's `recent` batches, newest first, lacks its predecessor. A leader accepts any sequence
+/// number of a producer that it does not know (KAFKA-19880).
+fn has_gap(recent: &[Numbered]) -> bool {
+    let starts_late = recent.len() < RECENT_BATCHES && recent.last().is_some_and(|oldest| oldest.first != Sequence(0));
+    starts_late
+        || recent
+            .windows(2)
+            .any(|pair| pair[1].first.plus(pair[1].records) != pair[0].first)
+}
+
+/// Whether a retry is older than all batches that its leader remembers. The limit on requests in flight is per
+/// connection, so a new leader can take many batches while an old one still owes a response.
+fn is_forgotten(recent: &[Numbered], resent: Sequence) -> bool {
+    recent
+        .get(REMEMBERED - 1)
+        .is_some_and(|oldest| resent.0 < oldest.first.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn batches(sequences: &[i32]) -> Vec<Numbered> {
+        let batch = |first: &i32| Numbered {
+            producer: ProducerId(1),
+            epoch: ProducerEpoch(0),
+            first: Sequence(*first),
+            records: 1,
+            kind: Kind::Idempotent,
+        };
+        sequences.iter().map(batch).collect()
+    }
+
+    #[test]
+    fn only_a_missing_batch_is_a_gap() {
+        assert!(has_gap(&batches(&[2, 1])));
+        assert!(has_gap(&batches(&[3, 1, 0])));
+        assert!(!has_gap(&batches(&[2, 1, 0])));
+    }
+
+    #[test]
+    fn a_leader_must_recognise_the_last_five_batches() {
+        let recent = batches(&[5, 4, 3, 2, 1, 0]);
+        assert!(is_forgotten(&recent, Sequence(0)));
+        assert!(!is_forgotten(&recent, Sequence(1)));
+        assert!(!is_forgotten(&recent, Sequence(6)));
     }
 }

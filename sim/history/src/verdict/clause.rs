@@ -86,8 +86,8 @@ clauses! {
         "new producer epoch: after a failed batch or a sequence error, the producer renumbers all of the partition's batches, \
         also those that may be in the log";
     SequenceRefused = "sequence-refused", [L5]:
-        "OUT_OF_ORDER_SEQUENCE_NUMBER: the producer retries until delivery.timeout.ms if a later batch has overtaken its first \
-        one (KAFKA-19880), an earlier one has ended without a new epoch, or the log has lost its batches";
+        "OUT_OF_ORDER_SEQUENCE_NUMBER: the producer retries until delivery.timeout.ms if later batches have overtaken \
+        one (as in KAFKA-19880), an earlier one has ended without a new epoch, or the log has lost its batches";
     InFlightWithoutIdempotence = "in-flight-without-idempotence", [NonmonotonicSend]:
         "enable.idempotence=false: with several requests in flight, a later batch can overtake a retried one";
     LateRequest = "late-request", [NonmonotonicSend]:
