@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::checked::Checked;
+use crate::figures::SeedFigures;
 use crate::numbers::{counted, decimal, short, size, thousands};
 use crate::permissions::Permissions;
 
@@ -44,6 +45,9 @@ pub struct Details {
     /// Which outputs were compared. It is absent without real programs or pipelines, and in older files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked: Option<Checked>,
+    /// Throughput, peak lag and recovery times of each trial.
+    #[serde(skip_serializing_if = "SeedFigures::is_empty")]
+    pub figures: SeedFigures,
 }
 
 /// How often a known weakness of Kafka showed.
@@ -122,6 +126,7 @@ impl Details {
         add_errors(&mut self.failed_sends, other.failed_sends);
         add_errors(&mut self.unknown_sends, other.unknown_sends);
         add_errors(&mut self.failed_commits, other.failed_commits);
+        self.figures.merge(other.figures);
         self.permissions.merge(other.permissions);
         if let Some(checked) = other.checked {
             self.checked.get_or_insert_default().merge(checked);

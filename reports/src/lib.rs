@@ -12,6 +12,7 @@
 //! | [`details`] | what explains a verdict: errors with their causes, compression, what was not tested |
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
 //! | [`faults`] | which of a hunt's derived faults were tried |
+//! | [`figures`] | throughput, peak lag and recovery time of each trial |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
@@ -30,6 +31,7 @@ pub mod details;
 pub mod diagnosis;
 pub mod escape;
 pub mod faults;
+pub mod figures;
 pub mod latency;
 pub mod numbers;
 pub mod permissions;

@@ -1,0 +1,211 @@
+//! What an operator asks of every trial: throughput, peak lag, and the time from each fault to recovery.
+//!
+//! [`Figures`] are those of one trial. [`SeedFigures`] keeps them by seed in [`Details`](crate::details::Details), and
+//! so in outcomes, records and summaries.
+
+use serde::{Deserialize, Serialize};
+
+use crate::numbers::{decimal, thousands};
+
+/// The figures of one trial. Times are simulated seconds.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Figures {
+    /// The trial's seed.
+    pub seed: u64,
+    /// When start-up was over. The figures leave out what came before.
+    pub from: f64,
+    /// Records that became committed per second, until the load ended; absent if the trial committed none.
+    pub throughput: Option<f64>,
+    /// The highest lag of any group, summed over its partitions; absent if nobody consumed.
+    pub peak_lag: Option<u64>,
+    /// The group, or the plain consumers, that had this lag.
+    pub peak_lag_group: Option<String>,
+    /// When they had it.
+    pub peak_lag_at: Option<f64>,
+    /// One for each fault, in the order in which they began.
+    pub recoveries: Vec<Recovery>,
+}
+
+/// How long clients took to recover from a fault.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Recovery {
+    /// What it was: `kill broker 2`.
+    pub fault: String,
+    /// When it began.
+    pub at: f64,
+    /// From then until the backlog was back to normal; 0 if it never left that.
+    pub seconds: f64,
+    /// If false, the load or the trial ended first, and `seconds` is a lower bound.
+    #[serde(rename = "recovered")]
+    pub is_recovered: bool,
+}
+
+/// One of the headline figures.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum Figure {
+    /// [`Figures::throughput`]
+    Throughput,
+    /// [`Figures::peak_lag`]
+    PeakLag,
+    /// The longest of [`Figures::recoveries`].
+    Recovery,
+}
+
+/// The figures of a scenario's trials, by ascending seed. Only the lowest [`SeedFigures::SEEDS`] are kept.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SeedFigures(Vec<Figures>);
+
+// Neither a trial nor JSON yields NaN.
+impl Eq for SeedFigures {}
+
+/// A figure over the seeds that have it.
+#[derive(Clone, Copy, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Spread {
+    /// The median.
+    pub median: f64,
+    /// The smallest value.
+    pub min: f64,
+    /// The largest value.
+    pub max: f64,
+    /// The lowest seed with the worst value.
+    pub worst_seed: u64,
+}
+
+impl Figure {
+    /// All of them, in the order in which they are shown.
+    pub const ALL: [Figure; 3] = [Figure::Throughput, Figure::PeakLag, Figure::Recovery];
+
+    /// Its name in tables.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Figure::Throughput => "throughput",
+            Figure::PeakLag => "peak lag",
+            Figure::Recovery => "recovery",
+        }
+    }
+
+    /// Its unit.
+    #[must_use]
+    pub fn unit(self) -> &'static str {
+        match self {
+            Figure::Throughput => "records/s",
+            Figure::PeakLag => "records",
+            Figure::Recovery => "s",
+        }
+    }
+
+    /// Whether a higher value is the better one.
+    #[must_use]
+    pub fn is_higher_better(self) -> bool {
+        self == Figure::Throughput
+    }
+
+    /// A value with a short unit: `29.8/s`, `1,204`, `13.5 s`.
+    #[must_use]
+    pub fn show(self, value: f64) -> String {
+        let number = match value {
+            100.0.. => thousands(value.round() as u64),
+            1.0.. => decimal((value * 10.0).round() / 10.0),
+            _ => decimal((value * 100.0).round() / 100.0),
+        };
+        match self {
+            Figure::Throughput => format!("{number}/s"),
+            Figure::PeakLag => number,
+            Figure::Recovery => format!("{number} s"),
+        }
+    }
+}
+
+impl Figures {
+    /// The value of a figure, if the trial has it.
+    #[must_use]
+    pub fn get(&self, figure: Figure) -> Option<f64> {
+        match figure {
+            Figure::Throughput => self.throughput,
+            Figure::PeakLag => self.peak_lag.map(|records| records as f64),
+            Figure::Recovery => self.recoveries.iter().map(|it| it.seconds).reduce(f64::max),
+        }
+    }
+
+    /// Whether clients recovered from every fault. If not, [`Figure::Recovery`] is a lower bound.
+    #[must_use]
+    pub fn is_recovered(&self) -> bool {
+        self.recoveries.iter().all(|recovery| recovery.is_recovered)
+    }
+}
+
+impl Recovery {
+    /// The recovery from `fault`, which began at `at`.
+    #[must_use]
+    pub fn new(fault: &str, at: f64, seconds: f64, is_recovered: bool) -> Recovery {
+        Recovery {
+            fault: fault.to_owned(),
+            at,
+            seconds,
+            is_recovered,
+        }
+    }
+}
+
+impl From<Figures> for SeedFigures {
+    fn from(figures: Figures) -> SeedFigures {
+        SeedFigures(vec![figures])
+    }
+}
+
+impl SeedFigures {
+    /// How many seeds are kept, so that a sweep's memory does not grow with its length.
+    pub const SEEDS: usize = 1_000;
+
+    /// Whether no trial has figures, as in hunts and in older files.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The figures of each trial.
+    #[must_use]
+    pub fn trials(&self) -> &[Figures] {
+        &self.0
+    }
+
+    /// Each seed that has this figure, with its value.
+    pub fn values(&self, figure: Figure) -> impl Iterator<Item = (u64, f64)> {
+        let trials = self.0.iter();
+        trials.filter_map(move |trial| Some((trial.seed, trial.get(figure)?)))
+    }
+
+    /// Median and range of a figure, if any seed has it.
+    #[must_use]
+    pub fn spread(&self, figure: Figure) -> Option<Spread> {
+        let mut values: Vec<f64> = self.values(figure).map(|(_, value)| value).collect();
+        values.sort_by(f64::total_cmp);
+        let min = *values.first()?;
+        let max = *values.last()?;
+        let worst = if figure.is_higher_better() { min } else { max };
+        let (worst_seed, _) = self.values(figure).find(|(_, value)| value.total_cmp(&worst).is_eq())?;
+        Some(Spread {
+            median: values[(values.len() - 1) / 2].midpoint(values[values.len() / 2]),
+            min,
+            max,
+            worst_seed,
+        })
+    }
+
+    /// Adds other trials of the same scenario.
+    pub fn merge(&mut self, other: SeedFigures) {
+        for trial in other.0 {
+            if let Err(index) = self.0.binary_search_by_key(&trial.seed, |known| known.seed) {
+                self.0.insert(index, trial);
+            }
+        }
+        self.0.truncate(SeedFigures::SEEDS);
+    }
+}
