@@ -8,6 +8,7 @@
 //! | [`record`] | the schema, its checks, and the file `record.json` |
 //! | [`capacity`] | what a search for the capacity of a design finds |
 //! | [`checked`] | which outputs of real programs were compared |
+//! | [`curves`] | throughput and lag of many seeds over time |
 //! | [`escape`] | users' text, made safe for each output format |
 //! | [`details`] | what explains a verdict: errors with their causes, compression, what was not tested |
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
@@ -27,6 +28,7 @@
 
 pub mod capacity;
 pub mod checked;
+pub mod curves;
 pub mod details;
 pub mod diagnosis;
 pub mod escape;

@@ -5,6 +5,7 @@
 //! of them, `frame` is what the plots of one record share (`events`, `lanes`, `ticks`), `svg` and `raster` paint it
 //! with plotters. Equal records give equal files.
 
+mod bands;
 mod capacity;
 mod compare;
 mod events;
@@ -33,6 +34,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::capacity::Point;
+use crate::curves::Curves;
 use crate::record::{Invalid, RunRecord};
 use crate::{escape, whole};
 
@@ -119,6 +121,15 @@ pub fn compare(name: &str, records: &[RunRecord], dir: &Path) -> Result<Vec<Path
 /// What the file system says.
 pub fn capacity(name: &str, points: &[Point], dir: &Path) -> Result<Vec<PathBuf>, PlotError> {
     write(vec![(name.to_owned(), capacity::scene(name, points))], dir)
+}
+
+/// Draws the median and the range of throughput and lag for each named set of trials, into `<name>.svg` and `.png` in
+/// the folder `dir`. The curves must be [valid](Curves::is_valid).
+///
+/// # Errors
+/// What the file system says.
+pub fn bands(name: &str, title: &str, sets: &[(&str, &[Curves])], dir: &Path) -> Result<Vec<PathBuf>, PlotError> {
+    write(vec![(name.to_owned(), bands::scene(title, sets))], dir)
 }
 
 /// Draws figures side by side into `<name>.svg` and `.png` in the folder `dir`.

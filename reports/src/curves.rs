@@ -1,0 +1,89 @@
+//! Throughput and lag of many seeds over time, from which bands are drawn: the contents of `curves.json`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::RunRecord;
+
+/// The most values in a curve.
+const POINTS: usize = 240;
+
+/// The curves of one trial.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Curves {
+    /// The trial's seed.
+    pub seed: u64,
+    /// The command that runs it again.
+    pub replay: String,
+    /// The simulated time that each value covers.
+    pub step_seconds: f64,
+    /// Records that became committed per second: the mean of each step.
+    pub throughput: Vec<f64>,
+    /// The lag of the group that is furthest behind: the peak of each step. Empty if nobody consumed.
+    pub lag: Vec<f64>,
+    /// The peak lag after start-up.
+    pub peak_lag: Option<u64>,
+    /// When each fault began, in seconds.
+    pub faults: Vec<f64>,
+}
+
+impl Curves {
+    /// The curves of a record, without a replay command.
+    #[must_use]
+    pub fn of(record: &RunRecord) -> Curves {
+        let committed = &record.throughput.committed;
+        let buckets = committed.len().div_ceil(POINTS).max(1);
+        let mean = |rates: &[f64]| (rates.iter().sum::<f64>() / rates.len() as f64 * 1e4).round() / 1e4;
+        let peak = |lags: &[u64]| lags.iter().copied().max().unwrap_or(0) as f64;
+        Curves {
+            seed: record.seed,
+            replay: String::new(),
+            step_seconds: record.bucket_seconds * buckets as f64,
+            throughput: committed.chunks(buckets).map(mean).collect(),
+            lag: highest_lag(record).chunks(buckets).map(peak).collect(),
+            peak_lag: record.details.figures.trials().first().and_then(|trial| trial.peak_lag),
+            faults: record.faults.iter().map(|fault| fault.from).collect(),
+        }
+    }
+
+    /// How long the trial was.
+    #[must_use]
+    pub fn seconds(&self) -> f64 {
+        self.step_seconds * self.throughput.len() as f64
+    }
+
+    /// Whether all numbers are such as a trial can have.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        let mut numbers = self.throughput.iter().chain(&self.lag).chain(&self.faults);
+        (1e-9..1e12).contains(&self.step_seconds) && numbers.all(|number| (0.0..1e20).contains(number))
+    }
+
+    /// The first trial with the highest peak lag or, if nobody consumed, with the fewest records.
+    #[must_use]
+    pub fn worst(trials: &[Curves]) -> Option<&Curves> {
+        let merit = |trial: &Curves| match trial.peak_lag {
+            Some(lag) => -(lag as f64),
+            None => trial.throughput.iter().sum::<f64>() * trial.step_seconds,
+        };
+        trials.iter().min_by(|one, other| merit(one).total_cmp(&merit(other)))
+    }
+}
+
+/// For each bucket, the highest total lag of any group, or of any plain consumers if there is no group.
+fn highest_lag(record: &RunRecord) -> Vec<u64> {
+    let groups = record.groups.iter();
+    let of_groups = groups.flat_map(|group| group.lag.iter().map(|lag| (&group.group, &lag.records)));
+    let consumers = record.lag.iter().filter(|_| record.groups.is_empty());
+    let mut totals: BTreeMap<&String, Vec<u64>> = BTreeMap::new();
+    for (name, records) in of_groups.chain(consumers.map(|lag| (&lag.consumer, &lag.records))) {
+        let sums = totals.entry(name).or_insert_with(|| vec![0; records.len()]);
+        for (sum, lag) in sums.iter_mut().zip(records) {
+            *sum = sum.saturating_add(*lag);
+        }
+    }
+    let higher = |one: Vec<u64>, other: Vec<u64>| one.into_iter().zip(other).map(|(a, b)| a.max(b)).collect();
+    totals.into_values().reduce(higher).unwrap_or_default()
+}
