@@ -1,4 +1,4 @@
-//! `--quirk` and `--allow`: what the command line adds to a scenario.
+//! `--set`, `--quirk` and `--allow`: what the command line changes in a scenario.
 
 use broker_core::config::UnknownQuirk;
 use clap::Args;
@@ -6,9 +6,14 @@ use reports::escape::printable;
 use sim_engine::load::files::Loaded;
 use sim_history::verdict::Check;
 use sim_scenario::scenario::parse::{allow_hint, allowed_id, quirk_hint, quirk_set};
+use sim_scenario::toml_file::assignment::Assignment;
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct Overrides {
+    /// Change a key of the scenario, such as `workers.billing.count=6`. An entry of a list goes by its name, or by its
+    /// index from 0; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub assignments: Vec<Assignment>,
     /// Plant a known bug in the simulated brokers or clients (`trial list` names them); may be repeated
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,
@@ -28,7 +33,7 @@ pub enum OverrideError {
 }
 
 impl Overrides {
-    /// The scenario with these added to its own.
+    /// The scenario with the quirks and allowed checks added to its own. Assignments apply earlier, when it is read.
     pub fn apply(&self, mut loaded: Loaded) -> Result<Loaded, OverrideError> {
         let scenario = &mut loaded.scenario;
         for name in &self.quirks {
@@ -56,6 +61,9 @@ impl Overrides {
     /// The arguments that pass them on to another command, each once.
     pub fn arguments(&self) -> Vec<&str> {
         let mut arguments = Vec::new();
+        for assignment in &self.assignments {
+            arguments.extend(["--set", assignment.as_str()]);
+        }
         for (flag, names) in [("--quirk", &self.quirks), ("--allow", &self.allow)] {
             for (index, name) in names.iter().enumerate() {
                 if !names[..index].contains(name) {

@@ -419,7 +419,7 @@ fn simulated(loaded: Loaded, overrides: &Overrides) -> Result<Loaded, PlanError>
     if loaded.is_empty() {
         return Err(PlanError::Empty(loaded.path.display().to_string()));
     }
-    Ok(overrides.apply(loaded)?)
+    Ok(overrides.apply(loaded.assigned(&overrides.assignments)?)?)
 }
 
 /// How many trials run at the same time: as many as are asked for, or as there are cores.

@@ -10,19 +10,20 @@ use sim_engine::load::files::{self, Loaded};
 use sim_gateway::{Command, Echo, Watch};
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{self, MainCommand, Query, Ready, Scenario, Time};
+use sim_scenario::toml_file::assignment::Assignment;
 
 use super::overrides::Overrides;
 use super::plan::{PlanError, needs_exec};
 use super::{databases, portable};
 
 /// Reads a file whose programs are to run in virtual time. `command` replaces its own.
-pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
-    load_in(Time::Virtual, path, command)
+pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, PlanError> {
+    load_in(Time::Virtual, path, command, assignments)
 }
 
 /// The same in either time. Every file that is derived from it is [portable].
-pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
-    let mut loaded = files::load_for_real_clients(path, Some(time))?;
+pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, PlanError> {
+    let mut loaded = read(path, Some(time), assignments)?;
     let mut given = None;
     if !command.is_empty() {
         let argv = command.iter().map(|word| text(Path::new(word)));
@@ -42,18 +43,23 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, 
     Ok(loaded)
 }
 
+/// Reads a file for real clients, and prepares nothing. `time` overrides the file's.
+pub fn read(path: &Path, time: Option<Time>, assignments: &[Assignment]) -> Result<Loaded, PlanError> {
+    Ok(files::load_for_real_clients(path, time)?.assigned_for_real_clients(assignments, time)?)
+}
+
 /// Reads a file for `--exec`.
 pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
-    let loaded = load_virtual(path, command)?;
-    if time_of(path) == Some(Time::Real) {
+    let loaded = load_virtual(path, command, &overrides.assignments)?;
+    if time_of(path, &overrides.assignments) == Some(Time::Real) {
         return Err(PlanError::RealTime(loaded.scenario.name));
     }
     Ok(overrides.apply(loaded)?)
 }
 
 /// The clock that a file asks for. `None` for an invalid file too: loading it reports the error.
-pub fn time_of(path: &Path) -> Option<Time> {
-    files::load_for_real_clients(path, None).ok()?.scenario.time
+pub fn time_of(path: &Path, assignments: &[Assignment]) -> Option<Time> {
+    read(path, None, assignments).ok()?.scenario.time
 }
 
 /// The folder that a file's relative paths start from.

@@ -75,6 +75,9 @@ impl Recording {
                 "it only fits seed {recorded} and the quirks that it was run with; leave out --seed and --quirk"
             ));
         }
+        if !overrides.assignments.is_empty() {
+            return refuse("it only fits the settings that it was run with; leave out --set".to_owned());
+        }
         let mut loaded = load_one(&self.folder.join(SCENARIO))?;
         let scenario = &mut loaded.scenario;
         let clients = 1 + scenario.instances().count() + scenario.queries().count();

@@ -268,15 +268,14 @@ fn load_programs(args: &HuntArgs, host: &Host) -> Result<Vec<Loaded>, PlanError>
     let found = files::find(&args.paths)?;
     let asks_for_real_time = found
         .iter()
-        .any(|found| programs::time_of(&found.path) == Some(Time::Real));
+        .any(|found| programs::time_of(&found.path, &args.overrides.assignments) == Some(Time::Real));
     let time = match args.real_time || asks_for_real_time || !virtual_time::IS_SUPPORTED {
         true => Time::Real,
         false => Time::Virtual,
     };
     let all = found.iter().map(|found| {
-        Ok(args
-            .overrides
-            .apply(programs::load_in(time, &found.path, &host.command)?)?)
+        let loaded = programs::load_in(time, &found.path, &host.command, &args.overrides.assignments)?;
+        Ok(args.overrides.apply(loaded)?)
     });
     let mut all = selected(all.collect::<Result<_, PlanError>>()?, &args.filters)?;
     all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));

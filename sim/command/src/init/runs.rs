@@ -64,7 +64,7 @@ impl<'a> Runner<'a> {
         let file = self.folder.path().join("draft.toml");
         fs::write(&file, draft.text(duration, "30s")).map_err(failed("write", &file))?;
         let time = if draft.is_real_time { Time::Real } else { Time::Virtual };
-        let mut scenario = programs::load_in(time, &file, &[])?.scenario;
+        let mut scenario = programs::load_in(time, &file, &[], &[])?.scenario;
         scenario.programs[0].restart = None;
         let finished = if draft.is_real_time {
             let store = Store::at(&self.folder.path().join(self.runs.to_string()));

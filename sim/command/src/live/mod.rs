@@ -101,7 +101,7 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     };
     let sweep = SweepArgs::default();
     let plan = || {
-        let loaded = detached(loaded?)?;
+        let loaded = detached(loaded?.assigned_for_real_clients(&args.common.overrides.assignments, None)?)?;
         control_bind.map_err(PlanError::Host)?;
         serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
         plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
@@ -123,26 +123,24 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
             ..plan
         })
     };
-    let time = programs::time_of(&args.file);
+    let assignments = &args.common.overrides.assignments;
+    let time = programs::time_of(&args.file, assignments);
     if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
-        let plan = programs::load_virtual(&args.file, &args.command).and_then(|loaded| plan(1, loaded));
+        let plan = programs::load_virtual(&args.file, &args.command, assignments).and_then(|loaded| plan(1, loaded));
         return run(plan, None, &Options::of(&args.common), &args.sweep, host);
     }
     // Its kept scenario must not claim that a seed repeats it.
-    let loaded = files::load_for_real_clients(&args.file, time.map(|_| Time::Real));
-    let plan = loaded
-        .map_err(PlanError::from)
-        .and_then(detached)
-        .and_then(|loaded| match &loaded.scenario {
-            scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
-                Err(PlanError::NothingToExec)
-            }
-            scenario => {
-                databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
-                drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
-                plan(REAL_TIME_JOBS_PER_CORE, loaded)
-            }
-        });
+    let loaded = programs::read(&args.file, time.map(|_| Time::Real), assignments);
+    let plan = loaded.and_then(detached).and_then(|loaded| match &loaded.scenario {
+        scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
+            Err(PlanError::NothingToExec)
+        }
+        scenario => {
+            databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
+            drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
+            plan(REAL_TIME_JOBS_PER_CORE, loaded)
+        }
+    });
     let mode = Mode::Exec {
         command: &args.command,
         directory: programs::base(&args.file),

@@ -20,7 +20,7 @@ pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanE
     let time = if is_real_time { Time::Real } else { Time::Virtual };
     let mut scenarios = Vec::new();
     for file in chosen {
-        let mut loaded = programs::load_in(time, &file.path, &host.command)?;
+        let mut loaded = programs::load_in(time, &file.path, &host.command, &args.overrides.assignments)?;
         loaded.scenario.name = file.scenario.name;
         if is_real_time {
             drop(databases::reserve_ports(&loaded.scenario).map_err(PlanError::Host)?);
@@ -42,7 +42,7 @@ fn read_all(args: &RunArgs) -> Result<Vec<Loaded>, PlanError> {
         let time = if args.real_time || !virtual_time::IS_SUPPORTED {
             Time::Real
         } else {
-            programs::time_of(&found.path).unwrap_or(Time::Virtual)
+            programs::time_of(&found.path, &args.overrides.assignments).unwrap_or(Time::Virtual)
         };
         let mut loaded = files::load_for_real_clients(&found.path, Some(time))?;
         loaded.scenario.name = found.name;

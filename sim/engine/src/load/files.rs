@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, FileType};
 use std::path::{Component, Path, PathBuf};
 
-use super::include::with_included;
+use sim_scenario::toml_file::assignment::Assignment;
+
+use super::include::{with_assignments, with_included};
 use super::samples::with_samples;
 use super::schemas::with_schemas;
 use super::shipped;
@@ -42,6 +44,37 @@ pub struct Loaded {
 }
 
 impl Loaded {
+    /// Reads it again with some keys changed. Of earlier changes to `scenario`, only the name is kept.
+    #[doc(hidden)]
+    pub fn assigned(self, assignments: &[Assignment]) -> Result<Loaded, ScenarioError> {
+        self.reread(assignments, simulated)
+    }
+
+    /// The same for one that was read for real clients, with this `time`.
+    #[doc(hidden)]
+    pub fn assigned_for_real_clients(
+        self,
+        assignments: &[Assignment],
+        time: Option<Time>,
+    ) -> Result<Loaded, ScenarioError> {
+        self.reread(assignments, |found, sources| for_real_clients(found, sources, time))
+    }
+
+    fn reread(
+        self,
+        assignments: &[Assignment],
+        read: impl FnOnce(&Found, Sources) -> Result<Loaded, ScenarioError>,
+    ) -> Result<Loaded, ScenarioError> {
+        if assignments.is_empty() {
+            return Ok(self);
+        }
+        let found = Found {
+            name: self.scenario.name,
+            path: self.path,
+        };
+        read(&found, with_assignments(self.sources, &found.path, assignments))
+    }
+
     /// Whether neither the file nor those that it includes set anything.
     pub fn is_empty(&self) -> bool {
         self.sources.texts().all(|text| {
@@ -175,7 +208,10 @@ impl Survey {
 /// # Errors
 /// When it cannot be read or does not say a possible scenario.
 pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
-    let sources = with_included(&found.path)?;
+    simulated(found, with_included(&found.path)?)
+}
+
+fn simulated(found: &Found, sources: Sources) -> Result<Loaded, ScenarioError> {
     let parsed = parse_sources(&found.name, sources.clone(), &[])?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
     let parsed = with_schemas(&found.path, &sources, parsed)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use sim_scenario::scenario::plan_file;
+use sim_scenario::toml_file::assignment::Assignment;
 use toml::de::DeTable;
 
 use super::shipped;
@@ -58,6 +59,16 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
     }
     attach_plans(&mut sources, folder);
     Ok(sources)
+}
+
+/// Adds assignments to the sources of `file`, with the files of data that they name.
+pub(super) fn with_assignments(mut sources: Sources, file: &Path, assignments: &[Assignment]) -> Sources {
+    for assignment in assignments {
+        sources.assign(assignment);
+        attach_rate_files(&mut sources, file);
+    }
+    attach_plans(&mut sources, file.parent().unwrap_or(Path::new("")));
+    sources
 }
 
 /// Reads the reassignment plans, which are relative to the scenario's `folder` even in an included file.

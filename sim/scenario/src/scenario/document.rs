@@ -4,15 +4,16 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 use super::{TOP, keys};
+use crate::toml_file::assignment::Edit;
 use crate::toml_file::dotted::join_keys;
 use crate::toml_file::error::Problem;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::sources::Sources;
 
-/// A file laid over those that it includes.
+/// A file laid over those that it includes, and changed by the assignments.
 pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
     let (mut whole, mut problems) = (DeTable::new(), Vec::new());
-    for (depth, text) in sources.texts().enumerate().rev() {
+    for (depth, text) in sources.texts().take(sources.file_count()).enumerate().rev() {
         // A date or a number that no table of TOML holds is found by the parser as well as wrong brackets.
         let (document, errors) = DeTable::parse_recoverable(text);
         problems.extend(
@@ -24,7 +25,7 @@ pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
         resolve_aliases(&mut document, &mut problems);
         join_keys(&mut document, &TOP, &mut problems);
         let include = document.remove(keys::INCLUDE);
-        if let Some(include) = include.filter(|_| depth + 1 == sources.texts().len()) {
+        if let Some(include) = include.filter(|_| depth + 1 == sources.file_count()) {
             let problem = Problem::new(include.span(), "no file can be included here");
             problems.push(
                 problem.hint("in a scenario file, write `include = \"other.toml\"`; elsewhere, say all in one text"),
@@ -32,8 +33,26 @@ pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
         }
         whole = overlay(whole, document, Some(&TOP));
     }
+    if problems.is_empty() {
+        for line in sources.texts().skip(sources.file_count()) {
+            problems.extend(assign(&mut whole, Edit::of(line)).err());
+            join_keys(&mut whole, &TOP, &mut problems);
+        }
+    }
     problems.dedup();
     if problems.is_empty() { Ok(whole) } else { Err(problems) }
+}
+
+fn assign<'i>(document: &mut DeTable<'i>, mut edit: Edit<'i>) -> Result<(), Problem> {
+    let first = &mut edit.path[0];
+    if first.get_ref() == keys::INCLUDE {
+        let problem = Problem::new(first.span(), "`include` cannot be set from the command line");
+        return Err(problem.hint("write a file that includes the other one"));
+    }
+    if let Some(&(_, name)) = keys::ALIASES.iter().find(|(alias, _)| first.get_ref() == alias) {
+        *first.get_mut() = name.into();
+    }
+    edit.apply(document, &TOP)
 }
 
 fn resolve_aliases(document: &mut DeTable<'_>, problems: &mut Vec<Problem>) {

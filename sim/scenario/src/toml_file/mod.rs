@@ -2,6 +2,7 @@
 //! fields of a struct. [`reader`] reads values with their places, [`sources`] and [`overlay`] put a file and those that it
 //! includes together, [`error`] shows what is wrong with them, and [`writer`] writes them.
 
+pub mod assignment;
 pub(crate) mod dotted;
 pub mod draws;
 pub mod error;

@@ -4,6 +4,7 @@ use core::ops::Range;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::assignment::Assignment;
 use super::excerpt::{excerpt, place};
 
 /// The texts of a file and of those that it includes, each behind the one that names it.
@@ -13,6 +14,8 @@ use super::excerpt::{excerpt, place};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sources {
     files: Vec<Source>,
+    /// How many of `files`, at their end, are assignments.
+    assignments: usize,
     /// By the place where their names begin.
     attachments: BTreeMap<usize, Attachment>,
 }
@@ -41,6 +44,7 @@ impl Sources {
     pub fn one(path: &str, text: &str) -> Sources {
         let mut sources = Sources {
             files: Vec::new(),
+            assignments: 0,
             attachments: BTreeMap::new(),
         };
         sources.include(path, text);
@@ -59,6 +63,18 @@ impl Sources {
             start,
             text: (padding + text).into(),
         });
+    }
+
+    /// Adds an assignment, which overrides the files and earlier assignments. No file may be included afterwards.
+    #[doc(hidden)]
+    pub fn assign(&mut self, assignment: &Assignment) {
+        self.include("command line", &assignment.line());
+        self.assignments += 1;
+    }
+
+    /// How many of the [texts](Self::texts) are files. The rest are assignments.
+    pub(crate) fn file_count(&self) -> usize {
+        self.files.len() - self.assignments
     }
 
     /// Adds the file whose name begins at this place.
