@@ -4,48 +4,88 @@
 //! blend moves to a neighbour. General-purpose quantizers shift flat colours too, and take longer than drawing does.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 type Rgb = [u8; 3];
 
-/// The palette of an image, and each pixel's index in it.
-pub fn indexed(pixels: &[Rgb]) -> (Vec<Rgb>, Vec<u8>) {
-    let runs = runs(pixels);
-    let mut counts: BTreeMap<Rgb, usize> = BTreeMap::new();
-    for run in &runs {
-        *counts.entry(run[0]).or_default() += run.len();
-    }
-    let mut colours: Vec<Rgb> = counts.keys().copied().collect();
-    colours.sort_by_cached_key(|colour| Reverse(counts[colour]));
-    let palette = (0..=u8::MAX).find_map(|tolerance| palette(&colours, tolerance));
-    let palette = palette.expect("with the largest tolerance one colour covers all");
-    let nearest = |colour: Rgb| {
-        let entries = (0..=u8::MAX).zip(&palette);
-        let nearest = entries.min_by_key(|(_, entry)| distance(**entry, colour));
-        (colour, nearest.map_or(0, |(index, _)| index))
-    };
-    let index_of: BTreeMap<Rgb, u8> = colours.into_iter().map(nearest).collect();
-    let mut indices = Vec::with_capacity(pixels.len());
-    for run in runs {
-        indices.resize(indices.len() + run.len(), index_of[&run[0]]);
-    }
-    (palette, indices)
+/// An image as runs of one colour, row after row.
+pub struct Runs {
+    /// Each colour, with its number of pixels.
+    colours: Vec<(Rgb, usize)>,
+    /// Indices into `colours`, by their green and blue channels. Few colours share both.
+    by_channels: Vec<Vec<usize>>,
+    /// An index into `colours`, and a length.
+    runs: Vec<(usize, usize)>,
 }
 
-/// Splits pixels into runs of one colour. Most are long, so they are compared a block at a time.
-fn runs(mut pixels: &[Rgb]) -> Vec<&[Rgb]> {
-    const BLOCK: usize = 16;
-    let mut runs = Vec::new();
-    while let Some(first) = pixels.first() {
-        let mut length = 1;
-        while pixels.len() >= length + BLOCK && pixels[length..][..BLOCK] == pixels[length - 1..][..BLOCK] {
-            length += BLOCK;
+impl Runs {
+    /// An image without pixels.
+    pub fn new() -> Runs {
+        Runs {
+            colours: Vec::new(),
+            by_channels: vec![Vec::new(); 1 << 16],
+            runs: Vec::new(),
         }
-        length += pixels[length..].iter().take_while(|pixel| *pixel == first).count();
-        runs.push(&pixels[..length]);
-        pixels = &pixels[length..];
     }
-    runs
+
+    /// Appends pixels of one colour.
+    #[inline]
+    pub fn push(&mut self, colour: Rgb, length: usize) {
+        match self.runs.last_mut() {
+            Some((index, last)) if self.colours[*index].0 == colour => *last += length,
+            _ => {
+                let index = self.index_of(colour);
+                self.runs.push((index, length));
+            }
+        }
+    }
+
+    fn index_of(&mut self, colour: Rgb) -> usize {
+        let candidates = &mut self.by_channels[usize::from(u16::from_be_bytes([colour[1], colour[2]]))];
+        if let Some(index) = candidates.iter().find(|index| self.colours[**index].0 == colour) {
+            return *index;
+        }
+        candidates.push(self.colours.len());
+        self.colours.push((colour, 0));
+        self.colours.len() - 1
+    }
+
+    /// The image's palette, and each pixel's index in it.
+    pub fn indexed(mut self) -> (Vec<Rgb>, Vec<u8>) {
+        for (index, length) in &self.runs {
+            self.colours[*index].1 += length;
+        }
+        let mut ranked = self.colours.clone();
+        ranked.sort_unstable_by_key(|(colour, count)| (Reverse(*count), *colour));
+        let ranked: Vec<Rgb> = ranked.into_iter().map(|(colour, _)| colour).collect();
+        let palette = (0..=u8::MAX).find_map(|tolerance| palette(&ranked, tolerance));
+        let palette = palette.expect("with the largest tolerance one colour covers all");
+        let entries: Vec<u8> = self
+            .colours
+            .iter()
+            .map(|(colour, _)| nearest(&palette, *colour))
+            .collect();
+        let mut indices = vec![0; self.colours.iter().map(|(_, count)| count).sum()];
+        let mut start = 0;
+        for (index, length) in self.runs {
+            indices[start..start + length].fill(entries[index]);
+            start += length;
+        }
+        (palette, indices)
+    }
+}
+
+/// The index of the first entry that is closest to a colour. The dev build would not inline `min_by_key`.
+fn nearest(palette: &[Rgb], colour: Rgb) -> u8 {
+    let mut nearest = 0;
+    let mut least = u8::MAX;
+    for (index, entry) in palette.iter().enumerate() {
+        let distance = distance(*entry, colour);
+        if distance < least {
+            nearest = index;
+            least = distance;
+        }
+    }
+    nearest as u8
 }
 
 /// Takes each colour that is further than `tolerance` from those before it; `None` if there are more than 256 such.
@@ -63,8 +103,11 @@ fn palette(colours: &[Rgb], tolerance: u8) -> Option<Vec<Rgb>> {
 }
 
 /// The largest difference in a channel.
+#[inline]
 fn distance(one: Rgb, other: Rgb) -> u8 {
-    let [red, green, blue] = [0, 1, 2].map(|channel| one[channel].abs_diff(other[channel]));
+    let red = one[0].abs_diff(other[0]);
+    let green = one[1].abs_diff(other[1]);
+    let blue = one[2].abs_diff(other[2]);
     red.max(green).max(blue)
 }
 
@@ -82,7 +125,11 @@ mod tests {
             };
             pixels.extend((0..=255).map(blend));
         }
-        let (palette, indices) = indexed(&pixels);
+        let mut runs = Runs::new();
+        for pixel in &pixels {
+            runs.push(*pixel, 1);
+        }
+        let (palette, indices) = runs.indexed();
         assert!(palette.len() <= 256 && indices.len() == pixels.len());
         for (pixel, index) in pixels.iter().zip(indices) {
             let allowed = if flat.contains(pixel) { 0 } else { 10 };

@@ -5,12 +5,14 @@
 //! and without the space to its left.
 
 use plotters::backend::BitMapBackend;
+use plotters::element::Rectangle;
 use plotters::prelude::{DrawingBackend, IntoDrawingArea};
 use plotters::style::Color;
 
 use super::paint::{Painted, Sheet, rgba};
+use super::palette::Runs;
 use super::scene::{Colour, Mark, Point, Scene, Text};
-use super::{palette, text};
+use super::text;
 
 /// Pixels of the image for one of the sheet: sharp on dense screens too.
 const DENSITY: usize = 2;
@@ -19,9 +21,9 @@ const SAMPLES: usize = 2;
 const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 
 /// The scene as the bytes of a PNG file. Reuse `pixels`: fresh memory of this size costs more than painting it.
+/// They must be white or empty, and a call that succeeds leaves them white.
 pub fn draw(scene: &Scene, pixels: &mut Vec<u8>) -> Result<Vec<u8>, String> {
     let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
-    pixels.clear();
     pixels.resize(width * height * 3, u8::MAX);
     {
         let backend = BitMapBackend::with_buffer(pixels, (width as u32, height as u32));
@@ -34,17 +36,29 @@ pub fn draw(scene: &Scene, pixels: &mut Vec<u8>) -> Result<Vec<u8>, String> {
         }
         sheet.area.present().map_err(|error| error.to_string())?;
     }
-    reduce(pixels, width);
-    encode(pixels, width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
+    encode(reduce(pixels, width), width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
 }
 
 fn paint<DB: DrawingBackend>(sheet: &Sheet<DB>, mark: &Mark) -> Painted<DB> {
     match mark {
         Mark::Line { points, colour, width } => paint_line(sheet, points, *colour, *width),
-        Mark::Area { points, colour } => sheet.area(points, *colour),
+        Mark::Area { points, colour } => paint_area(sheet, points, *colour),
         Mark::Disc { at, radius, colour } => sheet.disc(*at, *radius, *colour),
         Mark::Text(text) => paint_text(sheet, text),
     }
+}
+
+/// plotters fills a tall polygon column by column, which misses the cache at every pixel, but a rectangle row by row.
+fn paint_area<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: Colour) -> Painted<DB> {
+    if let [a, b, c, d] = *points {
+        let [a, b, c, d] = [sheet.pixel(a), sheet.pixel(b), sheet.pixel(c), sheet.pixel(d)];
+        let others = [(c.0, a.1), (a.0, c.1)];
+        if [b, d] == others || [d, b] == others {
+            let corners = [(a.0.min(c.0), a.1.min(c.1)), (a.0.max(c.0), a.1.max(c.1))];
+            return sheet.area.draw(&Rectangle::new(corners, rgba(colour).filled()));
+        }
+    }
+    sheet.area(points, colour)
 }
 
 /// Each segment by itself, with a disc at each bend: the outline that plotters makes of a whole line has spikes where
@@ -57,7 +71,8 @@ fn paint_line<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: C
         let length = (dx * dx + dy * dy).sqrt();
         if length > 0.0 {
             let (nx, ny) = (-dy / length * half, dx / length * half);
-            sheet.area(
+            paint_area(
+                sheet,
                 &[
                     (x0 + nx, y0 + ny),
                     (x1 + nx, y1 + ny),
@@ -84,34 +99,44 @@ fn paint_text<DB: DrawingBackend>(sheet: &Sheet<DB>, text: &Text) -> Painted<DB>
     result
 }
 
-/// Replaces every square of two by two pixels with its mean.
-fn reduce(pixels: &mut Vec<u8>, width: usize) {
-    const { assert!(SAMPLES == 2) };
-    const BLOCK: usize = 32 * 3;
-    let (stride, mut length, mut row) = (width * 3, 0, Vec::new());
-    for index in 0..pixels.len() / (2 * stride) {
-        let (upper, lower) = pixels[2 * index * stride..][..2 * stride].split_at(stride);
-        row.clear();
-        for (upper, lower) in upper.chunks(BLOCK).zip(lower.chunks(BLOCK)) {
-            // Most of a plot is of one colour.
-            if upper == lower && upper[3..] == upper[..upper.len() - 3] {
-                row.extend_from_slice(&upper[..upper.len() / 6 * 3]);
-                continue;
-            }
-            for (upper, lower) in upper.as_chunks::<6>().0.iter().zip(lower.as_chunks::<6>().0) {
-                let sum = |pair: &[u8; 6], channel: usize| u16::from(pair[channel]) + u16::from(pair[channel + 3]);
-                let mean = |channel| ((sum(upper, channel) + sum(lower, channel)) / 4) as u8;
-                row.extend_from_slice(&[mean(0), mean(1), mean(2)]);
-            }
-        }
-        pixels[length..][..row.len()].copy_from_slice(&row);
-        length += row.len();
+/// The mean of every square of two by two pixels. It whitens each row while that is still in the cache.
+fn reduce(pixels: &mut [u8], width: usize) -> Runs {
+    let mut runs = Runs::new();
+    for rows in pixels.chunks_exact_mut(SAMPLES * width * 3) {
+        let (upper, lower) = rows.split_at_mut(width * 3);
+        reduce_block(upper, lower, &mut runs);
     }
-    pixels.truncate(length);
+    runs
 }
 
-fn encode(pixels: &[u8], width: usize, height: usize) -> Result<Vec<u8>, png::EncodingError> {
-    let (palette, indices) = palette::indexed(pixels.as_chunks().0);
+/// Most of a plot is of one colour, so this halves two rows until a part is flat or short.
+fn reduce_block(upper: &mut [u8], lower: &mut [u8], runs: &mut Runs) {
+    const { assert!(SAMPLES == 2) };
+    const SHORT: usize = 12;
+    let squares = upper.len() / 6;
+    if upper[3..] == upper[..upper.len() - 3] && upper == lower {
+        let colour = [upper[0], upper[1], upper[2]];
+        runs.push(colour, squares);
+        if colour == [u8::MAX; 3] {
+            return;
+        }
+    } else if squares > SHORT {
+        let middle = squares / 2 * 6;
+        reduce_block(&mut upper[..middle], &mut lower[..middle], runs);
+        return reduce_block(&mut upper[middle..], &mut lower[middle..], runs);
+    } else {
+        let sum = |row: &[u8], at: usize| u16::from(row[at]) + u16::from(row[at + 3]);
+        let mean = |at: usize| ((sum(upper, at) + sum(lower, at)) / 4) as u8;
+        for square in 0..squares {
+            runs.push([mean(6 * square), mean(6 * square + 1), mean(6 * square + 2)], 1);
+        }
+    }
+    upper.fill(u8::MAX);
+    lower.fill(u8::MAX);
+}
+
+fn encode(runs: Runs, width: usize, height: usize) -> Result<Vec<u8>, png::EncodingError> {
+    let (palette, indices) = runs.indexed();
     let mut bytes = Vec::new();
     let mut encoder = png::Encoder::new(&mut bytes, width as u32, height as u32);
     encoder.set_color(png::ColorType::Indexed);
