@@ -10,10 +10,12 @@ mod capacity;
 mod compare;
 mod events;
 mod frame;
+mod grid;
 mod groups;
 mod lag;
 mod lanes;
 mod latency;
+mod miss;
 mod operations;
 mod paint;
 mod palette;
@@ -35,6 +37,7 @@ use std::{fs, io};
 
 use crate::capacity::Point;
 use crate::curves::Curves;
+use crate::grid::Grid;
 use crate::record::{Invalid, RunRecord};
 use crate::{escape, whole};
 
@@ -69,7 +72,8 @@ pub enum PlotError {
 /// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
 /// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
 /// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment`,
-/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries` and `dead-letters`, each as `.svg` and `.png`, into the
+/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries` and `dead-letters`, and `measure-N` if the Nth measure was
+/// missed, each as `.svg` and `.png`, into the
 /// folder `dir`, which is created if need be, and returns their paths in this order. Each file is there whole or not at all.
 ///
 /// # Errors
@@ -99,6 +103,12 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
     }
     scenes.extend(operations::scenes(operations::CHARTS, record));
     scenes.extend(operations::scenes(share::CHARTS, record));
+    for (measured, miss) in record.misses() {
+        scenes.push((
+            format!("measure-{}", miss.measure + 1),
+            miss::scene(record, measured, miss),
+        ));
+    }
     write(scenes, dir)
 }
 
@@ -130,6 +140,15 @@ pub fn capacity(name: &str, points: &[Point], dir: &Path) -> Result<Vec<PathBuf>
 /// What the file system says.
 pub fn bands(name: &str, title: &str, sets: &[(&str, &[Curves])], dir: &Path) -> Result<Vec<PathBuf>, PlotError> {
     write(vec![(name.to_owned(), bands::scene(title, sets))], dir)
+}
+
+/// Draws each figure over the settings of each grid into `grid-<scenario>.svg` and `.png` in the folder `dir`.
+///
+/// # Errors
+/// What the file system says.
+pub fn grids(run: &crate::run::RunSummary, dir: &Path) -> Result<Vec<PathBuf>, PlotError> {
+    let named = |grid: &Grid<'_>| (format!("grid-{}", grid.scenario), grid::scene(grid));
+    write(Grid::all(run).iter().map(named).collect(), dir)
 }
 
 /// Draws figures side by side into `<name>.svg` and `.png` in the folder `dir`.

@@ -6,14 +6,17 @@
 //! the version, and older readers refuse the record. The golden file under `snapshots/` shows each such change in
 //! review.
 
+mod backlog;
 mod file;
 mod json;
+mod miss;
 mod operations;
 mod owners;
 mod share;
 
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
+pub use miss::Miss;
 pub use operations::{MoveSeries, NetworkSeries, Operations, ThrottleSeries};
 pub use share::ShareSeries;
 
@@ -424,6 +427,12 @@ pub enum Invalid {
 }
 
 impl RunRecord {
+    /// The missed measures whose values were kept.
+    pub fn misses(&self) -> impl Iterator<Item = (&Measured, &Miss)> {
+        let misses = self.operations.misses.iter();
+        misses.filter_map(|miss| Some((self.measures.get(miss.measure)?, miss)))
+    }
+
     /// The id of the check whose finding decided the verdict. The format stores it as the first part of the signature.
     #[must_use]
     pub fn deciding_check(&self) -> Option<&str> {

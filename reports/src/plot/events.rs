@@ -1,10 +1,10 @@
-//! What affected the cluster, named above the plot: faults as bands, the heal and violations as lines.
+//! What affected the cluster, named above the plot: faults as bands, recovery, misses and violations as lines.
 
 use super::lanes::{self, Room};
 use super::scene::{Colour, Scene, Text};
 use super::sheet::{BAD, BOTTOM, GOOD, LEFT, LEGEND, RIGHT, SMALL, Timeline};
 use super::text;
-use crate::numbers::{counted, thousands};
+use crate::numbers::{counted, decimal, thousands};
 use crate::record::RunRecord;
 use crate::verdict::titled;
 
@@ -18,6 +18,8 @@ const LANES: usize = 6;
 const SHADES: [f64; 3] = [0.11, 0.18, 0.24];
 /// How many checks that fired are named; the gravest come first.
 const CHECKS: usize = 4;
+/// How many missed measures are marked.
+const MISSES: usize = 3;
 
 /// The events of a run, each with its lane.
 pub struct Events {
@@ -108,7 +110,7 @@ fn depths<'a>(faults: impl Iterator<Item = &'a Event>) -> Vec<(f64, f64, usize)>
     depths
 }
 
-/// The heal, and where each check that fired did so first.
+/// The recovery, the missed measures, and where each check that fired did so first.
 fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
     let line = |seconds: f64, label: &str, colour| {
         let x = timeline.x(seconds);
@@ -120,8 +122,11 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
             is_fault: false,
         }
     };
-    let healed = record.healed_at.filter(|_| !record.faults.is_empty());
-    let mut events: Vec<Event> = healed.map(|at| line(at, "healed", GOOD)).into_iter().collect();
+    let mut events = Vec::from_iter(record.recovered_at().map(|at| line(at, "recovered", GOOD)));
+    for (measured, miss) in record.misses().take(MISSES) {
+        let label = format!("missed at {} s: {}", decimal(miss.at), measured.what);
+        events.push(line(miss.at, &text::cut(&label, SMALL, true, RIGHT - LEFT), BAD));
+    }
     let fired = |ruling: &'static str| record.findings.iter().filter(move |finding| finding.ruling == ruling);
     let mut named: Vec<&str> = Vec::new();
     for (finding, colour) in fired("violation")

@@ -100,6 +100,11 @@ impl Frame {
         (x, BOTTOM - (BOTTOM - self.top) * height)
     }
 
+    /// Whether a value lies beyond the axis.
+    pub fn cuts(&self, value: f64) -> bool {
+        value > self.max
+    }
+
     /// The baseline of the legend's first line.
     pub fn legend_top(&self) -> f64 {
         self.top + 58.0

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::frame::{Frame, Values, title};
-use super::lag::{self, Words};
+use super::lag::{self, Totals, Words};
 use super::scene::{Colour, Point, Scene, Text};
 use super::sheet::{BOTTOM, INK, LEGEND, QUIET, SMALL};
-use super::throughput::{CUT, mean_while_active};
+use super::throughput::{CUT, label_peak, mean_while_active};
 use super::ticks;
 use super::{rebalances, share, text};
 use crate::numbers::{counted, decimal, rate, thousands};
@@ -37,18 +37,9 @@ const LINE: f64 = 21.0;
 
 /// The lag of each group's committed positions.
 pub fn lag_scene(record: &RunRecord) -> Scene {
-    let of_group = |group: &GroupSeries| {
-        let name = group.group.clone();
-        let series = group.lag.clone().into_iter();
-        series.map(move |lag| LagSeries {
-            consumer: name.clone(),
-            partition: lag.partition,
-            records: lag.records,
-        })
-    };
-    let series: Vec<LagSeries> = record.groups.iter().flat_map(of_group).collect();
+    let series: Vec<LagSeries> = record.group_lag().collect();
     let words = Words {
-        title: "Group lag",
+        title: "Group lag by partition",
         subtitle: if record.operations.share_groups.is_empty() {
             "past the committed offset"
         } else {
@@ -57,7 +48,7 @@ pub fn lag_scene(record: &RunRecord) -> Scene {
         nobody: "no group committed an offset: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
-    lag::scene_of(record, &series, &words, &rebalances::of(record))
+    lag::scene_of(record, &series, &Totals::default(), &words, &rebalances::of(record))
 }
 
 /// Who owned which partition when: a row a partition, a colour a program.
@@ -219,6 +210,12 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
         y += 62.0;
     }
     if is_cut {
+        label_peak(
+            &mut scene,
+            &frame,
+            record,
+            series.iter().map(|(_, rates, ..)| &rates[..]),
+        );
         scene.text(Text::new((LEGEND, y - 14.0), SMALL, QUIET, CUT));
         y += 18.0;
     }

@@ -1,13 +1,13 @@
-//! Lag of each consumer group in each partition.
+//! Lag of each consumer group in total and in each partition.
 
 use std::cmp::Reverse;
 
 use super::frame::{Frame, Values, title};
 use super::scene::{Anchor, Colour, Mark, Scene, Text};
-use super::sheet::{INK, LEFT, LEGEND, LEGEND_END, QUIET, RIGHT};
-use super::{rebalances, text};
+use super::sheet::{BAD, BOTTOM, INK, LEFT, LEGEND, LEGEND_END, QUIET, RIGHT};
+use super::{miss, rebalances, text};
 use crate::numbers::thousands;
-use crate::record::{LagSeries, RunRecord};
+use crate::record::{LagSeries, Measured, Miss, RunRecord};
 
 /// The partition that needs attention.
 pub(super) const HOT: Colour = Colour::hex(0xcc_3311);
@@ -35,15 +35,55 @@ const LINES: usize = OTHERS.len();
 const LINES_BESIDE_BAND: usize = 8;
 const LEGEND_TEXT: f64 = 13.0;
 
-/// The plot of a run's lag.
+/// The colour of a total that is drawn over its partitions.
+const TOTAL: Colour = Colour::hex(0x11_1827);
+const TOTAL_WIDTH: f64 = 2.6;
+
+/// The plot of a run's lag, as exporters and `lag()` mean it.
 pub fn scene(record: &RunRecord) -> Scene {
+    let is_mixed = record.lag.iter().any(|lag| !record.is_in_group(&lag.consumer));
+    let subtitle = if record.group_lag().next().is_none() {
+        "no group: records not yet polled"
+    } else if !record.operations.share_groups.is_empty() {
+        "records not yet finished"
+    } else if is_mixed {
+        "past the commit (no group: poll)"
+    } else {
+        "past the committed offset"
+    };
     let words = Words {
         title: "Lag",
-        subtitle: "records not yet polled",
+        subtitle,
         nobody: "no consumer read anything: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
-    scene_of(record, &record.lag, &words, &[])
+    let mut lag = record.lag_by_partition();
+    let mut totals = Totals {
+        sum: None,
+        misses: record.misses().filter(|(_, miss)| miss.lag_of.is_some()).collect(),
+    };
+    let total = |(consumer, records)| LagSeries {
+        consumer,
+        partition: "total".to_owned(),
+        records,
+    };
+    let mut sums: Vec<LagSeries> = record.lag_totals().into_iter().map(total).collect();
+    // The partitions of several groups would hide their totals.
+    if sums.len() > 1 {
+        lag = sums;
+    } else if lag.len() > 1 {
+        totals.sum = sums.pop();
+    }
+    scene_of(record, &lag, &totals, &words, &[])
+}
+
+/// What is drawn over the series.
+#[derive(Default)]
+pub(super) struct Totals<'a> {
+    /// Their sum.
+    sum: Option<LagSeries>,
+    /// The bounds on lag that were not kept.
+    misses: Vec<(&'a Measured, &'a Miss)>,
 }
 
 /// What a plot of lag says.
@@ -57,9 +97,17 @@ pub(super) struct Words {
 }
 
 /// The plot of these series, with marks at these times.
-pub(super) fn scene_of(record: &RunRecord, lag: &[LagSeries], words: &Words, rebalances: &[f64]) -> Scene {
+pub(super) fn scene_of(
+    record: &RunRecord,
+    lag: &[LagSeries],
+    totals: &Totals<'_>,
+    words: &Words,
+    rebalances: &[f64],
+) -> Scene {
     let ranked = Ranked::of(lag);
     let max = ranked.lines.first().map_or(0, |line| line.peak);
+    let max = totals.sum.as_ref().map_or(max, peak);
+    let bounds = totals.misses.iter().flat_map(|(_, miss)| miss::bounds(miss));
     let hot = ranked.lines.first().filter(|line| line.is_hot);
     let empty = match max {
         _ if lag.is_empty() => Some(words.nobody),
@@ -71,7 +119,7 @@ pub(super) fn scene_of(record: &RunRecord, lag: &[LagSeries], words: &Words, reb
         subtitle: words.subtitle,
         unit: "records",
         // The hot line's label stands above its peak.
-        max: max as f64 * if hot.is_some() { 1.08 } else { 1.0 },
+        max: bounds.fold(max as f64, f64::max) * if hot.is_some() { 1.08 } else { 1.0 },
         empty,
         least: None,
         nines: None,
@@ -83,23 +131,31 @@ pub(super) fn scene_of(record: &RunRecord, lag: &[LagSeries], words: &Words, reb
     };
     let frame = Frame::paint(&mut scene, record, &values);
     rebalances::mark(&mut scene, &frame, rebalances);
+    for (_, miss) in &totals.misses {
+        miss::paint_bounds(&mut scene, &frame, miss);
+    }
     if max > 0 {
         band(&mut scene, &frame, record, &ranked.rest);
-        // The worst is painted last, over all others.
-        for line in ranked.lines.iter().rev() {
+        // The worst is painted over all others but their sum.
+        let lines = ranked
+            .lines
+            .iter()
+            .rev()
+            .map(|line| (line.series, line.colour, line.width));
+        for (series, colour, width) in lines.chain(totals.sum.iter().map(|sum| (sum, TOTAL, TOTAL_WIDTH))) {
             let at_end = |(bucket, records): (usize, &u64)| at_end_of(&frame, record, bucket, *records);
-            let points = line.series.records.iter().enumerate().map(at_end);
+            let points = series.records.iter().enumerate().map(at_end);
             scene.line(
                 std::iter::once(frame.at(0.0, 0.0)).chain(points).collect(),
-                line.colour,
-                line.width,
+                colour,
+                width,
             );
         }
     }
     if let Some(hot) = hot {
-        point_out(&mut scene, &frame, record, hot);
+        point_out(&mut scene, &frame, record, hot, &ranked.name(hot.series));
     }
-    let below = legend(&mut scene, &frame, &ranked);
+    let below = legend(&mut scene, &frame, &ranked, totals);
     rebalances::explain(&mut scene, below, rebalances);
     scene
 }
@@ -122,6 +178,14 @@ struct Line<'a> {
 }
 
 impl<'a> Ranked<'a> {
+    fn name(&self, series: &LagSeries) -> String {
+        if self.one_consumer {
+            series.partition.clone()
+        } else {
+            format!("{} · {}", series.consumer, series.partition)
+        }
+    }
+
     fn of(lag: &'a [LagSeries]) -> Ranked<'a> {
         let mut ranked: Vec<(u64, &LagSeries)> = lag.iter().map(|series| (peak(series), series)).collect();
         // The sort is stable: equals stay in the record's order.
@@ -184,7 +248,7 @@ fn band(scene: &mut Scene, frame: &Frame, record: &RunRecord, rest: &[&LagSeries
 }
 
 /// Says above its peak which partition is hot: no line is there, and the eye is there already.
-fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_>) {
+fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_>, name: &str) {
     let bucket = hot
         .series
         .records
@@ -192,7 +256,7 @@ fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_
         .position(|records| *records == hot.peak)
         .expect("a peak is some bucket's");
     let (x, y) = at_end_of(frame, record, bucket, hot.peak);
-    let said = format!("{}: {} records behind", hot.series.partition, thousands(hot.peak));
+    let said = format!("{name}: {} records behind", thousands(hot.peak));
     let half = text::width(&said, 14.0, true) / 2.0;
     let middle = x.min(RIGHT - half - 8.0).max(LEFT + half + 8.0);
     let baseline = y - 12.0;
@@ -215,23 +279,35 @@ fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_
 }
 
 /// Returns where it ends.
-fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>) -> f64 {
+fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>, totals: &Totals<'_>) -> f64 {
     let mut y = frame.legend_top();
     if ranked.lines.is_empty() {
         return y;
     }
+    let rows = 1 + totals.misses.len() + ranked.lines.len();
+    let step = ((BOTTOM - y) / rows as f64).clamp(14.0, 21.0);
     let mut entries = Vec::new();
+    if let Some(sum) = &totals.sum {
+        y += step;
+        scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], TOTAL, TOTAL_WIDTH);
+        entries.push(Entry {
+            y,
+            name: format!("{} · total", sum.consumer),
+            figure: thousands(peak(sum)),
+            bold: true,
+        });
+    }
+    for (measured, _) in &totals.misses {
+        y += step;
+        scene.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, 2.0);
+        let bound = format!("{} {}", measured.what, measured.bounds);
+        scene.text(Text::new((LEGEND + 32.0, y), LEGEND_TEXT, BAD, bound));
+    }
     for line in &ranked.lines {
-        y += 21.0;
+        y += step;
         let sample = vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)];
         scene.line(sample, line.colour, line.width.max(2.5));
-        let LagSeries {
-            consumer, partition, ..
-        } = line.series;
-        let name = match ranked.one_consumer {
-            true => partition.clone(),
-            false => format!("{consumer} · {partition}"),
-        };
+        let name = ranked.name(line.series);
         entries.push(Entry {
             y,
             name,
@@ -240,7 +316,7 @@ fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>) -> f64 {
         });
     }
     if !ranked.rest.is_empty() {
-        y += 21.0;
+        y += step;
         scene.rect((LEGEND, y - 11.0), (LEGEND + 22.0, y + 1.0), REST);
         let peak = ranked.rest.iter().map(|series| peak(series)).max().unwrap_or(0);
         let name = format!("range of {} others", ranked.rest.len());

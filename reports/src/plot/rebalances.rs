@@ -11,12 +11,15 @@ const REBALANCE: Colour = Colour::hex(0x7a_3db8);
 /// With more rebalances than this none gets a flag.
 const FLAGS: usize = 40;
 
-/// When, ascending.
+/// When, ascending. The epochs in which a group formed, before any member owned a partition, are left out.
 pub fn of(record: &RunRecord) -> Vec<f64> {
     let mut times: Vec<f64> = record
         .groups
         .iter()
-        .flat_map(|group| group.rebalances.clone())
+        .flat_map(|group| {
+            let formed = group.owners.first().map_or(0.0, |band| band.from);
+            group.rebalances.iter().copied().filter(move |time| *time > formed)
+        })
         .collect();
     times.sort_by(f64::total_cmp);
     times
@@ -54,6 +57,6 @@ pub fn explain(scene: &mut Scene, below: f64, times: &[f64]) {
         REBALANCE.alpha(0.6),
     );
     flag(scene, (LEGEND + 11.0, y - 6.0));
-    let said = counted(times.len() as u64, "rebalance");
+    let said = counted(times.len() as u64, "rebalance") + " after start-up";
     scene.text(Text::new((LEGEND + 32.0, y), SMALL, QUIET, said));
 }

@@ -756,12 +756,101 @@ fn a_name_cannot_move_a_plot_out_of_its_folder() {
 }
 
 #[test]
-fn only_a_run_with_faults_is_marked_as_healed() {
-    let is_marked = |record: &RunRecord| throughput::scene(record).texts().any(|text| text.text == "healed");
+fn recovery_is_marked_when_it_happened_and_only_if_it_did() {
+    use crate::figures::{Figures, Recovery};
     let mut record = shared();
-    assert!(is_marked(&record));
-    record.faults.clear();
-    assert!(record.healed_at.is_some() && !is_marked(&record));
+    let timeline = sheet::Timeline::of(&record);
+    for (seconds, is_recovered, expected) in [(18.0, true, Some(28.0)), (50.0, false, None), (0.0, true, None)] {
+        let recoveries = vec![Recovery::new("kill broker 1", 10.0, seconds, is_recovered)];
+        record.details.figures = Figures {
+            recoveries,
+            ..Figures::default()
+        }
+        .into();
+        let scene = throughput::scene(&record);
+        let label = scene.texts().find(|text| text.text == "recovered");
+        assert_eq!(label.map(|text| text.at.0), expected.map(|at| timeline.x(at)));
+    }
+}
+
+#[test]
+fn lag_counts_from_a_groups_committed_offsets_and_from_the_position_of_others() {
+    let mut record = run(2, |_| [1.0; 3], |_, _| 7);
+    let peaks = |record: &RunRecord| Vec::from_iter(record.lag_totals().into_values().map(|total| total[0]));
+    assert_eq!(peaks(&record), [14]);
+    let partition = |index: u64| PartitionLag {
+        partition: format!("orders/{index}"),
+        records: vec![111; 130],
+    };
+    record.groups.push(GroupSeries {
+        group: "billing".into(),
+        lag: vec![partition(0), partition(1)],
+        ..GroupSeries::default()
+    });
+    assert_eq!(peaks(&record), [222, 14]);
+    record.groups[0].owners.push(OwnerBand {
+        partition: "orders/0".into(),
+        owner: "readers/1".into(),
+        from: 0.0,
+        to: 60.0,
+    });
+    assert_eq!(peaks(&record), [222]);
+    assert!(lag::scene(&record).texts().any(|text| text.text == "222"));
+}
+
+#[test]
+fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
+    let mut record = run(6, |_| [1.0; 3], |_, at| if (19.5..20.0).contains(&at) { 40 } else { 0 });
+    let measured = crate::record::Measured {
+        what: "lag(readers)".into(),
+        unit: "records".into(),
+        bounds: "below 120".into(),
+        window: String::new(),
+        value: Some(240.0),
+        at: Some(20.0),
+        is_met: Some(false),
+        evidence: "lag(readers) was 240 at 20 s".into(),
+    };
+    let miss = crate::record::Miss {
+        lag_of: Some("readers".into()),
+        below: Some(120.0),
+        until: 60.0,
+        at: 20.0,
+        points: vec![(19.0, 0.0), (19.5, 0.0), (20.0, 240.0)],
+        ..Default::default()
+    };
+    record.measures.push(measured.clone());
+    record.operations.misses.push(miss.clone());
+    for scene in [lag::scene(&record), miss::scene(&record, &measured, &miss)] {
+        let lines = scene.marks.iter().filter_map(|mark| match mark {
+            Mark::Line { points, colour, .. } => Some((points, *colour)),
+            _ => None,
+        });
+        let curves = lines
+            .clone()
+            .filter(|(points, _)| points.len() > 2)
+            .flat_map(|(points, _)| points);
+        let peak = curves.map(|(_, y)| *y).fold(f64::MAX, f64::min);
+        let mut dashes = lines.filter(|(_, colour)| *colour == sheet::BAD);
+        let halfway = peak.midpoint(sheet::BOTTOM);
+        assert!(dashes.any(|(points, _)| points.iter().all(|(_, y)| (y - halfway).abs() < 0.01)));
+        assert!(scene.texts().any(|text| text.text == "missed at 20 s: lag(readers)"));
+        apart("miss", &scene.fitted());
+    }
+}
+
+#[test]
+fn a_peak_beyond_the_axis_has_its_value_beside_it() {
+    for (peak, is_cut) in [(446.0, false), (900.0, true)] {
+        let record = run(
+            1,
+            |at| [if (20.0..20.5).contains(&at) { peak } else { 30.0 }; 3],
+            |_, _| 0,
+        );
+        let scene = throughput::scene(&record);
+        let has = |wanted: &str| scene.texts().any(|text| text.text == wanted);
+        assert_eq!((has("up to 900/s"), has("500")), (is_cut, !is_cut));
+    }
 }
 
 #[test]

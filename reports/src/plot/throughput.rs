@@ -1,8 +1,8 @@
 //! Records a second: produced, committed and consumed.
 
 use super::frame::{Frame, Values, title};
-use super::scene::{Colour, Scene, Text};
-use super::sheet::{INK, LEGEND, QUIET, SMALL};
+use super::scene::{Colour, Mark, Scene, Text};
+use super::sheet::{INK, LEGEND, QUIET, RIGHT, SMALL};
 use super::ticks;
 use crate::numbers::rate;
 use crate::record::RunRecord;
@@ -12,6 +12,13 @@ use crate::record::RunRecord;
 const PRODUCED: (Colour, f64) = (Colour::hex(0x8e_c9e8), 6.5);
 const COMMITTED: (Colour, f64) = (Colour::hex(0xe0_7b14), 3.5);
 const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.4);
+
+/// What the three count. Elsewhere in Kafka, "produced" may imply success, and "committed" may be about offsets.
+const MEANINGS: [&str; 3] = [
+    "sent, even if not yet acked",
+    "below the high watermark",
+    "returned by poll",
+];
 
 /// Said below a plot whose values go beyond its axis.
 pub(super) const CUT: &str = "peaks exceed the axis";
@@ -41,7 +48,7 @@ pub fn scene(record: &RunRecord) -> Scene {
     };
     let frame = Frame::paint(&mut scene, record, &values);
     let mut y = frame.legend_top();
-    for (name, rates, (colour, width)) in series {
+    for ((name, rates, (colour, width)), meaning) in series.into_iter().zip(MEANINGS) {
         if max > 0.0 {
             // A rate is the mean of its bucket: it stands in the bucket's middle.
             let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
@@ -55,10 +62,10 @@ pub fn scene(record: &RunRecord) -> Scene {
         let left = LEGEND + 36.0;
         scene.text(Text::new((left, y), 15.0, INK, name).bold());
         let peak = rates.iter().copied().fold(0.0, f64::max);
-        let figures = [(peak, "peak"), (mean_while_active(rates), "mean")];
-        for ((figure, what), below) in figures.into_iter().zip([19.0, 36.0]).filter(|_| max > 0.0) {
-            let said = format!("{what} {}", rate(figure));
-            scene.text(Text::new((left, y + below), 13.0, QUIET, said));
+        scene.text(Text::new((left, y + 19.0), 13.0, QUIET, meaning));
+        if max > 0.0 {
+            let figures = format!("peak {}, mean {}", rate(peak), rate(mean_while_active(rates)));
+            scene.text(Text::new((left, y + 36.0), 13.0, QUIET, figures));
         }
         y += 66.0;
     }
@@ -66,9 +73,41 @@ pub fn scene(record: &RunRecord) -> Scene {
         scene.text(Text::new((LEGEND, y), SMALL, QUIET, "means from first to last record"));
     }
     if is_cut {
+        label_peak(
+            &mut scene,
+            &frame,
+            record,
+            series.iter().map(|(_, rates, _)| &rates[..]),
+        );
         scene.text(Text::new((LEGEND, y + 18.0), SMALL, QUIET, CUT));
     }
     scene
+}
+
+/// Puts an arrowhead on each peak that the axis cuts off, and the value beside the highest.
+pub(super) fn label_peak<'a>(
+    scene: &mut Scene,
+    frame: &Frame,
+    record: &RunRecord,
+    series: impl Iterator<Item = &'a [f64]>,
+) {
+    let mut highest = (0.0, 0.0);
+    for (bucket, value) in series.flat_map(|rates| rates.iter().enumerate()) {
+        let (x, y) = frame.at((bucket as f64 + 0.5) * record.bucket_seconds, *value);
+        if frame.cuts(*value) {
+            let points = vec![(x - 6.0, y + 9.0), (x + 6.0, y + 9.0), (x, y - 3.0)];
+            scene.marks.push(Mark::Area { points, colour: INK });
+        }
+        if *value > highest.1 {
+            highest = (x, *value);
+        }
+    }
+    let (x, peak) = highest;
+    let mut label = Text::new((x + 10.0, frame.top + 16.0), 13.0, INK, format!("up to {}", rate(peak))).bold();
+    if label.at.0 + label.width() > RIGHT {
+        label.at.0 = x - 10.0 - label.width();
+    }
+    scene.text(label);
 }
 
 /// The mean from the first bucket with a record to the last one.

@@ -44,7 +44,7 @@ pub fn shown<'a>(rates: impl Iterator<Item = &'a f64>) -> (f64, bool) {
     };
     // Few figures have no usual size.
     let usual = rates[rates.len() * 95 / 100];
-    match rates.len() >= 40 && max > 5.0 * usual {
+    match rates.len() >= 40 && max > 20.0 * usual {
         true => (2.0 * usual, true),
         false => (max, false),
     }
@@ -121,7 +121,7 @@ mod tests {
     fn a_spike_does_not_flatten_the_rest() {
         let usual = vec![100.0; 60];
         let with = |spike: f64| [&usual[..], &[0.0, spike, spike]].concat();
-        assert_eq!(shown(with(450.0).iter()), (450.0, false));
+        assert_eq!(shown(with(1_500.0).iter()), (1_500.0, false));
         assert_eq!(shown(with(5_000.0).iter()), (200.0, true));
         assert_eq!(shown([1.0, 1.0, 90.0].iter()), (90.0, false), "too few to decide");
         assert_eq!(shown([].iter()), (0.0, false));

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::miss::Miss;
 use super::share::ShareSeries;
 
 /// Each series has one value per bucket. Older records have none of them.
@@ -23,6 +24,9 @@ pub struct Operations {
     /// The state of the records of each share group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub share_groups: Vec<ShareSeries>,
+    /// The measures that were not kept. Their points carry their own times.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub misses: Vec<Miss>,
 }
 
 /// Bytes per second over a network card, of clients and of replication.

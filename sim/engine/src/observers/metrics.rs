@@ -249,6 +249,7 @@ impl Metrics {
         let crossed = self.work.total(Quantity::CrossZone);
         let crossed = (!crossed.0.is_empty()).then(|| crossed.rates(buckets, bucket_seconds));
         let operations = Operations {
+            misses: Vec::new(),
             share_groups: self.share_series(buckets, &mut lag, &mut groups),
             cross_zone: crossed.into_iter().flatten().map(|rate| rate.round() as u64).collect(),
             network: self

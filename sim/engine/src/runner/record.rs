@@ -14,8 +14,9 @@ pub(super) fn record_of(
     outcome: &Outcome,
     totals: Totals,
     report: &Report,
-    series: Series,
+    mut series: Series,
 ) -> RunRecord {
+    series.operations.misses = series.misses(scenario, &outcome.measures, report.sim_time);
     let judgement = &outcome.judgement;
     RunRecord {
         schema_version: SCHEMA_VERSION,

@@ -1,5 +1,7 @@
 //! Evaluates a scenario's measure on a trial's time series.
 
+mod miss;
+
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;

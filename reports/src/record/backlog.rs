@@ -1,0 +1,59 @@
+//! Lag as exporters report it, and when it was back to normal.
+
+use std::collections::BTreeMap;
+
+use super::{LagSeries, RunRecord};
+
+impl RunRecord {
+    /// Whether the lag of a group covers the consumers with this name.
+    #[must_use]
+    pub fn is_in_group(&self, consumer: &str) -> bool {
+        self.groups.iter().filter(|group| !group.lag.is_empty()).any(|group| {
+            let mut owners = group.owners.iter().filter_map(|band| band.owner.rsplit_once('/'));
+            group.group == consumer || owners.any(|(program, _)| program == consumer)
+        })
+    }
+
+    /// The records past each group's committed offsets.
+    pub(crate) fn group_lag(&self) -> impl Iterator<Item = LagSeries> {
+        self.groups.iter().flat_map(|group| {
+            group.lag.iter().map(|lag| LagSeries {
+                consumer: group.group.clone(),
+                partition: lag.partition.clone(),
+                records: lag.records.clone(),
+            })
+        })
+    }
+
+    /// The same, and what consumers without a group have not polled yet.
+    pub(crate) fn lag_by_partition(&self) -> Vec<LagSeries> {
+        let plain = self.lag.iter().filter(|lag| !self.is_in_group(&lag.consumer));
+        self.group_lag().chain(plain.cloned()).collect()
+    }
+
+    /// What `lag(NAME)` measures, for each group and for consumers without one: the sum over their partitions.
+    #[must_use]
+    pub fn lag_totals(&self) -> BTreeMap<String, Vec<u64>> {
+        let mut totals: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+        for lag in self.lag_by_partition() {
+            let sums = totals.entry(lag.consumer).or_insert_with(|| vec![0; lag.records.len()]);
+            for (sum, records) in sums.iter_mut().zip(lag.records) {
+                *sum = sum.saturating_add(records);
+            }
+        }
+        totals
+    }
+
+    /// When clients had recovered from all faults; none if they did not, or if no fault set them back.
+    #[must_use]
+    pub fn recovered_at(&self) -> Option<f64> {
+        let figures = self
+            .details
+            .figures
+            .trials()
+            .first()
+            .filter(|figures| figures.is_recovered())?;
+        let setbacks = figures.recoveries.iter().filter(|recovery| recovery.seconds > 0.0);
+        setbacks.map(|recovery| recovery.at + recovery.seconds).reduce(f64::max)
+    }
+}
