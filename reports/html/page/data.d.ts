@@ -29,12 +29,14 @@ interface ReportData {
   duration: number;
   /** When all faults had ended. */
   healed_at: number | null;
+  /** When clients had recovered from them. Null if they did not, or had no need to. */
+  recovered_at: number | null;
   /** Delivered events, which steps count. */
   steps: number;
   totals: { sent: number; acked: number; failed: number; unknown: number; committed: number; consumed: number };
   /** The first finding of each check and ruling. The one that decides the verdict comes first. */
   findings: Finding[];
-  measures: { text: string; is_met: boolean | null; at: number | null }[];
+  measures: Measure[];
   /** Which outputs of real programs were compared. */
   checked: string | null;
   /** What was not tested, why requests failed, and notes on the scenario. */
@@ -50,6 +52,29 @@ interface ReportData {
   diagnosis: Diagnosis | null;
   /** Null for a trial of a release that did not record one. */
   timeline: Timeline | null;
+}
+
+interface Measure {
+  /** `lag(billing)` */
+  what: string;
+  unit: string;
+  text: string;
+  is_met: boolean | null;
+  at: number | null;
+  miss: Miss | null;
+}
+
+/** The values of a measure that was not kept. Its bounds apply between `from` and `until`. */
+interface Miss {
+  lag_of: string | null;
+  below: number | null;
+  above: number | null;
+  from: number;
+  until: number;
+  at: number;
+  /** What a point is. */
+  caption: string;
+  points: [time: number, value: number][];
 }
 
 interface Finding {
@@ -105,6 +130,10 @@ interface Series {
   chart: "throughput" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle"
     | "inflight" | "redelivered" | "dead";
   name: string;
+  /** What it counts, where the name could be misread. */
+  meaning: string | null;
+  /** Whether it is switched off at first. */
+  is_detail: boolean;
   unit: "records/s" | "records" | "ms" | "bytes";
   /** Value `i` is of the time from `i * step` to `(i + 1) * step`. */
   step: number;

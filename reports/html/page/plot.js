@@ -2,7 +2,7 @@
 
 /**
  * A labelled row. `draw` returns what is visible of it, positioned in percent of `zoom`.
- * @typedef {{ label: Child | Child[], kind: "chart" | "lane" | "caption", draw: (zoom: Span) => Child[] }} Track
+ * @typedef {{ label: Child | Child[], kind: "chart" | "chart large" | "lane" | "caption", draw: (zoom: Span, width: number) => Child[] }} Track
  */
 
 /** Things that are closer than this share of the axis are drawn as one. */
@@ -41,12 +41,12 @@ function timeAt(event, area, zoom) {
 }
 
 /** @param {Span} zoom @param {number} width In pixels. */
-function axisTicks(zoom, width) {
+function axisTicks(zoom, width, kind = "tick") {
   const step = roundUp(((zoom.to - zoom.from) * 80) / Math.max(width, 160));
   const digits = Math.max(0, -Math.floor(Math.log10(step)));
   const first = Math.ceil(zoom.from / step);
   return Array.from({ length: Math.floor(zoom.to / step) - first + 1 }, (_, index) => (first + index) * step)
-    .map((time) => rule("tick", time, zoom, shareOf(time, zoom) < 1 - 50 / width && formatTime(time, digits)));
+    .map((time) => rule(kind, time, zoom, shareOf(time, zoom) < 1 - 50 / width && formatTime(time, digits)));
 }
 
 /** The witness, the selection and the cursor. @param {Span} zoom */
@@ -97,8 +97,9 @@ function plot(keys, makeTracks) {
   /** @type {{ track: Track, area: HTMLElement }[]} */
   let tracks = [];
   const draw = () => {
-    fill(grid, axisTicks(state.zoom, grid.clientWidth));
-    for (const { track, area } of tracks) fill(area, track.draw(state.zoom));
+    const width = grid.clientWidth;
+    fill(grid, axisTicks(state.zoom, width));
+    for (const { track, area } of tracks) fill(area, track.draw(state.zoom, width));
   };
   watch(keys, () => {
     tracks = makeTracks().map((track) => ({ track, area: html("div", { class: "area" }) }));

@@ -9,6 +9,7 @@
  * @property {Span | null} span The selection, which filters the views below the timeline.
  * @property {number} rows How many partitions or nodes a list shows.
  * @property {string[]} hide The series that are switched off.
+ * @property {string[]} show The details among the series that are switched on.
  * @property {boolean} traffic Whether the diagram has all messages, not only those that led to the witness.
  * @property {string} search
  * @property {string[]} kinds The kinds of events that are listed; all, if it is empty.
@@ -19,17 +20,22 @@
 
 const SHORTEST_ZOOM = 1e-4;
 
+/** The moment of the first measure that was not kept. */
+const missedAt = report.measures.filter(({ is_met }) => is_met === false).flatMap(({ miss, at }) => miss?.at ?? at ?? []).at(0);
+
 /** The state at a finding's witness. @param {number} index */
 function atFinding(index) {
   const finding = report.findings.at(index);
-  return { finding: index, cursor: finding?.time ?? report.duration, event: finding?.event ?? null };
+  return { finding: index, cursor: finding?.time ?? missedAt ?? report.duration, event: finding?.event ?? null };
 }
 
 /** @param {number} finding @returns {State} */
 function defaultState(finding) {
   const filters = { span: null, search: "", kinds: [], node: null };
   const traffic = trace.messages.witness.length === 0;
-  return { ...atFinding(finding), ...filters, zoom: wholeTrial, rows: 8, hide: [], traffic, theme: "", view: "" };
+  // A trial that missed a measure may also have findings, which are allowed.
+  const miss = report.verdict === "missed" && finding === 0 && missedAt !== undefined && { cursor: missedAt, event: null };
+  return { ...atFinding(finding), ...miss, ...filters, zoom: wholeTrial, rows: 8, hide: [], show: [], traffic, theme: "", view: "" };
 }
 
 /** Reads a fragment. What is malformed or out of range keeps its default. @param {string} fragment @returns {State} */
@@ -59,6 +65,7 @@ function parseState(fragment) {
     span: span("span"),
     rows: index("rows", Infinity) || defaults.rows,
     hide: fields.getAll("hide"),
+    show: fields.getAll("show"),
     traffic: fields.has("traffic") || defaults.traffic,
     search: fields.get("search") ?? "",
     kinds: ["witness", ...trace.kinds].filter((kind) => fields.getAll("kinds").includes(kind)),

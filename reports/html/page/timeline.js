@@ -15,52 +15,125 @@ function seriesKey(series) {
 }
 
 /** The points in `zoom`, and one on either side. @param {Series} series @param {Span} zoom */
-function visiblePoints({ step, values }, zoom) {
-  const first = Math.max(0, Math.floor(zoom.from / step - 0.5));
-  return values.slice(first, Math.ceil(zoom.to / step + 0.5)).map((value, index) => ({ time: (first + index + 0.5) * step, value }));
+function visiblePoints({ chart, step, values }, zoom) {
+  const offset = offsetInInterval(chart);
+  const first = Math.max(0, Math.floor(zoom.from / step - offset));
+  return values.slice(first, Math.ceil(zoom.to / step + 0.5)).map((value, index) => ({ time: (first + index + offset) * step, value }));
+}
+
+/** Lag is read at the end of an interval, which is the time that a verdict names. @param {Series["chart"]} chart */
+function offsetInInterval(chart) {
+  return chart === "lag" ? 1 : 0.5;
 }
 
 /** @param {{ series: Series, tone: string }[]} lines @param {number} time */
 function valuesAt(lines, time) {
   const values = lines.flatMap(({ series, tone }) => {
-    const value = series.values.at(Math.floor(time / series.step)) ?? null;
+    const value = series.values.at(Math.max(0, Math.round(time / series.step - offsetInInterval(series.chart)))) ?? null;
     return value === null ? [] : { series, tone, value };
   });
   return values.sort((one, other) => other.value - one.value).slice(0, NAMED_SERIES)
     .map(({ series, tone, value }) => [swatch(tone), `${series.name}: `, html("strong", {}, formatValue(value, series.unit))]);
 }
 
-/** A linear scale, unless a spike would flatten everything else. @param {number[]} values */
-function chartScale(values) {
-  const sorted = Float64Array.from(values.filter((value) => value > 0)).sort();
-  const [ceiling, median] = [sorted.at(-1) ?? 1, sorted.at(sorted.length / 2) ?? 1];
-  const isLogarithmic = ceiling > 10 * median;
-  const curve = (/** @type {number} */ value) => (isLogarithmic ? Math.log1p((4 * value) / median) : value);
-  return { ceiling, isLogarithmic, height: (/** @type {number} */ value) => curve(value) / curve(ceiling) };
+/** @typedef {{ ticks: number[], height: (value: number) => number }} Scale */
+
+/** @param {number[]} values @param {number} steps At most. @returns {Scale} */
+function linearScale(values, steps) {
+  const peak = values.reduce((one, other) => Math.max(one, other), 0) || 1;
+  const step = Math.max(roundUp(peak / steps), values.every(Number.isInteger) ? 1 : 0);
+  const count = Math.ceil(peak / step);
+  return { ticks: Array.from({ length: count + 1 }, (_, index) => index * step), height: (value) => value / (count * step) };
+}
+
+/** @param {number[]} values @param {number} steps At most. @returns {Scale} */
+function logScale(values, steps) {
+  const powers = Float64Array.from(values.filter((value) => value > 0), Math.log10).sort();
+  const low = Math.floor(powers.at(0) ?? 0);
+  const decades = Math.max(1, Math.ceil(powers.at(-1) ?? 0) - low);
+  const step = Math.ceil(decades / steps);
+  const ticks = Array.from({ length: Math.floor(decades / step) + 1 }, (_, index) => 10 ** (low + index * step));
+  return { ticks, height: (value) => Math.max(0, Math.log10(value) - low) / decades };
+}
+
+/** The value axis, with the bounds of missed measures. @param {Scale} scale @param {string} unit @param {Miss[]} misses @param {Span} zoom */
+function levels({ ticks, height }, unit, misses, zoom) {
+  /** @param {number} value */
+  const label = (value) => (["ms", "bytes", "bytes/s"].includes(unit) ? formatValue(value, unit) : formatNumber(value));
+  /** @param {string} kind @param {number} value @param {string} text */
+  const level = (kind, value, text, style = "") => html("div", { class: kind, style: `bottom:${100 * height(value)}%;${style}` }, html("span", {}, text));
+  const bounds = misses.flatMap((miss) => {
+    const span = { from: miss.from, to: miss.until };
+    return overlaps(span, zoom) ? boundsOf(miss).map((bound) => level("bound", bound, `bound: ${label(bound)}`, position(span, zoom))) : [];
+  });
+  return html("div", { class: "levels" }, ticks.map((tick) => level("level", tick, label(tick))), bounds);
+}
+
+/** @param {Miss} miss */
+function boundsOf({ below, above }) {
+  return [below, above].flatMap((bound) => bound ?? []);
+}
+
+/** The time axis of a large chart, and the moments of misses and of recovery. @param {Miss[]} misses @param {Span} zoom @param {number} width */
+function moments(misses, zoom, width) {
+  /** @param {string} what @param {number} time */
+  const moment = (what, time) =>
+    rule(`moment ${what}${shareOf(time, zoom) > 0.5 ? " late" : ""}`, time, zoom, html("span", {}, `${what} at ${Number(time.toFixed(3))} s`));
+  const marks = [...misses.map(({ at }) => moment("missed", at)), report.recovered_at !== null && moment("recovered", report.recovered_at)];
+  return [html("div", { class: "levels" }, marks), html("div", { class: "times" }, axisTicks(zoom, width, ""))];
+}
+
+/** @param {Series} series */
+function isShown(series) {
+  return series.is_detail ? state.show.includes(seriesKey(series)) : !state.hide.includes(seriesKey(series));
+}
+
+/** @param {Series} series */
+function toggleSeries(series) {
+  const key = seriesKey(series);
+  update(series.is_detail ? { show: toggled(state.show, key) } : { hide: toggled(state.hide, key) });
 }
 
 /** @param {Series["chart"]} chart @param {string} title @returns {Track[]} */
 function chartTracks(chart, title) {
-  const all = report.series.filter((series) => series.chart === chart).map((series, index) => ({ series, tone: hue(index) }));
+  const all = report.series.filter((series) => series.chart === chart)
+    .sort((one, other) => Number(one.is_detail) - Number(other.is_detail)).map((series, index) => ({ series, tone: hue(index) }));
   if (all.length === 0) return [];
-  const shown = all.filter(({ series }) => !state.hide.includes(seriesKey(series)));
+  const { unit } = all[0].series;
+  const shown = all.filter(({ series }) => isShown(series));
   const legend = all.slice(0, NAMED_SERIES).map(({ series, tone }) =>
-    button([swatch(tone), series.name], () => update({ hide: toggled(state.hide, seriesKey(series)) }),
-      { class: "legend", "aria-pressed": String(!state.hide.includes(seriesKey(series))) }));
-  const scale = html("div", { class: "scale" });
-  /** @param {Span} zoom */
-  const draw = (zoom) => {
+    button([swatch(tone), series.name, series.meaning && ` (${series.meaning})`], () => toggleSeries(series),
+      { class: "legend", "aria-pressed": String(isShown(series)) }));
+  const isLarge = chart === "throughput" || chart === "lag";
+  const isLogarithmic = chart === "latency";
+  const misses = report.measures.flatMap(({ miss }) => (chart === "lag" && miss?.lag_of ? miss : []));
+  /** @param {Span} zoom @param {number} width */
+  const draw = (zoom, width) => {
     const lines = shown.map(({ series, tone }) => ({ tone, points: visiblePoints(series, zoom) }));
-    const { ceiling, isLogarithmic, height } = chartScale(lines.flatMap((line) => line.points.map((point) => point.value ?? 0)));
-    fill(scale, html("span", {}, formatValue(ceiling, all[0].series.unit)), isLogarithmic && html("em", {}, "log scale"), html("span", {}, "0"));
-    const element = lineChart(lines, height, zoom);
-    return [withTip(element, (event) => {
+    const values = [...lines.flatMap((line) => line.points.map((point) => point.value ?? 0)), ...misses.flatMap(boundsOf)];
+    const scale = (isLogarithmic ? logScale : linearScale)(values, isLarge ? 7 : 3);
+    const element = lineChart(lines, scale.height, zoom);
+    return [levels(scale, unit, misses, zoom), withTip(element, (event) => {
       const time = timeAt(event, element, zoom);
       return [note(formatTime(time)), ...valuesAt(shown, time)];
-    })];
+    }), ...(isLarge ? moments(misses, zoom, width) : [])];
   };
   const unnamed = all.length > NAMED_SERIES && `and ${all.length - NAMED_SERIES} more`;
-  return laneGroup(title, [{ label: scale, kind: "chart", draw }], ...legend, unnamed);
+  return laneGroup(title, [{ label: isLogarithmic ? "log scale" : unit, kind: isLarge ? "chart large" : "chart", draw }], ...legend, unnamed);
+}
+
+/** The chart of a missed measure, unless the lag chart shows it. @param {Measure} measure @returns {Track[]} */
+function missTracks({ what, unit, miss }) {
+  if (!miss || miss.lag_of) return [];
+  // Waits and latencies have no value between their points.
+  const longestGap = 2 * report.series[0].step;
+  const points = miss.points.flatMap(([time, value], index) =>
+    (index > 0 && time - miss.points[index - 1][0] > longestGap ? [{ time, value: null }, { time, value }] : [{ time, value }]));
+  const scale = linearScale([...miss.points.map(([, value]) => value), ...boundsOf(miss)], 7);
+  /** @param {Span} zoom @param {number} width */
+  const draw = (zoom, width) =>
+    [levels(scale, unit, [miss], zoom), lineChart([{ tone: hue(0), points }], scale.height, zoom), ...moments([miss], zoom, width)];
+  return laneGroup("Missed measure", [{ label: unit === "ms" ? "time" : unit, kind: "chart large", draw }], legendItem(hue(0), `${what} (drawn: ${miss.caption})`));
 }
 
 function zoomToSelection() {
@@ -76,8 +149,8 @@ function timelineView() {
   });
   const tools = html("div", { class: "tools" }, button("+", () => zoomBy(0.5), { "aria-label": "Zoom in" }),
     button("−", () => zoomBy(2), { "aria-label": "Zoom out" }), toSelection, reset);
-  const tracks = () => [...CHARTS.flatMap(([chart, title]) => chartTracks(chart, title)),
+  const tracks = () => [...report.measures.flatMap(missTracks), ...CHARTS.flatMap(([chart, title]) => chartTracks(chart, title)),
     ...faultLanes(), ...nodeLanes(), ...partitionLanes(), ...transactionLanes(), ...groupLanes(), ...ownerLanes()];
   return section("timeline", "Timeline", [note("Click to move the cursor, drag to select, Ctrl + wheel to zoom."), tools],
-    plot(["hide", "rows"], tracks), !report.timeline && report.missing.map((text) => note(text)));
+    plot(["hide", "show", "rows"], tracks), !report.timeline && report.missing.map((text) => note(text)));
 }

@@ -13,7 +13,8 @@ use reports::verdict::Word;
 
 use crate::error::{Error, list, read, write};
 use crate::page::{self, href};
-use crate::trial::REPORT;
+use crate::thumbnail;
+use crate::trial::{RECORD, REPORT};
 
 /// The name of the file.
 pub const FILE: &str = page::INDEX;
@@ -44,9 +45,10 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
         section("Failures", &failures(folder, scenarios)),
+        section("Throughput and lag", &cards(folder, scenarios)),
         section("Scenarios", &verdicts(folder, scenarios)?),
         section(
             "Derived faults",
@@ -136,6 +138,34 @@ fn failures(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
     });
     let head = "<th>Verdict</th><th>Signature</th><th class=\"number\">Trials</th><th>First in</th>";
     table(head, &rows.collect::<String>())
+}
+
+/// Small charts for each scenario that has a kept trial, failed ones first.
+fn cards(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
+    let mut scenarios: Vec<&ScenarioSummary> = scenarios.iter().collect();
+    scenarios.sort_by_key(|one| one.row.verdict.is_as_expected());
+    let cards: String = scenarios.iter().filter_map(|one| card(folder, one)).collect();
+    if cards.is_empty() {
+        return cards;
+    }
+    format!("{}\n<div class=\"cards\">\n{cards}</div>\n", note(thumbnail::LEGEND))
+}
+
+/// The charts of a failed trial, or else of the lowest seed. A damaged record is reported when its own page is drawn.
+fn card(folder: &Path, ScenarioSummary { row, failures, .. }: &ScenarioSummary) -> Option<String> {
+    let trials = folder.join(relative_path(&row.scenario));
+    let names = list(&trials).ok()?;
+    let seeds = names.iter().filter_map(|name| name.parse::<u64>().ok());
+    let seed = seeds.min_by_key(|seed| (failures.iter().all(|failure| failure.seed != *seed), *seed))?;
+    let record = reports::record::load(&trials.join(seed.to_string()).join(RECORD)).ok()?;
+    let label = format!("seed {seed}");
+    Some(format!(
+        "<div class=\"card\"><p><strong>{}</strong> {} {}</p>{}</div>\n",
+        xml(&row.scenario),
+        link(folder, &row.scenario, &seed.to_string(), &label).unwrap_or(label),
+        badge(record.verdict),
+        thumbnail::charts(&record),
+    ))
 }
 
 /// One row for each scenario, failed ones first.

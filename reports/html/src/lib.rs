@@ -17,6 +17,7 @@ mod page;
 mod perfetto;
 mod series;
 pub mod text;
+mod thumbnail;
 pub mod timeline;
 pub mod trial;
 

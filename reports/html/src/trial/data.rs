@@ -3,7 +3,7 @@
 use reports::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use reports::escape::relative_path;
 use reports::numbers::{counted, thousands};
-use reports::record::{FindingLine, RunRecord, Totals};
+use reports::record::{FindingLine, Miss, RunRecord, Totals};
 use reports::verdict::Word;
 use serde::Serialize;
 
@@ -33,6 +33,7 @@ pub(crate) struct Data<'a> {
     checked: Option<String>,
     duration: f64,
     healed_at: Option<f64>,
+    recovered_at: Option<f64>,
     steps: u64,
     totals: Totals,
     findings: Vec<Finding<'a>>,
@@ -41,7 +42,7 @@ pub(crate) struct Data<'a> {
     missing: Vec<String>,
     commands: Vec<Command>,
     links: Vec<Link>,
-    series: Vec<Series>,
+    series: Vec<Line>,
     faults: Vec<Fault<'a>>,
     owners: Vec<Owner<'a>>,
     diagnosis: Option<Diagnosis>,
@@ -67,6 +68,17 @@ struct Measure<'a> {
     text: &'a str,
     is_met: Option<bool>,
     at: Option<f64>,
+    what: &'a str,
+    unit: &'a str,
+    miss: Option<&'a Miss>,
+}
+
+#[derive(Serialize)]
+struct Line {
+    #[serde(flatten)]
+    series: Series,
+    meaning: Option<&'static str>,
+    is_detail: bool,
 }
 
 #[derive(Serialize)]
@@ -106,7 +118,10 @@ impl<'a> Data<'a> {
             to: rounded(fault.to),
             nodes: text::nodes_in(nodes, &fault.name),
         });
-        let measures = record.measures.iter().map(|measured| Measure {
+        let measures = record.measures.iter().enumerate().map(|(index, measured)| Measure {
+            what: &measured.what,
+            unit: &measured.unit,
+            miss: record.operations.misses.iter().find(|miss| miss.measure == index),
             text: &measured.evidence,
             is_met: measured.is_met,
             at: measured.at.map(rounded),
@@ -133,6 +148,7 @@ impl<'a> Data<'a> {
             checked: record.details.checked_line(),
             duration: rounded(record.sim_seconds),
             healed_at: record.healed_at.map(rounded),
+            recovered_at: record.recovered_at().map(rounded),
             steps: record.events,
             totals: record.totals,
             findings: findings(record, timeline, meaning),
@@ -141,13 +157,38 @@ impl<'a> Data<'a> {
             missing: missing(trial, scenario_text.is_some()),
             commands: commands(trial, diagnosis.as_ref()),
             links: links(trial, diagnosis.as_ref())?,
-            series: series(record, Lag::PerConsumer),
+            series: series(record, Lag::PerConsumer)
+                .into_iter()
+                .map(|series| line(record, series))
+                .collect(),
             faults: faults.collect(),
             owners: owners.collect(),
             scenario_text,
             diagnosis,
             timeline,
         })
+    }
+}
+
+/// Exports and links use a series' name, so the page explains it instead of changing it.
+fn line(record: &RunRecord, series: Series) -> Line {
+    let is_shared = |name: &str| record.operations.share_groups.iter().any(|share| share.group == name);
+    let (meaning, is_detail) = match (series.chart, &*series.name) {
+        ("throughput", "produced") => (Some("sent, even if not yet acked"), false),
+        ("throughput", "committed") => (Some("below the high watermark"), false),
+        ("throughput", "consumed") => (Some("returned by poll"), false),
+        ("lag", name) => match name.strip_prefix("group ") {
+            Some(group) if is_shared(group) => (Some("not yet finished"), false),
+            Some(_) => (Some("past the committed offset"), false),
+            None => (Some("not yet polled"), record.is_in_group(name)),
+        },
+        ("latency", name) => (None, !name.ends_with("p99")),
+        _ => (None, false),
+    };
+    Line {
+        series,
+        meaning,
+        is_detail,
     }
 }
 
