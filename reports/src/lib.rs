@@ -14,6 +14,7 @@
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
 //! | [`faults`] | which of a hunt's derived faults were tried |
 //! | [`figures`] | throughput, peak lag and recovery time of each trial |
+//! | [`grid`] | a scenario's figures for each combination of settings |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
@@ -34,6 +35,7 @@ pub mod diagnosis;
 pub mod escape;
 pub mod faults;
 pub mod figures;
+pub mod grid;
 pub mod latency;
 pub mod numbers;
 pub mod permissions;

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::details::Details;
+use crate::grid::Grid;
 use crate::summary::SummaryRow;
 use crate::verdict::Word;
 use crate::whole;
@@ -256,6 +257,9 @@ impl RunSummary {
                 row.sim_seconds,
                 escape::markdown(&remarks.join("; "))
             );
+        }
+        for grid in Grid::all(self) {
+            let _ = write!(text, "\n{}", grid.markdown());
         }
         for line in self.weakness_lines() {
             let _ = writeln!(text, "\n{}", escape::markdown(&line));

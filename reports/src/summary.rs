@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::details::{Coverage, Details};
 use crate::faults::FaultTable;
+use crate::grid::Cell;
 use crate::latency::{self, Latencies};
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
@@ -169,6 +170,9 @@ pub struct SummaryRow {
     /// The faults that a hunt has derived, and which of them were tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub derived: Option<FaultTable>,
+    /// The settings that `--vary` gave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cell: Option<Cell>,
     /// Notes on the scenario, why requests failed, and how records were compressed.
     #[serde(flatten)]
     pub details: Details,
@@ -198,6 +202,7 @@ impl SummaryRow {
             important_notes: Vec::new(),
             coverage: Coverage::default(),
             derived: None,
+            cell: None,
             details: Details::default(),
         }
     }

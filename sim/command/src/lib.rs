@@ -17,6 +17,7 @@ mod doctor;
 mod exit;
 mod explain;
 mod filter;
+mod grid;
 mod hunt;
 mod identity;
 mod init;

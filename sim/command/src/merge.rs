@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory as _;
 use reports::escape::terminal;
+use reports::grid::Grid;
 use reports::run::ScenarioSummary;
 use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::keep::{KeepError, copy_trial};
@@ -61,6 +62,15 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     let text = failures.text(|scenario, seed| kept.get(&(scenario.to_owned(), seed)).cloned());
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
+    }
+    for grid in Grid::all(whole) {
+        voice.say(format!("\n{}", grid.text()));
+    }
+    if let Some(out) = &args.out
+        && let Err(error) = reports::plot::grids(whole, out)
+    {
+        voice.report(format!("error: failed to {error}"));
+        exit = exit.or_worse(Exit::Internal);
     }
     for missing in whole.missing_shards_text() {
         voice.say(format!("\nincomplete: {missing}"));

@@ -14,6 +14,7 @@ use super::args::live::LiveArgs;
 use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, places};
 use super::exit::Exit;
 use super::filter::{Filter, nothing_selected_hint, selects};
+use super::grid::{self, Cells, GridError};
 use super::overrides::{OverrideError, Overrides};
 use super::shard::Shard;
 
@@ -36,6 +37,8 @@ pub struct RunPlan {
     pub out: Option<PathBuf>,
     /// What the command line adds to each scenario.
     pub overrides: Overrides,
+    /// The scenarios that `--vary` made.
+    pub cells: Cells,
     /// Whether the files of passing trials are kept too.
     pub keep: bool,
     /// Whether not even each scenario's first trial is kept, unless it fails.
@@ -70,6 +73,12 @@ pub enum Mode {
 }
 
 impl RunPlan {
+    /// What turns the file of this scenario into the scenario.
+    pub fn overrides_of(&self, loaded: &Loaded) -> &Overrides {
+        let cell = self.cells.get(&loaded.scenario.name);
+        cell.map_or(&self.overrides, |(_, overrides)| overrides)
+    }
+
     /// Whether the trial with this place in the run, from 0, is compared with the same trial in a second process: the
     /// first, and every so many. A short run compares none, unless it was asked for more than the default.
     #[must_use]
@@ -129,6 +138,9 @@ pub enum PlanError {
     /// A quirk or a check of the command line is wrong.
     #[error("{0}")]
     Override(#[from] OverrideError),
+    /// The `--vary` flags do not make a grid.
+    #[error("{0}")]
+    Grid(#[from] GridError),
     /// The environment's seed is none.
     #[error("TRIAL_SEED is `{0}`, but {1}")]
     SeedVariable(String, SeedError),
@@ -163,6 +175,7 @@ impl PlanError {
             | PlanError::NoneSelected { .. } => Exit::NothingSelected,
             PlanError::Scenario(_)
             | PlanError::Override(_)
+            | PlanError::Grid(_)
             | PlanError::Empty(_)
             | PlanError::SeedVariable(..)
             | PlanError::NoSeed
@@ -183,6 +196,7 @@ impl PlanError {
         let hint = match self {
             PlanError::Scenario(error) => return error.render(fancy),
             PlanError::Override(error) => error.hint(),
+            PlanError::Grid(error) => error.hint().to_owned(),
             PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
@@ -217,14 +231,25 @@ pub const CI_FOLDER: &str = "trial-runs/ci";
 /// When a scenario, a quirk or a seed is wrong.
 pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, PlanError> {
     let seeds = asked_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
-    let all = load_all(&places(&args.paths, args.shipped), &args.overrides)?;
+    // Only the selected scenarios need to have the keys that are set.
+    let unassigned = Overrides {
+        assignments: Vec::new(),
+        ..args.overrides.clone()
+    };
+    let all = load_all(&places(&args.paths, args.shipped), &unassigned)?;
     let (skipped, selected): (Vec<Loaded>, Vec<Loaded>) = selected(all, &args.filters)?
         .into_iter()
         .partition(|of| needs_exec(&of.scenario));
     if let (Some(first), []) = (skipped.first(), &selected[..]) {
         return Err(PlanError::NeedsExec(first.scenario.name.clone()));
     }
+    let load = |base: &Loaded, overrides: &Overrides| simulated(base.clone(), overrides);
+    let (selected, cells) = grid::expand(&selected, &args.vary, &args.overrides, load)?;
+    if let Some(loaded) = selected.iter().find(|loaded| needs_exec(&loaded.scenario)) {
+        return Err(PlanError::NeedsExec(loaded.scenario.name.clone()));
+    }
     Ok(RunPlan {
+        cells,
         skipped: skipped.len(),
         ..run_plan(args, selected, seeds)
     })
@@ -352,6 +377,7 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
         skipped: 0,
         jobs: 1,
         overrides: Overrides::default(),
+        cells: Cells::new(),
         keep: false,
         no_keep: false,
         plots: true,

@@ -167,7 +167,13 @@ impl<'a> Run<'a> {
             sweep_file,
             ..Collected::default()
         };
-        let swept = self.sweep(&mut collected, voice);
+        let mut swept = self.sweep(&mut collected, voice);
+        // A grid has results to store even if no trial was kept.
+        if !plan.cells.is_empty()
+            && let Err(error) = self.store.folder()
+        {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
         let publish = Publish::new(&args.publish, self.store.used_folder().as_deref(), args.profile, host);
         self.report(swept, &collected, &publish, voice)
     }
@@ -326,7 +332,7 @@ impl<'a> Run<'a> {
         let again = Again {
             file: &loaded.path,
             seed: job.seed,
-            overrides: &self.plan.overrides,
+            overrides: self.plan.overrides_of(loaded),
         };
         let here = TrialLine::of(&loaded.scenario, &finished.outcome, finished.wall);
         let name = format!("{}, seed {}", terminal(&loaded.scenario.name), job.seed);

@@ -17,11 +17,13 @@ use sim_engine::follow::Moment;
 use sim_engine::load::shipped;
 
 use super::filter::Filter;
+use super::grid::Axis;
 use super::shard::Shard;
 use super::vary::Vary;
 use crate::overrides::Overrides;
 pub use sim_engine::sweep::seed::{Seed, SeedError, SeedRange};
 use sim_history::units;
+use sim_scenario::toml_file::assignment::Assignment;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 
 use diagnose::{ConfirmArgs, ShrinkArgs, WhyArgs};
@@ -252,6 +254,10 @@ pub struct RunArgs {
     pub no_plots: bool,
     #[command(flatten)]
     pub overrides: Overrides,
+    /// Run with each value of a key, such as `workers.billing.count=2,3,6` or `cluster.brokers=3..5` (inclusive).
+    /// If repeated, run every combination, up to 256
+    #[arg(long, value_name = "KEY=VALUES")]
+    pub vary: Vec<Axis>,
     /// Print one JSON object per trial to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,
@@ -389,10 +395,16 @@ pub struct CapacityArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's first]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
+    /// Try the rate that was found with the seeds from A up to, but not including, B [default: 10, from --seed on]
+    #[arg(long, value_name = "A..B")]
+    pub seeds: Option<SeedRange>,
+    /// Change a key of the scenario, as in `trial run`; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub assignments: Vec<Assignment>,
     /// How long the load of each trial lasts, in simulated time [default: `duration` of the file, but at least 12 s]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub duration: Option<Duration>,
-    /// Number of `--vary` values to search in parallel [default: the number of cores]
+    /// Number of `--vary` values, or else of seeds, to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
     /// Report what this check finds, but do not fail on it; may be repeated

@@ -5,8 +5,9 @@ use sim_scenario::scenario::Time;
 
 use super::REAL_TIME_JOBS_PER_CORE;
 use crate::args::{RunArgs, places};
+use crate::overrides::Overrides;
 use crate::plan::{PlanError, RunPlan, needs_exec, plan_programs, selected};
-use crate::{Host, databases, programs, virtual_time};
+use crate::{Host, databases, grid, programs, virtual_time};
 
 /// All trials of a run share an executor, so one scenario in real time puts all of them in real time.
 pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanError> {
@@ -18,16 +19,17 @@ pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanE
     }
     let is_real_time = chosen.iter().any(|loaded| loaded.scenario.time == Some(Time::Real));
     let time = if is_real_time { Time::Real } else { Time::Virtual };
-    let mut scenarios = Vec::new();
-    for file in chosen {
-        let mut loaded = programs::load_in(time, &file.path, &host.command, &args.overrides.assignments)?;
-        loaded.scenario.name = file.scenario.name;
+    let load = |file: &Loaded, overrides: &Overrides| -> Result<Loaded, PlanError> {
+        let mut loaded = programs::load_in(time, &file.path, &host.command, &overrides.assignments)?;
+        loaded.scenario.name.clone_from(&file.scenario.name);
         if is_real_time {
             drop(databases::reserve_ports(&loaded.scenario).map_err(PlanError::Host)?);
         }
-        scenarios.push(args.overrides.apply(loaded)?);
-    }
+        Ok(overrides.apply(loaded)?)
+    };
+    let (scenarios, cells) = grid::expand(&chosen, &args.vary, &args.overrides, load)?;
     let mut plan = plan_programs(args, scenarios, host.seed_variable.as_deref())?;
+    plan.cells = cells;
     plan.skipped = skipped.len();
     if is_real_time && args.jobs.is_none() {
         plan.jobs *= REAL_TIME_JOBS_PER_CORE;

@@ -3,6 +3,7 @@
 use std::io;
 
 use reports::escape::terminal;
+use reports::grid::Grid;
 use reports::numbers::{counted, thousands};
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use sim_engine::runner::Outcome;
@@ -29,6 +30,11 @@ impl Run<'_> {
     pub(super) fn report(&self, mut swept: Swept, collected: &Collected, publish: &Publish, voice: &mut Voice) -> Exit {
         self.draw_comparisons(collected, &mut swept.troubles);
         let summary = self.summary(&swept);
+        if let Some(folder) = publish.folder.as_ref().filter(|_| self.plan.plots)
+            && let Err(error) = reports::plot::grids(&summary, folder)
+        {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
         let mut exit = exit(&summary);
         for trouble in &swept.troubles {
             voice.report(format!("error: {trouble}"));
@@ -109,6 +115,9 @@ impl Run<'_> {
             voice.say(format!("\n{text}"));
         }
         self.shrink(&failures, swept, voice);
+        for grid in Grid::all(summary) {
+            voice.say(format!("\n{}", grid.text()));
+        }
         let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
         let only = match &summary.scenarios[..] {
             [ScenarioSummary { row, .. }] => {
@@ -149,12 +158,12 @@ impl Run<'_> {
             let folder = swept.folders.get(&(scenario, seed));
             return folder.map_or_else(String::new, |folder| command("replay", folder, &flags, &[]));
         }
-        let file = &self.plan.scenarios[scenario].0.path;
+        let (loaded, _) = &self.plan.scenarios[scenario];
         command(
             "replay",
-            file,
+            &loaded.path,
             &format!(" --seed {seed}"),
-            &self.plan.overrides.arguments(),
+            &self.plan.overrides_of(loaded).arguments(),
         )
     }
 
@@ -178,13 +187,17 @@ impl Run<'_> {
                 true => tally.failures.is_empty(),
             };
             let replay = |seed| self.replay(swept, index, seed);
-            ScenarioSummary {
+            let mut summary = ScenarioSummary {
                 key: self.keys[index].clone(),
                 file: loaded.path.display().to_string(),
                 // Results are taken in the order of seeds, so a run that ended early has run the first ones.
                 seeds: vec![(seeds.start, seeds.start + tally.trials)],
                 ..summarize(&loaded.scenario, &self.notes[index], tally, is_complete, replay)
+            };
+            if let Some((cell, _)) = plan.cells.get(&loaded.scenario.name) {
+                summary.row.cell.insert(cell.clone()).replay = replay(seeds.start);
             }
+            summary
         });
         let not_deterministic = swept.troubles.iter().filter_map(|trouble| match trouble {
             Trouble::NotDeterministic(message) => Some(message.clone()),
@@ -258,7 +271,12 @@ impl Run<'_> {
             Mode::Sweep => format!(" --seeds {}..{}", seeds.start, seeds.end),
             Mode::Own | Mode::One | Mode::For(_) => String::new(),
         };
-        Some(command("run", &loaded.path, &flags, &self.plan.overrides.arguments()))
+        Some(command(
+            "run",
+            &loaded.path,
+            &flags,
+            &self.plan.overrides_of(loaded).arguments(),
+        ))
     }
 
     pub(super) fn index_of(&self, scenario: &str) -> Option<usize> {

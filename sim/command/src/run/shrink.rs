@@ -97,7 +97,7 @@ impl Run<'_> {
             "shrink",
             &loaded.path,
             &format!(" --seed {seed}"),
-            &self.plan.overrides.arguments(),
+            &self.plan.overrides_of(loaded).arguments(),
         ))
     }
 }

@@ -1,0 +1,259 @@
+//! The result of `run --vary`: a scenario's figures for each combination of settings.
+//!
+//! Each combination runs as a scenario of its own, and its row in the summary names its [`Cell`]. So a grid follows
+//! from a summary alone, merged or not.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use serde::{Deserialize, Serialize};
+
+use crate::escape;
+use crate::figures::Figure;
+use crate::numbers::{counted, time};
+use crate::run::{RunSummary, ScenarioSummary};
+
+/// One combination of settings.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Cell {
+    /// The name of the scenario that was varied.
+    pub scenario: String,
+    /// Its index in the grid, in which the last key changes fastest.
+    pub index: usize,
+    /// Each varied key with its value.
+    pub settings: Vec<(String, String)>,
+    /// The command that replays its first seed.
+    pub replay: String,
+}
+
+/// The cells of one scenario.
+#[derive(Debug)]
+pub struct Grid<'a> {
+    pub(crate) scenario: &'a str,
+    /// Never empty.
+    pub(crate) rows: Vec<Row<'a>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Row<'a> {
+    cell: &'a Cell,
+    summary: &'a ScenarioSummary,
+}
+
+/// A figure or a measure, with an entry for each row.
+pub(crate) struct Column {
+    pub heading: String,
+    pub entries: Vec<Option<Entry>>,
+}
+
+/// The values of a cell's seeds.
+pub(crate) struct Entry {
+    /// Summaries keep none for measures.
+    pub median: Option<f64>,
+    pub min: f64,
+    pub max: f64,
+    pub text: String,
+}
+
+impl<'a> Grid<'a> {
+    /// The grids of a run, by scenario.
+    #[must_use]
+    pub fn all(run: &'a RunSummary) -> Vec<Grid<'a>> {
+        let mut by_scenario: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
+        for summary in &run.scenarios {
+            if let Some(cell) = &summary.row.cell {
+                by_scenario
+                    .entry(&cell.scenario)
+                    .or_default()
+                    .push(Row { cell, summary });
+            }
+        }
+        let grids = by_scenario.into_iter().map(|(scenario, mut rows)| {
+            rows.sort_by_key(|row| row.cell.index);
+            Grid { scenario, rows }
+        });
+        grids.collect()
+    }
+
+    /// The table for a terminal, and the command that replays each cell.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let table = self.table(escape::terminal);
+        let width = |column: usize| {
+            table
+                .iter()
+                .map(|line| line[column].chars().count())
+                .fold(0, usize::max)
+        };
+        let widths = Vec::from_iter((0..table[0].len()).map(width));
+        let mut lines = vec![escape::terminal(&self.title())];
+        for line in &table {
+            let padded = Vec::from_iter(line.iter().zip(&widths).map(|(text, width)| format!("{text:width$}")));
+            lines.push(format!("  {}", padded.join("  ").trim_end()));
+        }
+        lines.push(self.legend());
+        lines.push("replay each cell's first failure, or else its first seed:".to_owned());
+        lines.extend(
+            self.rows
+                .iter()
+                .map(|row| format!("  {}", escape::terminal(row.replay()))),
+        );
+        lines.join("\n")
+    }
+
+    /// The same as Markdown.
+    #[must_use]
+    pub fn markdown(&self) -> String {
+        let mut text = format!("### {}\n\n", escape::markdown(&self.title()));
+        for (index, line) in self.table(escape::markdown).iter().enumerate() {
+            let _ = writeln!(text, "| {} |", line.join(" | "));
+            if index == 0 {
+                let _ = writeln!(text, "|{}", "---|".repeat(line.len()));
+            }
+        }
+        let _ = writeln!(text, "\n{}\n", escape::markdown(&self.legend()));
+        for row in &self.rows {
+            let _ = writeln!(text, "- {}", escape::markdown_code(row.replay()));
+        }
+        text
+    }
+
+    pub(crate) fn title(&self) -> String {
+        let held = self.rows.iter().filter(|row| row.holds()).count();
+        let all = counted(self.rows.len() as u64, "setting");
+        format!("{}: {held} of {all} kept all bounds in every seed", self.scenario)
+    }
+
+    pub(crate) fn legend(&self) -> String {
+        let mut legend = "figures are the median (range) of the seeds".to_owned();
+        if !self.rows.iter().all(Row::is_recovered) {
+            legend += "; + marks a lower bound, because some seeds had not recovered";
+        }
+        legend
+    }
+
+    /// The varied keys. Merged runs may have different ones.
+    pub(crate) fn keys(&self) -> Vec<&str> {
+        let settings = self.rows.iter().flat_map(|row| &row.cell.settings);
+        distinct(settings.map(|(key, _)| key.as_str()))
+    }
+
+    /// The figures and the measures that any cell has.
+    pub(crate) fn columns(&self) -> Vec<Column> {
+        let figures = Figure::ALL.into_iter().map(|figure| Column {
+            heading: figure.name().to_owned(),
+            entries: self.rows.iter().map(|row| row.figure(figure)).collect(),
+        });
+        let measures = self.rows.iter().flat_map(|row| &row.summary.row.measures);
+        let names = distinct(measures.map(|(name, _)| name.as_str()));
+        let measures = names.into_iter().map(|name| Column {
+            heading: name.to_owned(),
+            entries: self.rows.iter().map(|row| row.measure(name)).collect(),
+        });
+        let columns = figures.chain(measures);
+        columns
+            .filter(|column| column.entries.iter().any(Option::is_some))
+            .collect()
+    }
+
+    /// The headings, and then a line for each row.
+    fn table(&self, escape: fn(&str) -> String) -> Vec<Vec<String>> {
+        let keys = self.keys();
+        let columns = self.columns();
+        let headings = columns.iter().map(|column| column.heading.as_str());
+        let headings = keys.iter().copied().chain(["kept"]).chain(headings);
+        let mut table = vec![headings.map(escape).collect()];
+        for (index, row) in self.rows.iter().enumerate() {
+            let mut line = Vec::from_iter(keys.iter().map(|key| escape(row.value(key))));
+            line.push(row.held());
+            for column in &columns {
+                line.push(escape(column.entries[index].as_ref().map_or("-", |entry| &entry.text)));
+            }
+            table.push(line);
+        }
+        table
+    }
+}
+
+impl Row<'_> {
+    /// Whether no seed missed a bound, failed a check or was inconclusive.
+    pub fn holds(&self) -> bool {
+        self.summary.row.verdict.is_as_expected()
+    }
+
+    /// `no, 11 of 20`
+    pub fn held(&self) -> String {
+        let trials = self.summary.row.trials;
+        let failed = self.summary.failures.iter().map(|failure| failure.count).sum();
+        let answer = if self.holds() { "yes" } else { "no" };
+        format!("{answer}, {} of {trials}", trials.saturating_sub(failed))
+    }
+
+    pub fn value(&self, key: &str) -> &str {
+        let setting = self.cell.settings.iter().find(|(known, _)| known == key);
+        setting.map_or("-", |(_, value)| value)
+    }
+
+    fn replay(&self) -> &str {
+        let failure = self.summary.failures.first();
+        failure.map_or(&self.cell.replay, |failure| &failure.replay)
+    }
+
+    fn is_recovered(&self) -> bool {
+        let trials = self.summary.row.details.figures.trials();
+        trials.iter().all(crate::figures::Figures::is_recovered)
+    }
+
+    fn figure(&self, figure: Figure) -> Option<Entry> {
+        let spread = self.summary.row.details.figures.spread(figure)?;
+        let mut text = figure.show(spread.median);
+        if number(spread.min) != number(spread.max) {
+            let _ = write!(text, " ({})", range(spread.min, spread.max, number));
+        }
+        if figure == Figure::Recovery && !self.is_recovered() {
+            text.push('+');
+        }
+        Some(Entry {
+            median: Some(spread.median),
+            min: spread.min,
+            max: spread.max,
+            text,
+        })
+    }
+
+    fn measure(&self, name: &str) -> Option<Entry> {
+        let (_, measured) = self.summary.row.measures.iter().find(|(known, _)| known == name)?;
+        let (min, max) = measured.range?;
+        let text = range(min, max, if measured.is_time { time } else { number });
+        Some(Entry {
+            median: None,
+            min,
+            max,
+            text,
+        })
+    }
+}
+
+/// Rounded like a figure, without a unit.
+fn number(value: f64) -> String {
+    Figure::PeakLag.show(value)
+}
+
+fn range(min: f64, max: f64, show: fn(f64) -> String) -> String {
+    match [min, max].map(show) {
+        [min, max] if min == max => min,
+        [min, max] => format!("{min}–{max}"),
+    }
+}
+
+/// In the order of their first appearance.
+fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut distinct = Vec::new();
+    for name in names {
+        if !distinct.contains(&name) {
+            distinct.push(name);
+        }
+    }
+    distinct
+}

@@ -1,0 +1,106 @@
+//! Each figure over the settings of a grid: a row for each cell, and a panel for each figure.
+
+use super::scene::{Colour, Mark, Scene, Text, WIDTH};
+use super::sheet::{BAD, GOOD, INK, MARGIN, QUIET, SMALL};
+use super::text;
+use crate::grid::{Column, Grid, Row};
+
+const TOP: f64 = 132.0;
+const ROW: f64 = 46.0;
+const GAP: f64 = 28.0;
+const NARROWEST_PANEL: f64 = 170.0;
+const WIDEST_LABEL: f64 = 360.0;
+/// Bounds the size of the image. The table has all columns.
+const MOST_PANELS: usize = 12;
+const RULE: Colour = Colour::hex(0xe3_e6ea);
+
+/// The plot. It grows with the rows and the panels.
+pub fn scene(grid: &Grid<'_>) -> Scene {
+    let values = |key| Vec::from_iter(grid.rows.iter().map(|row| row.value(key).to_owned()));
+    let mut labels = Vec::from_iter(grid.keys().into_iter().map(|key| (key, values(key))));
+    labels.push(("kept", grid.rows.iter().map(Row::held).collect()));
+    let left = MARGIN + labels.iter().map(|(key, values)| label_width(key, values)).sum::<f64>();
+    let mut columns = grid.columns();
+    columns.truncate(MOST_PANELS);
+    let panel_width = ((WIDTH - left) / columns.len().max(1) as f64).max(NARROWEST_PANEL);
+    let bottom = top(grid.rows.len());
+    let mut scene = Scene {
+        title: grid.title(),
+        width: (left + panel_width * columns.len() as f64).round().max(WIDTH),
+        height: bottom + 48.0,
+        ..Scene::default()
+    };
+    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, grid.title()).bold());
+    scene.text(Text::new((MARGIN, 70.0), 15.0, QUIET, grid.legend()));
+    let right = scene.width - MARGIN / 2.0;
+    for (index, row) in grid.rows.iter().enumerate() {
+        if row.holds() {
+            scene.rect((MARGIN / 2.0, top(index)), (right, top(index + 1)), GOOD.alpha(0.08));
+        }
+        scene.line(vec![(MARGIN / 2.0, top(index)), (right, top(index))], RULE, 1.0);
+    }
+    let mut x = MARGIN;
+    for (key, values) in &labels {
+        scene.text(Text::new((x, TOP - 12.0), 13.0, INK, *key).bold());
+        for (index, (value, row)) in values.iter().zip(&grid.rows).enumerate() {
+            let value = text::cut(value, 15.0, true, WIDEST_LABEL);
+            scene.text(Text::new((x, top(index) + 28.0), 15.0, colour(row), value).bold());
+        }
+        x += label_width(key, values);
+    }
+    for column in &columns {
+        panel(&mut scene, column, &grid.rows, x, panel_width - GAP);
+        x += panel_width;
+    }
+    let footer = "Each panel starts at 0. The dark bar spans the seeds, and the dot is their median. Green rows kept all bounds.";
+    scene.text(Text::new((MARGIN, bottom + 30.0), SMALL, QUIET, footer));
+    scene
+}
+
+fn panel(scene: &mut Scene, column: &Column, rows: &[Row<'_>], left: f64, width: f64) {
+    for (line, words) in text::wrap(&column.heading, 13.0, width, 3)
+        .into_iter()
+        .rev()
+        .enumerate()
+    {
+        scene.text(Text::new((left, TOP - 12.0 - 15.0 * line as f64), 13.0, INK, words).bold());
+    }
+    scene.line(vec![(left, TOP), (left, top(rows.len()))], QUIET, 1.0);
+    let entries = column.entries.iter().flatten();
+    let highest = entries.map(|entry| entry.max).fold(f64::MIN_POSITIVE, f64::max);
+    let x = |value: f64| left + width * (value / highest).max(0.0);
+    for (index, (entry, row)) in column.entries.iter().zip(rows).enumerate() {
+        let Some(entry) = entry else { continue };
+        let y = top(index) + 32.0;
+        let colour = colour(row);
+        scene.text(Text::new((left + 6.0, y - 13.0), 13.0, INK, entry.text.as_str()));
+        scene.rect((left, y - 3.0), (x(entry.min), y + 3.0), colour.alpha(0.18));
+        scene.rect(
+            (x(entry.min) - 1.0, y - 3.0),
+            (x(entry.max) + 1.0, y + 3.0),
+            colour.alpha(0.7),
+        );
+        if let Some(median) = entry.median {
+            scene.marks.push(Mark::Disc {
+                at: (x(median), y),
+                radius: 5.5,
+                colour,
+            });
+        }
+    }
+}
+
+fn label_width(key: &str, values: &[String]) -> f64 {
+    let widths = values
+        .iter()
+        .map(|value| text::width(value, 15.0, true).min(WIDEST_LABEL));
+    widths.fold(text::width(key, 13.0, true), f64::max) + GAP
+}
+
+fn top(row: usize) -> f64 {
+    TOP + ROW * row as f64
+}
+
+fn colour(row: &Row<'_>) -> Colour {
+    if row.holds() { GOOD } else { BAD }
+}
