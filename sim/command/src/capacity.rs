@@ -1,13 +1,13 @@
 //! `trial capacity`: the highest rate that a design carries, and what limits it.
 
-use core::ops::ControlFlow;
+use core::ops::{ControlFlow, Range};
 use core::time::Duration;
 use std::collections::BTreeSet;
 
 use reports::capacity::Point;
 use reports::escape::terminal;
 use reports::latency::Span;
-use reports::numbers::{decimal, size, time};
+use reports::numbers::{counted, decimal, size, time};
 use serde::Serialize;
 use sim_engine::runner::Wanted;
 use sim_engine::runner::outcome::Signature;
@@ -23,10 +23,12 @@ use super::Host;
 use super::args::{CapacityArgs, Seed};
 use super::exit::Exit;
 use super::overrides::Overrides;
-use super::plan::load_simulated;
-use super::plan::threads;
+use super::plan::{PlanError, load_simulated, threads};
 use super::vary::{Varied, Vary};
 use super::voice::Voice;
+
+/// With how many seeds the rate that was found is tried, unless `--seeds` is given.
+const SEEDS: u64 = 10;
 
 /// A design, and how it is called beside others.
 struct Design {
@@ -43,12 +45,55 @@ struct Line<'a> {
     design: &'a str,
     #[serde(flatten)]
     point: &'a Point,
+    /// Only the highest rate that is carried has it.
+    #[serde(flatten)]
+    held: Option<&'a Held>,
+}
+
+/// How a rate fared with several seeds.
+#[derive(Default, Serialize)]
+struct Held {
+    seeds_tried: u64,
+    seeds_held: u64,
+    /// The first seed that did not carry the rate, and why.
+    #[serde(skip)]
+    first_miss: Option<(u64, String)>,
+}
+
+/// The result of a search.
+struct Found {
+    /// Its trials, by their rates.
+    points: Vec<Point>,
+    /// For the highest rate that is carried.
+    held: Option<Held>,
+}
+
+impl Found {
+    fn print_json(&self, scenario: &str, seed: u64, design: &str, voice: &mut Voice) {
+        let (carried, _) = knee(&self.points);
+        for point in &self.points {
+            let held = self.held.as_ref().filter(|_| carried == Some(point));
+            voice.json(&Line {
+                scenario,
+                seed,
+                design,
+                point,
+                held,
+            });
+        }
+    }
 }
 
 /// Searches for the capacity of one design, or of several.
 pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, false);
+    if let Some(seeds) = args.seeds.as_ref().filter(|seeds| seeds.0.is_empty()) {
+        let error = PlanError::NoSeeds(seeds.0.start);
+        voice.report(error.render(voice.terminal));
+        return voice.end(error.exit());
+    }
     let overrides = Overrides {
+        assignments: args.assignments.clone(),
         allow: args.allow.clone(),
         ..Overrides::default()
     };
@@ -127,27 +172,38 @@ fn alone(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executo
     let Design { scenario, .. } = design;
     voice.say("   records/s  carried  publish p50       p99  end to end p99     behind  busiest");
     voice.flush();
-    let found = explore(scenario, seed, executor, |point| {
-        voice.say(row(point));
-        voice.flush();
-    });
-    let points = match found {
-        Ok(points) => points,
+    let found = explore(
+        scenario,
+        seed,
+        seeds(args, seed),
+        threads(args.jobs),
+        executor,
+        |point| {
+            voice.say(row(point));
+            voice.flush();
+        },
+    );
+    let found = match found {
+        Ok(found) => found,
         Err(why) => {
             voice.report(format!("error: {why}"));
             return Exit::Internal;
         }
     };
-    for point in &points {
-        voice.json(&Line {
-            scenario: &scenario.name,
-            seed,
-            design: "",
-            point,
-        });
-    }
+    found.print_json(&scenario.name, seed, "", voice);
+    let Found { points, held } = found;
     voice.say(summary(&points, final_rate(scenario)));
-    if let (Some(point), _) = knee(&points) {
+    if let Some((point, held)) = knee(&points).0.zip(held) {
+        let tried = counted(held.seeds_tried, "seed");
+        let miss = held
+            .first_miss
+            .map(|(seed, why)| format!("; with seed {seed}, {}", terminal(&why)));
+        voice.say(format!(
+            "{} of {tried} held at {}/s{}",
+            held.seeds_held,
+            rate(point.rate),
+            miss.unwrap_or_default()
+        ));
         voice.say(storage(scenario, point));
     }
     let name = scenario.name.replace('/', "-");
@@ -170,32 +226,30 @@ fn side_by_side(
     voice: &mut Voice,
 ) -> Exit {
     let widest = designs.iter().map(|design| design.name.len()).max().unwrap_or(0);
-    voice.say(format!("{:widest$}   records/s  what limits it", ""));
+    voice.say(format!("{:widest$}   records/s  seeds held  what limits it", ""));
     voice.flush();
-    let work = |design: &&Design| explore(&design.scenario, seed, executor, |_| {});
+    let work = |design: &&Design| explore(&design.scenario, seed, seeds(args, seed), 1, executor, |_| {});
     let mut exit = Exit::AsExpected;
-    let each = |design: &Design, found: Result<Vec<Point>, String>| {
-        let points = match found {
-            Ok(points) => points,
+    let each = |design: &Design, found: Result<Found, String>| {
+        let found = match found {
+            Ok(found) => found,
             Err(why) => {
                 voice.report(format!("error: {}: {why}", design.name));
                 exit = Exit::Internal;
                 return ControlFlow::Continue(());
             }
         };
-        for point in &points {
-            voice.json(&Line {
-                scenario: &design.scenario.name,
-                seed,
-                design: &design.name,
-                point,
-            });
-        }
+        found.print_json(&design.scenario.name, seed, &design.name, voice);
+        let Found { points, held } = found;
+        let held = held.map_or_else(
+            || "-".to_owned(),
+            |held| format!("{} of {}", held.seeds_held, held.seeds_tried),
+        );
         let (carried, too_high) = knee(&points);
         let carried = carried.map_or_else(|| "-".to_owned(), |point| rate(point.rate));
         let limit = too_high.and_then(|point| point.limit.as_deref());
         let limit = terminal(limit.unwrap_or("nothing so far; higher rates were not tried"));
-        voice.say(format!("{:widest$}  {carried:>10}  {limit}", design.name));
+        voice.say(format!("{:widest$}  {carried:>10}  {held:>10}  {limit}", design.name));
         voice.flush();
         ControlFlow::Continue(())
     };
@@ -203,25 +257,27 @@ fn side_by_side(
     exit
 }
 
-/// All trials of a search, by their rates. The lowest rate that is too high names the setting that limits it.
+fn seeds(args: &CapacityArgs, first: u64) -> Range<u64> {
+    args.seeds
+        .as_ref()
+        .map_or(first..first.saturating_add(SEEDS), |seeds| seeds.0.clone())
+}
+
+/// Searches with `seed`, and tries the result with `seeds`.
+///
+/// The lowest rate that is too high names the setting that limits it.
 fn explore(
     scenario: &Scenario,
     seed: u64,
+    seeds: Range<u64>,
+    threads: usize,
     executor: &dyn Executor,
     mut each: impl FnMut(&Point),
-) -> Result<Vec<Point>, String> {
+) -> Result<Found, String> {
     let mut broke = None;
     let mut run = |scenario: &Scenario| {
-        let wanted = Wanted {
-            record: true,
-            ..Wanted::default()
-        };
-        let outcome = broke.is_none().then(|| executor.outcome(scenario, seed, wanted))?;
-        if let Some(Signature::Internal(place)) = &outcome.judgement.cause {
-            broke = Some(format!("a trial panicked: {place}: {}", outcome.judgement.evidence));
-            return None;
-        }
-        Some(assess(scenario, &outcome))
+        let assessed = broke.is_none().then(|| assess_trial(scenario, seed, executor))?;
+        assessed.map_err(|why| broke = Some(why)).ok()
     };
     let mut tried: Vec<(f64, Assessment)> = Vec::new();
     search(|factor| {
@@ -240,7 +296,49 @@ fn explore(
             run(relaxed).is_some_and(|assessment| assessment.point.trouble.is_none())
         });
     }
-    broke.map_or_else(|| Ok(tried.into_iter().map(|(_, tried)| tried.point).collect()), Err)
+    if let Some(why) = broke {
+        return Err(why);
+    }
+    let carried = tried
+        .iter()
+        .take_while(|(_, tried)| tried.point.trouble.is_none())
+        .last();
+    let held = carried.map(|(factor, _)| try_seeds(&scaled(scenario, *factor), seeds, threads, executor));
+    Ok(Found {
+        held: held.transpose()?,
+        points: tried.into_iter().map(|(_, tried)| tried.point).collect(),
+    })
+}
+
+fn try_seeds(scenario: &Scenario, seeds: Range<u64>, threads: usize, executor: &dyn Executor) -> Result<Held, String> {
+    let mut held = Held::default();
+    let mut broke = None;
+    let work = |seed: &u64| assess_trial(scenario, *seed, executor).map(|assessment| assessment.point.trouble);
+    in_order(threads, seeds, work, |seed, trouble| {
+        held.seeds_tried += 1;
+        match trouble {
+            Ok(None) => held.seeds_held += 1,
+            Ok(Some(why)) => _ = held.first_miss.get_or_insert((seed, why)),
+            Err(why) => {
+                broke = Some(format!("seed {seed}: {why}"));
+                return ControlFlow::Break(());
+            }
+        }
+        ControlFlow::Continue(())
+    });
+    broke.map_or(Ok(held), Err)
+}
+
+fn assess_trial(scenario: &Scenario, seed: u64, executor: &dyn Executor) -> Result<Assessment, String> {
+    let wanted = Wanted {
+        record: true,
+        ..Wanted::default()
+    };
+    let outcome = executor.outcome(scenario, seed, wanted);
+    if let Some(Signature::Internal(place)) = &outcome.judgement.cause {
+        return Err(format!("a trial panicked: {place}: {}", outcome.judgement.evidence));
+    }
+    Ok(assess(scenario, &outcome))
 }
 
 /// The highest rate that is carried, and the lowest one above it, of points by their rates.
