@@ -128,13 +128,13 @@ interface Link {
 
 interface Series {
   chart: "throughput" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle"
-    | "inflight" | "redelivered" | "dead";
+    | "inflight" | "redelivered" | "dead" | "timelag" | "underreplicated" | "offline" | "errors" | "retries";
   name: string;
   /** What it counts, where the name could be misread. */
   meaning: string | null;
   /** Whether it is switched off at first. */
   is_detail: boolean;
-  unit: "records/s" | "records" | "ms" | "bytes";
+  unit: "records/s" | "records" | "ms" | "bytes" | "bytes/s" | "batches/s" | "partitions";
   /** Value `i` is of the time from `i * step` to `(i + 1) * step`. */
   step: number;
   values: (number | null)[];

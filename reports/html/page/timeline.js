@@ -1,7 +1,9 @@
 // The timeline: charts of the trial's series over the lanes.
 
 /** @type {[Series["chart"], string][]} */
-const CHARTS = [["throughput", "Throughput"], ["lag", "Lag"], ["unstable", "Beyond the LSO"], ["latency", "Latency"], ["disk", "Disk"],
+const CHARTS = [["throughput", "Throughput"], ["lag", "Lag"], ["timelag", "Lag in time"],
+  ["errors", "Produce errors"], ["retries", "Produce retries"], ["underreplicated", "Under-replicated"], ["offline", "Offline"],
+  ["unstable", "Beyond the LSO"], ["latency", "Latency"], ["disk", "Disk"],
   ["received", "Bytes in"], ["sent", "Bytes out"], ["zones", "Across zones"],
   ["moving", "Being reassigned"], ["uncopied", "Left to copy"], ["throttle", "Throttle time"],
   ["inflight", "In flight"], ["redelivered", "Redeliveries"], ["dead", "Dead letters"]];
@@ -23,7 +25,7 @@ function visiblePoints({ chart, step, values }, zoom) {
 
 /** Lag is read at the end of an interval, which is the time that a verdict names. @param {Series["chart"]} chart */
 function offsetInInterval(chart) {
-  return chart === "lag" ? 1 : 0.5;
+  return ["lag", "timelag"].includes(chart) ? 1 : 0.5;
 }
 
 /** @param {{ series: Series, tone: string }[]} lines @param {number} time */
@@ -67,6 +69,11 @@ function levels({ ticks, height }, unit, misses, zoom) {
     return overlaps(span, zoom) ? boundsOf(miss).map((bound) => level("bound", bound, `bound: ${label(bound)}`, position(span, zoom))) : [];
   });
   return html("div", { class: "levels" }, ticks.map((tick) => level("level", tick, label(tick))), bounds);
+}
+
+/** Ticks of time carry their own units. @param {string} unit */
+function axisName(unit) {
+  return unit === "ms" ? "time" : unit;
 }
 
 /** @param {Miss} miss */
@@ -119,7 +126,7 @@ function chartTracks(chart, title) {
     }), ...(isLarge ? moments(misses, zoom, width) : [])];
   };
   const unnamed = all.length > NAMED_SERIES && `and ${all.length - NAMED_SERIES} more`;
-  return laneGroup(title, [{ label: isLogarithmic ? "log scale" : unit, kind: isLarge ? "chart large" : "chart", draw }], ...legend, unnamed);
+  return laneGroup(title, [{ label: isLogarithmic ? "log scale" : axisName(unit), kind: isLarge ? "chart large" : "chart", draw }], ...legend, unnamed);
 }
 
 /** The chart of a missed measure, unless the lag chart shows it. @param {Measure} measure @returns {Track[]} */
@@ -133,7 +140,7 @@ function missTracks({ what, unit, miss }) {
   /** @param {Span} zoom @param {number} width */
   const draw = (zoom, width) =>
     [levels(scale, unit, [miss], zoom), lineChart([{ tone: hue(0), points }], scale.height, zoom), ...moments([miss], zoom, width)];
-  return laneGroup("Missed measure", [{ label: unit === "ms" ? "time" : unit, kind: "chart large", draw }], legendItem(hue(0), `${what} (drawn: ${miss.caption})`));
+  return laneGroup("Missed measure", [{ label: axisName(unit), kind: "chart large", draw }], legendItem(hue(0), `${what} (drawn: ${miss.caption})`));
 }
 
 function zoomToSelection() {

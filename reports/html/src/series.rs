@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use reports::record::RunRecord;
+use reports::record::{Indicator, RunRecord};
 use serde::Serialize;
 
 /// One line of a chart.
@@ -149,6 +149,19 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
                 &mut counts(values),
             );
         }
+    }
+    let indicators = operations.indicators.iter();
+    for one in indicators.filter(|one| one.values.iter().any(|value| *value > 0)) {
+        let (chart, unit, divisor) = match one.indicator {
+            Indicator::TimeLag => ("timelag", "ms", 1.0),
+            Indicator::UnderReplicated => ("underreplicated", "partitions", 1.0),
+            Indicator::Offline => ("offline", "partitions", 1.0),
+            Indicator::ProduceErrors => ("errors", "batches/s", record.bucket_seconds),
+            Indicator::ProduceRetries => ("retries", "records/s", record.bucket_seconds),
+            _ => continue,
+        };
+        let mut values = one.values.iter().map(|value| Some(*value as f64 / divisor));
+        add(chart, one.of.clone(), unit, &mut values);
     }
     all
 }
