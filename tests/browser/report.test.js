@@ -258,6 +258,28 @@ describe("other trials", () => {
       assert.ok((await page.locator("#timeline .lane").count()) > lanes);
     }, { fragment: "#cursor=35" }));
 
+  test("a missed measure opens at the miss, and is drawn with its bound in the report and the index", async () => {
+    const file = makeReport("missed", 1, "run", "tests/browser/missed.toml");
+    const { at } = readData(file).measures[0];
+    await visit(browser, file, async (page) => {
+      assert.equal(parseFloat(await status(page)), at);
+      assert.deepEqual(await texts(page, "#timeline .bound"), ["bound: 1 s", "bound: 5", "bound: 1", "bound: 50"]);
+      const lag = page.locator("#timeline .chart.large").last();
+      assert.equal(await lag.locator(".moment.missed").innerText(), `missed at ${at} s`);
+      assert.ok((await lag.locator(".level").allInnerTexts()).includes("100"));
+      assert.equal(await lag.locator("path").count(), 1);
+      await page.getByRole("button", { name: "billing (not yet polled)" }).click();
+      await settle(page);
+      assert.equal(await lag.locator("path").count(), 2);
+    });
+    await visit(browser, path.join(scratch("missed"), "index.html"), async (page) => {
+      const chart = page.getByRole("img", { name: "lag over time" });
+      const box = await chart.boundingBox();
+      assert.ok(box && box.y + box.height < 900);
+      assert.match((await chart.locator(".bound").getAttribute("d")) ?? "", /^M\d+ \d+H\d+$/);
+    });
+  });
+
   test("transactions have a lane for each id, and a chart of what they hold back", () =>
     visit(browser, makeReport("transactions", 0, "run", "shipped:transactions/zombie-producer"), async (page) => {
       assert.match(await text(page, "#timeline"), /Beyond the LSO.*payments.*Transactions/s);

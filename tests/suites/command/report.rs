@@ -14,6 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     the_report_of_a_liveness_failure_shows_where_progress_stopped,
     reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn,
     a_report_shows_its_diagnosis_and_links_to_the_shrunk_trial,
+    a_missed_measure_is_drawn_with_the_values_that_were_judged,
     users_text_stays_text_in_reports,
     the_index_of_a_report_lists_signatures_also_after_a_merge,
     report_draws_the_files_of_earlier_releases,
@@ -94,6 +95,25 @@ fn the_report_of_a_liveness_failure_shows_where_progress_stopped(place: &Place) 
     let lost_fetch = format!("to {leader}, which never arrived: __cluster_metadata/0 from offset");
     let ignored = format!("{leader}: sent BeginQuorumEpoch request");
     assert_in_order(&report.causes(), &[&lost_fetch, &ignored]);
+}
+
+fn a_missed_measure_is_drawn_with_the_values_that_were_judged(place: &Place) {
+    place.write("missed.toml", include_str!("../../browser/missed.toml"));
+    place.real("run missed.toml --seed 0 --out out").ended(1);
+    let record = reports::record::load(&place.0.join("out/missed/0/record.json")).expect("it was kept");
+    let misses: Vec<_> = record.misses().collect();
+    let [lag, latency, rate, count] = misses[..] else {
+        panic!("{misses:?}")
+    };
+    for (measured, miss) in [lag, rate] {
+        assert_eq!(Some(miss.at), measured.at);
+        assert!(miss.points.contains(&(miss.at, measured.value.expect("it has one"))));
+    }
+    assert!((16.0..17.0).contains(&latency.1.at), "the pause ends at 16 s");
+    assert_eq!(count.1.points.last().map(|(_, total)| *total), count.0.value);
+    assert!(read(place, "out/missed/0/measure-1.svg").contains("bound: below 50"));
+    assert!(!place.0.join("out/missed/0/measure-2.svg").exists(), "it was met");
+    assert!(read(place, "out/index.html").contains("lag over time"));
 }
 
 fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(place: &Place) {
