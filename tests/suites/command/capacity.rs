@@ -14,6 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_tcp_window_limits_a_distant_consumer,
     a_short_load_has_no_steady_state,
     storage_has_a_price,
+    the_seeds_that_hold_are_those_that_pass_at_that_rate,
     #[ignore = "long"]
     designs_are_compared,
     what_cannot_be_scaled_is_refused,
@@ -179,6 +180,36 @@ below = 100.5
         (before("GB; a rule of thumb is") - kept / 3.0).abs() < 0.1,
         "{}",
         said.out
+    );
+}
+
+/// Sends are random, so a bound on them that one seed just keeps is missed by others.
+fn the_seeds_that_hold_are_those_that_pass_at_that_rate(place: &Place) {
+    let text = r#"duration = "12s"
+cluster = { brokers = 1 }
+topics = [{ name = "orders" }]
+producers = [{ name = "app", topic = "orders", rate = 40 }]
+measures = [{ that = "sent()", below = 60 }]
+"#;
+    place.write("file.toml", text);
+    let said = place.real("capacity file.toml --seeds 0..20 --json").ended(0);
+    let points = said.json();
+    let found = points.iter().find(|point| point["seeds_tried"] == 20).expect("a rate");
+    let rate = &found["rate"];
+    let direct = place.real(&format!(
+        "run file.toml --seeds 0..20 --json --set producers.app.rate={rate}"
+    ));
+    let passed = direct
+        .ended(1)
+        .json()
+        .iter()
+        .filter(|trial| trial["verdict"] == "pass")
+        .count();
+    assert_eq!(found["seeds_held"], passed);
+    assert!(
+        said.err.contains(&format!("\n{passed} of 20 seeds held at ")),
+        "{}",
+        said.err
     );
 }
 

@@ -21,6 +21,7 @@ mod confirm;
 mod diagnosis;
 mod earlier;
 mod endings;
+mod grids;
 mod hunts;
 mod judging;
 mod live;
@@ -69,6 +70,7 @@ fn main() -> ExitCode {
         usage::TESTS,
         acls::TESTS,
         capacity::TESTS,
+        grids::TESTS,
         selection::TESTS,
         ci::TESTS,
         confirm::TESTS,
