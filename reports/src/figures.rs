@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::numbers::{decimal, thousands};
+use crate::numbers::{counted, decimal, thousands};
 
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ use crate::numbers::{decimal, thousands};
 pub struct Figures {
     /// The trial's seed.
     pub seed: u64,
-    /// When start-up was over. The figures leave out what came before.
+    /// When the last group had started up. Peak lag leaves out the start-up of each.
     pub from: f64,
     /// Records that became committed per second, until the load ended; absent if the trial committed none.
     pub throughput: Option<f64>,
@@ -197,6 +197,58 @@ impl SeedFigures {
             max,
             worst_seed,
         })
+    }
+
+    /// A figure's median, with its range if seeds differ: `247 (205 to 419)`.
+    #[must_use]
+    pub fn text(&self, figure: Figure) -> Option<String> {
+        let spread = self.spread(figure)?;
+        let [median, min, max] = [spread.median, spread.min, spread.max].map(|value| figure.show(value));
+        let text = if min == max {
+            median
+        } else {
+            format!("{median} ({min} to {max})")
+        };
+        let unrecovered = self.0.iter().filter(|trial| !trial.is_recovered()).count();
+        Some(if figure != Figure::Recovery || unrecovered == 0 {
+            text
+        } else if unrecovered == self.0.len() {
+            format!("not within {text}")
+        } else {
+            format!("{text}, unfinished in {}", counted(unrecovered as u64, "trial"))
+        })
+    }
+
+    /// `throughput 29.8/s · peak lag 247 · recovery 13.5 s`
+    #[must_use]
+    pub fn headline(&self) -> Option<String> {
+        let part = |figure: Figure| Some(format!("{} {}", figure.name(), self.text(figure)?));
+        let parts: Vec<String> = Figure::ALL.into_iter().filter_map(part).collect();
+        let scope =
+            (self.0.len() == SeedFigures::SEEDS).then(|| format!("first {}: ", counted(self.0.len() as u64, "seed")));
+        (!parts.is_empty()).then(|| scope.unwrap_or_default() + &parts.join(" · "))
+    }
+
+    /// A line for each fault of the trial with the longest recovery, unless the headline says it all.
+    #[must_use]
+    pub fn recovery_lines(&self) -> Vec<String> {
+        const LISTED: usize = 8;
+        let worst_seed = self.spread(Figure::Recovery).map(|spread| spread.worst_seed);
+        let worst = self.0.iter().find(|trial| Some(trial.seed) == worst_seed);
+        let Some(Figures { seed, recoveries, .. }) = worst.filter(|trial| trial.recoveries.len() > 1) else {
+            return Vec::new();
+        };
+        let lines = recoveries.iter().take(LISTED).map(|recovery| {
+            let how = if recovery.is_recovered {
+                "recovered"
+            } else {
+                "not recovered"
+            };
+            let [took, at] = [recovery.seconds, recovery.at].map(|seconds| Figure::Recovery.show(seconds));
+            format!("  seed {seed}: {how} {took} after {} at {at}", recovery.fault)
+        });
+        let more = (recoveries.len() > LISTED).then(|| format!("  and {} more in the JSON", recoveries.len() - LISTED));
+        lines.chain(more).collect()
     }
 
     /// Adds other trials of the same scenario.

@@ -17,6 +17,7 @@
 //! | [`grid`] | a scenario's figures for each combination of settings |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
+//! | [`openmetrics`] | the series and figures of trials, for Prometheus |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
 //! | [`run`] | a whole run for pages of CI systems: Markdown, annotations, JUnit XML (feature `junit`) |
 //! | [`summary`] | the table that the command prints after a run |
@@ -38,6 +39,7 @@ pub mod figures;
 pub mod grid;
 pub mod latency;
 pub mod numbers;
+pub mod openmetrics;
 pub mod permissions;
 #[cfg(feature = "plots")]
 pub mod plot;

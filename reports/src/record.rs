@@ -17,7 +17,7 @@ mod share;
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
 pub use miss::Miss;
-pub use operations::{MoveSeries, NetworkSeries, Operations, ThrottleSeries};
+pub use operations::{Indicator, IndicatorSeries, MoveSeries, NetworkSeries, Operations, ThrottleSeries};
 pub use share::ShareSeries;
 
 use serde::{Deserialize, Serialize};

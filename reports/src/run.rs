@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::details::Details;
+use crate::figures::Figure;
 use crate::grid::Grid;
 use crate::summary::SummaryRow;
 use crate::verdict::Word;
@@ -261,6 +262,7 @@ impl RunSummary {
         for grid in Grid::all(self) {
             let _ = write!(text, "\n{}", grid.markdown());
         }
+        text.push_str(&self.figures_table());
         for line in self.weakness_lines() {
             let _ = writeln!(text, "\n{}", escape::markdown(&line));
         }
@@ -304,6 +306,23 @@ impl RunSummary {
             }
         }
         text
+    }
+
+    /// The headline figures in Markdown; empty if no scenario has any.
+    fn figures_table(&self) -> String {
+        let mut rows = String::new();
+        for ScenarioSummary { row, .. } in &self.scenarios {
+            let cells = Figure::ALL.map(|figure| row.details.figures.text(figure));
+            if cells.iter().any(Option::is_some) {
+                let cells = cells.map(Option::unwrap_or_default).join(" | ");
+                let _ = writeln!(rows, "| {} | {cells} |", escape::markdown(&row.scenario));
+            }
+        }
+        if rows.is_empty() {
+            return rows;
+        }
+        let head = Figure::ALL.map(Figure::name).join(" | ");
+        format!("\n| scenario | {head} |\n|---|---:|---:|---:|\n{rows}")
     }
 
     /// One line for each failed scenario, as GitHub shows them beside the file.

@@ -92,6 +92,9 @@ pub struct MeasuredRange {
     /// Whether the figures are milliseconds.
     #[serde(default)]
     pub is_time: bool,
+    /// Whether the measure has no bound, so that every trial meets it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_unbounded: bool,
 }
 
 impl MeasuredRange {
@@ -106,8 +109,10 @@ impl MeasuredRange {
             met: u64::from(measured.is_met == Some(true)),
             range: measured.value.map(|value| (value, value)),
             is_time: measured.unit == "ms",
+            is_unbounded: bounds.is_empty(),
         };
-        (format!("{what} {bounds} {window}").trim_end().to_owned(), range)
+        let bounded = format!("{what} {bounds}");
+        (format!("{} {window}", bounded.trim_end()).trim_end().to_owned(), range)
     }
 
     /// Adds the trials of `other`.
@@ -115,6 +120,7 @@ impl MeasuredRange {
         self.trials += other.trials;
         self.met += other.met;
         self.is_time |= other.is_time;
+        self.is_unbounded |= other.is_unbounded;
         self.range = match (self.range, other.range) {
             (Some((low, high)), Some((lower, higher))) => Some((low.min(lower), high.max(higher))),
             (mine, theirs) => mine.or(theirs),

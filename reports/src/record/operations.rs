@@ -27,6 +27,46 @@ pub struct Operations {
     /// The measures that were not kept. Their points carry their own times.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub misses: Vec<Miss>,
+    /// What operators set alerts on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub indicators: Vec<IndicatorSeries>,
+}
+
+/// A sign of trouble. In JSON it has the name of its measure.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Indicator {
+    /// The age of the oldest record in a group's lag at the end of each bucket, in milliseconds.
+    TimeLag,
+    /// A topic's partitions with a replica outside the ISR, at the end of each bucket.
+    UnderReplicated,
+    /// A topic's partitions without a leader, at the end of each bucket.
+    Offline,
+    /// The batches of a program that were answered with an error in each bucket.
+    ProduceErrors,
+    /// The records that a program sent again in each bucket.
+    ProduceRetries,
+}
+
+/// An [`Indicator`] over time.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct IndicatorSeries {
+    /// Which one.
+    pub indicator: Indicator,
+    /// The group, topic or program.
+    pub of: String,
+    /// One for each bucket.
+    pub values: Vec<u64>,
+}
+
+impl IndicatorSeries {
+    /// The series of a group, topic or program.
+    #[must_use]
+    pub fn new(indicator: Indicator, of: String, values: Vec<u64>) -> IndicatorSeries {
+        IndicatorSeries { indicator, of, values }
+    }
 }
 
 /// Bytes per second over a network card, of clients and of replication.
@@ -76,7 +116,8 @@ impl Operations {
             .map(|it| ("throttle time", &it.client, &it.millis));
         let shares = self.share_groups.iter();
         let shares = shares.flat_map(|share| share.named().map(|(what, values)| (what, &share.group, values)));
-        let all = network.chain(moves).chain(throttles).chain(shares);
+        let indicators = self.indicators.iter().map(|it| ("an indicator", &it.of, &it.values));
+        let all = network.chain(moves).chain(throttles).chain(shares).chain(indicators);
         let all = all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]));
         all.chain((!self.cross_zone.is_empty()).then(|| ("bytes across zones".to_owned(), &self.cross_zone[..])))
     }

@@ -74,6 +74,10 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
                 (in_short(row), Vec::new())
             };
             lines.splice(..0, row.details.checked_line());
+            lines.extend(row.details.figures.headline());
+            if !is_brief {
+                lines.extend(row.details.figures.recovery_lines());
+            }
             columns.below(&mut text, &detail, lesson, lines);
         }
         text.push('\n');
@@ -291,6 +295,9 @@ fn measured(measure: &str, range: &MeasuredRange) -> String {
         Some((low, high)) if low == high => shown(low),
         Some((low, high)) => format!("{} to {}", shown(low), shown(high)),
     };
+    if range.is_unbounded {
+        return format!("{measure}: {figures}");
+    }
     let (met, trials) = (numbers::thousands(range.met), numbers::thousands(range.trials));
     format!("{measure}: {figures} · met in {met} of {trials}")
 }

@@ -114,7 +114,7 @@ fn rows() -> Vec<SummaryRow> {
                         trials: 100,
                         met: 99,
                         range: Some((0.0, 1_412.0)),
-                        is_time: false,
+                        ..MeasuredRange::default()
                     },
                 ),
                 (
@@ -123,7 +123,7 @@ fn rows() -> Vec<SummaryRow> {
                         trials: 100,
                         met: 100,
                         range: Some((0.0, 0.0)),
-                        is_time: false,
+                        ..MeasuredRange::default()
                     },
                 ),
                 (
@@ -132,7 +132,7 @@ fn rows() -> Vec<SummaryRow> {
                         trials: 100,
                         met: 0,
                         range: None,
-                        is_time: false,
+                        ..MeasuredRange::default()
                     },
                 ),
             ],

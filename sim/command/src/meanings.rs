@@ -188,7 +188,7 @@ fn measures() -> String {
     let rows: Vec<(String, String)> = Quantity::ALL.iter().map(row).collect();
     let rows: Vec<(&str, &str)> = rows.iter().map(|(name, meaning)| (&**name, &**meaning)).collect();
     let mut text = columns(
-        "what can be measured, and of what; empty parentheses mean all, except for a lag",
+        "what can be measured, and of what; empty parentheses mean all, except for lags and recovery",
         &rows,
     );
     text += "examples\n";

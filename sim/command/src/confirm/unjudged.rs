@@ -44,8 +44,13 @@ pub(super) fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'s
         Q::Lag | Q::Acked | Q::Committed | Q::Consumed | Q::PublishLatency | Q::Gap | Q::Unowned | Q::Reassigning => {
             None
         }
-        Q::Sent | Q::Failed | Q::Unknown | Q::EndToEndLatency => (!case.is_judged_from_wire()).then_some(NEEDS_CLIENTS),
-        Q::Processed | Q::Retried | Q::DeadLettered | Q::ProcessedLatency | Q::Pause => Some(NEEDS_CLIENTS),
+        Q::TimeLag | Q::UnderReplicated | Q::Offline | Q::ProduceErrors => None,
+        Q::Recovery | Q::Sent | Q::Failed | Q::Unknown | Q::EndToEndLatency => {
+            (!case.is_judged_from_wire()).then_some(NEEDS_CLIENTS)
+        }
+        Q::Processed | Q::Retried | Q::DeadLettered | Q::ProcessedLatency | Q::Pause | Q::ProduceRetries => {
+            Some(NEEDS_CLIENTS)
+        }
         Q::BytesIn | Q::BytesOut | Q::CrossZone => Some("needs the traffic between brokers"),
         Q::Rebalances | Q::Stored | Q::ThrottleTime | Q::LeftToCopy | Q::InFlight | Q::Redelivered => Some(NEEDS_MODEL),
     }

@@ -164,6 +164,8 @@ impl<'a> Findings<'a> {
                 file: path.display().to_string(),
                 ..summarize(scenario, &notes, &hunted.tally, false, |_| String::new())
             };
+            // The trials of a hunt have different faults, and only the kept ones have figures.
+            summary.row.details.figures = Default::default();
             summary.row.derived = hunted.derived.as_ref().map(|searched| searched.table.clone());
             for failure in &mut summary.failures {
                 if let Some(finding) = hunted.findings.get(&failure.signature) {

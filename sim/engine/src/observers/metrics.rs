@@ -6,12 +6,13 @@
 use core::fmt;
 use core::time::Duration;
 
-use broker_core::protocol::RecordBatch;
+use broker_core::protocol::{RecordBatch, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, ReplicaRole, StartCause};
 use broker_core::types::{GroupId, NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use reports::record::{
-    DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, Operations, StableSeries, Throughput,
+    DiskSeries, FaultBand, GroupSeries, Indicator, IndicatorSeries, LagSeries, LatencySeries, Operations, StableSeries,
+    Throughput,
 };
 
 use crate::history::{
@@ -20,11 +21,15 @@ use crate::history::{
 };
 use crate::scenario::measures::Quantity;
 
+mod figures;
 mod groups;
+mod health;
 mod measured;
 mod moves;
 mod operations;
 mod progress;
+mod readers;
+mod recovery;
 mod send_times;
 mod share;
 mod steps;
@@ -34,16 +39,19 @@ mod wall_clock;
 mod work;
 mod zones;
 
+pub use figures::Conditions;
 use groups::Groups;
+use health::Health;
 pub use measured::Length;
 use moves::Moves;
 use operations::{Network, Throttles};
 use progress::{Position, Progress, Reader};
+use readers::Readers;
 pub(crate) use send_times::SendTimes;
 use share::ShareGroup;
 use steps::Steps;
 pub use times::{Timer, Times};
-use work::Work;
+use work::{Pending, Work};
 
 /// Gathers the series of one trial. Feed it every fact and every entry in order, then take [`Metrics::finish`].
 pub struct Metrics {
@@ -57,6 +65,10 @@ pub struct Metrics {
     zones: SortedMap<NodeId, String>,
     topics: SortedMap<TopicId, TopicName>,
     work: Work,
+    pending: Pending,
+    health: Health,
+    /// If false, it gathers only what [`Series::figures`] needs.
+    is_detailed: bool,
     /// What is committed in each data partition.
     committed: SortedMap<TopicPartition, Progress>,
     /// The names of records that only probe: they are nobody's work, and count nowhere.
@@ -106,6 +118,13 @@ pub struct Series {
     pub times: Times,
     /// How many per bucket, by the name of the programs or of the topic; buckets at the end may be absent.
     pub counts: SortedMap<(Quantity, String), Vec<u64>>,
+    /// Sends without a result at the end of each bucket.
+    pub pending: Vec<u64>,
+    /// By how many records the positions of each group usually advance at a time. A group that commits every few
+    /// seconds has this much lag without being behind.
+    pub strides: SortedMap<String, u64>,
+    /// What the trial was put through. [`Metrics::finish`] leaves it empty.
+    pub conditions: Conditions,
 }
 
 /// What a node has on its disk.
@@ -160,6 +179,9 @@ impl Metrics {
             zones: SortedMap::new(),
             topics: SortedMap::new(),
             work: Work::default(),
+            pending: Pending::default(),
+            health: Health::default(),
+            is_detailed: true,
             committed: SortedMap::new(),
             probes: SortedSet::new(),
             positions: SortedMap::new(),
@@ -182,6 +204,11 @@ impl Metrics {
     pub fn with_names(mut self, names: SortedMap<NodeId, String>) -> Metrics {
         self.names = names;
         self
+    }
+
+    /// Without details, it gathers only what [`Series::figures`] needs.
+    pub(crate) fn with_details(self, is_detailed: bool) -> Metrics {
+        Metrics { is_detailed, ..self }
     }
 
     /// The series of a trial that ended at `end`, which is not before its last event, and had these times.
@@ -232,7 +259,22 @@ impl Metrics {
         let stable: SortedMap<_, _> = stable.collect();
         let gathered = core::mem::take(&mut self.consumer_groups);
         let (partition, owner) = (|id| self.partition_name(id), |node| self.program_name(node));
-        let mut groups = gathered.finish(end, buckets, bucket_seconds, &self.committed, partition, owner);
+        let mut readers = Readers::new(if self.is_detailed { buckets } else { 0 }, bucket_seconds);
+        let mut groups = gathered.finish(
+            end,
+            (buckets, bucket_seconds),
+            &mut readers,
+            &self.committed,
+            partition,
+            owner,
+        );
+        for ((index, partition), position) in &self.positions {
+            // As for `lag`, a name that a group has too means the group.
+            let name = &self.groups[*index];
+            if !groups.iter().any(|group| group.group == *name && !group.lag.is_empty()) {
+                readers.add(name.clone(), self.committed.get(partition), position, reader(*index));
+            }
+        }
         let mut committed = Counts::default();
         let mut of_topics: SortedMap<(Quantity, String), Counts> = SortedMap::new();
         for (partition, progress) in &self.committed {
@@ -248,9 +290,10 @@ impl Metrics {
         }
         let crossed = self.work.total(Quantity::CrossZone);
         let crossed = (!crossed.0.is_empty()).then(|| crossed.rates(buckets, bucket_seconds));
-        let operations = Operations {
+        let mut operations = Operations {
             misses: Vec::new(),
-            share_groups: self.share_series(buckets, &mut lag, &mut groups),
+            share_groups: self.share_series(buckets, &mut lag, &mut groups, &mut readers),
+            indicators: self.health.series(buckets, |topic| self.topic_name(topic)),
             cross_zone: crossed.into_iter().flatten().map(|rate| rate.round() as u64).collect(),
             network: self
                 .network
@@ -259,16 +302,28 @@ impl Metrics {
                 Some(group) => self.groups[*group].clone(),
                 None => self.program_name(node),
             }),
-            moves: self.moves.series(buckets, |topic| {
-                self.topics
-                    .get(&topic)
-                    .map_or_else(|| topic.to_string(), ToString::to_string)
-            }),
+            moves: self.moves.series(buckets, |topic| self.topic_name(topic)),
         };
         let (produced, consumed) = (self.work.total(Quantity::Sent), self.work.total(Quantity::Consumed));
         let mut counts = self.work.by_name(&self.groups);
         counts.extend(of_topics.into_iter().map(|(of, counts)| (of, counts.0)));
+        operations.indicators.extend(readers.time_lags());
+        for ((quantity, program), counts) in &counts {
+            let indicator = match quantity {
+                Quantity::ProduceErrors => Indicator::ProduceErrors,
+                Quantity::ProduceRetries => Indicator::ProduceRetries,
+                _ => continue,
+            };
+            let mut values = counts.clone();
+            values.resize(buckets, 0);
+            operations
+                .indicators
+                .push(IndicatorSeries::new(indicator, program.clone(), values));
+        }
         Series {
+            pending: self.pending.total.in_buckets(buckets),
+            strides: readers.strides,
+            conditions: Conditions::default(),
             lag,
             groups,
             storage,
@@ -303,8 +358,21 @@ impl fmt::Display for PartitionName {
 }
 
 impl Observer for Metrics {
+    fn wants_stored(&self) -> bool {
+        self.is_detailed
+    }
+
+    #[inline]
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        if !self.is_detailed {
+            return;
+        }
         self.count_cross_zone(at, link, traffic);
+        if let Traffic::Answered(_, Response::Produce(body)) = traffic {
+            for _ in body.partitions.iter().filter(|result| !result.error.is_ok()) {
+                self.did(at.time, link.client, Quantity::ProduceErrors, 1);
+            }
+        }
     }
 
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
@@ -334,6 +402,17 @@ impl Observer for Metrics {
             }
             Event::Appended(fact) if fact.role == ReplicaRole::Leader => {
                 self.appended(at.time, fact.partition, &fact.batch)
+            }
+            Event::PartitionChanged(fact) if self.is_detailed => {
+                let bucket = self.bucket_at(at.time);
+                self.health.changed(bucket, fact);
+            }
+            Event::TopicDeleted(fact) => {
+                let bucket = self.bucket_at(at.time);
+                self.health.topic_deleted(bucket, fact);
+            }
+            Event::BatchSent(fact) if fact.attempt > 1 => {
+                self.did(at.time, node, Quantity::ProduceRetries, fact.records.into());
             }
             Event::BecameLeader(fact) => self.last_stable_offset(at.time, fact.partition, None),
             Event::LastStableOffsetChanged(fact) => {
@@ -486,6 +565,14 @@ impl Metrics {
         let bucket = self.bucket_at(time);
         let group = self.clients.get(&process).copied();
         self.work.add(what, group, bucket, count);
+        match what {
+            Quantity::Sent => self.pending.update(bucket, process, |pending| pending + count),
+            Quantity::Acked | Quantity::Failed | Quantity::Unknown => {
+                self.pending
+                    .update(bucket, process, |pending| pending.saturating_sub(count));
+            }
+            _ => {}
+        }
     }
 
     fn acked(&mut self, time: SimTime, process: NodeId, ok: &SendsOk) {
@@ -547,6 +634,8 @@ impl Metrics {
                 | Environment::Panicked { .. }
         ) {
             self.consumer_groups.died(time, node);
+            let bucket = self.bucket_at(time);
+            self.pending.update(bucket, node, |_| 0);
         }
         match event {
             Environment::Killed => self.hold(time, node, Held::Killed),
@@ -634,10 +723,15 @@ impl Metrics {
         }
     }
 
+    fn topic_name(&self, topic: TopicId) -> String {
+        self.topics
+            .get(&topic)
+            .map_or_else(|| topic.to_string(), ToString::to_string)
+    }
+
     fn partition_name(&self, partition: TopicPartition) -> PartitionName {
-        let topic = self.topics.get(&partition.topic);
         PartitionName {
-            topic: topic.map_or_else(|| partition.topic.to_string(), ToString::to_string),
+            topic: self.topic_name(partition.topic),
             index: partition.partition,
         }
     }
@@ -647,6 +741,8 @@ impl Metrics {
         while time.0.div_ceil(self.clock.width) > Metrics::MAX_BUCKETS as u64 {
             self.clock.width *= 2;
             self.work.halve();
+            self.pending.total.halve();
+            self.health.halve();
             self.network.halve();
             self.moves.halve();
             self.throttles.halve();

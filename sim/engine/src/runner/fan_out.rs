@@ -104,7 +104,7 @@ impl Observer for FanOut {
     }
 
     fn wants_stored(&self) -> bool {
-        self.metrics.is_some()
+        self.metrics.as_ref().is_some_and(Metrics::wants_stored)
     }
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {

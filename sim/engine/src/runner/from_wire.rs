@@ -89,7 +89,7 @@ impl Observer for FromWire {
             return self.observers.traffic(at, Link { number, ..link }, traffic);
         }
         if let Some(metrics) = &mut self.observers.metrics {
-            metrics.count_cross_zone(at, link, traffic);
+            metrics.traffic(at, link, traffic);
         }
         if let Some(timeline) = &mut self.observers.timeline {
             timeline.traffic(at, link, traffic);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
+use reports::record::FaultBand;
 use sim_check::{Checks, Contract, Finish};
 
 use crate::faults::target::EXTERNAL;
@@ -15,7 +16,7 @@ use crate::history::SimTime;
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Length, Metrics, SendTimes, Timer};
+use crate::observers::metrics::{Conditions, Length, Metrics, SendTimes, Series, Timer};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
@@ -54,6 +55,8 @@ use own_checks::{OwnChecks, OwnWatch};
 pub struct Wanted<'a> {
     /// The run record with its series.
     pub record: bool,
+    /// Throughput, peak lag and recovery times in [`Outcome::details`]. A trial with a record has them anyway.
+    pub figures: bool,
     /// With the record, the events that the trial's report shows: [`Outcome::timeline`].
     pub timeline: bool,
     /// Every event as a line, through `tracing`.
@@ -261,7 +264,10 @@ fn conclude(
         None => (observers.timer.finish(), Vec::new()),
     };
     let latencies = times.latencies();
-    let series = observers.metrics.map(|metrics| metrics.finish(report.sim_time, times));
+    let series = observers.metrics.map(|metrics| Series {
+        conditions: conditions(scenario, &report),
+        ..metrics.finish(report.sim_time, times)
+    });
     let length = Length {
         duration: scenario.duration,
         end: report.sim_time,
@@ -301,6 +307,9 @@ fn conclude(
         .map(|reached| reached.finish(judged.over_budget.is_some()));
     let mut details = observers.causes.details();
     details.checked = checked;
+    if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
+        details.figures = series.figures(seed).into();
+    }
     for weakness in judged.findings.weaknesses() {
         details.count_weakness(weakness.name(), weakness.link(), 1);
     }
@@ -349,6 +358,22 @@ fn conclude(
     outcome
 }
 
+fn conditions(scenario: &Scenario, report: &Report) -> Conditions {
+    let fired = report.faults.iter().filter(|fault| fault.fired);
+    let bands = fired.map(|fault| FaultBand {
+        name: fault.name.clone(),
+        from: fault.from.seconds(),
+        to: fault.to.seconds(),
+    });
+    let mut faults: Vec<FaultBand> = bands.collect();
+    faults.sort_by(|a, b| a.from.total_cmp(&b.from));
+    Conditions {
+        warm_up: scenario.warm_up.as_secs_f64(),
+        faults,
+        is_from_wire: scenario.is_judged_from_wire(),
+    }
+}
+
 fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>, wanted: Wanted<'_>) -> FanOut {
     let clients = clients(&names);
     let has_series = wanted.record || !scenario.measures.is_empty();
@@ -366,10 +391,11 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
         reached: wanted.reached.then(Reached::default),
         timeline: (wanted.record && wanted.timeline).then(|| Recorder::new(names.clone(), !is_from_wire)),
-        metrics: has_series.then(|| {
+        metrics: (has_series || wanted.figures).then(|| {
             Metrics::new(Metrics::BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
+                .with_details(has_series)
         }),
         journey: None,
     }

@@ -105,6 +105,7 @@ impl Job {
         Wanted {
             record: self.keep || self.returns_record,
             timeline: self.keep,
+            figures: true,
             ..Wanted::default()
         }
     }

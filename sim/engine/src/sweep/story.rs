@@ -22,6 +22,7 @@ pub fn story(outcome: &Outcome) -> String {
             .iter()
             .map(|(span, times)| latency::line(*span, times)),
     );
+    lines.extend(outcome.details.figures.headline());
     if let Some(record) = outcome.record.as_ref().filter(|record| !record.usage.is_empty()) {
         let (part, share) = busiest(&record.usage);
         let percent = decimal((share * 1e3).round() / 10.0);
@@ -29,6 +30,7 @@ pub fn story(outcome: &Outcome) -> String {
     }
     for measured in &outcome.measures {
         let word = match measured.is_met {
+            _ if measured.bounds.is_empty() => "taken",
             Some(true) => "met",
             Some(false) => "missed",
             None => "undecided",

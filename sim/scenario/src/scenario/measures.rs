@@ -12,11 +12,11 @@ use crate::units::show_duration;
 /// `[[measures]]`
 pub const MEASURE: Section = Section {
     name: "measures",
-    meaning: "metrics that must stay within bounds: `measures = [{ that = \"lag(billing)\", below = 100, from = \
+    meaning: "metrics to report, or to keep within bounds: `measures = [{ that = \"lag(billing)\", below = 100, from = \
         \"50s\" }]`",
     rules: &[
-        Rule::AtLeastOne(&["below", "above"]),
         Rule::Excludes("at", &["from", "until"]),
+        Rule::Excludes("for", &["at", "aggregate"]),
     ],
     keys: &[
         key(
@@ -57,6 +57,12 @@ pub const MEASURE: Section = Section {
             "measure only at this time, instead of between `from` and `until`",
         ),
         key(
+            "for",
+            Type::PositiveDuration,
+            Default::Words("none: one value is enough"),
+            "as in an alert, a level or a rate misses its bound only if it stays beyond it for this long",
+        ),
+        key(
             "aggregate",
             Type::Word(&AGGREGATES),
             Default::Words("none: each value must keep within the bounds"),
@@ -83,6 +89,8 @@ pub struct Measure {
     pub until: Option<Duration>,
     /// Which figure is made of all values in that time; none: each of them must keep within the bounds. A count has none.
     pub aggregate: Option<Aggregate>,
+    /// The key `for`: how long values must stay beyond a bound to miss it.
+    pub sustained: Option<Duration>,
 }
 
 /// What can be measured.
@@ -115,6 +123,12 @@ pub enum Quantity {
     CrossZone,
     InFlight,
     Redelivered,
+    TimeLag,
+    Recovery,
+    UnderReplicated,
+    Offline,
+    ProduceErrors,
+    ProduceRetries,
 }
 
 /// How a quantity is read.
@@ -373,6 +387,54 @@ impl Quantity {
             "records",
             "deliveries of records that a share group had been delivered before",
         ),
+        (
+            Quantity::TimeLag,
+            "time_lag",
+            Whose::Readers,
+            Reading::Level,
+            "ms",
+            "how long ago the oldest record that counts as lag became committed",
+        ),
+        (
+            Quantity::Recovery,
+            "recovery",
+            Whose::Readers,
+            Reading::Time,
+            "ms",
+            "from the start of a fault until sends and this group's lag are back to normal",
+        ),
+        (
+            Quantity::UnderReplicated,
+            "under_replicated",
+            Whose::Topic,
+            Reading::Level,
+            "partitions",
+            "partitions with a replica that is not in the ISR",
+        ),
+        (
+            Quantity::Offline,
+            "offline",
+            Whose::Topic,
+            Reading::Level,
+            "partitions",
+            "partitions without a leader",
+        ),
+        (
+            Quantity::ProduceErrors,
+            "produce_errors",
+            Whose::Programs,
+            Reading::Count,
+            "batches",
+            "batches that brokers answered with an error, retriable or not",
+        ),
+        (
+            Quantity::ProduceRetries,
+            "produce_retries",
+            Whose::Programs,
+            Reading::Count,
+            "records",
+            "records that producers sent again, once for each retry",
+        ),
     ];
 
     fn row(self) -> &'static (Quantity, &'static str, Whose, Reading, &'static str, &'static str) {
@@ -401,7 +463,16 @@ impl Quantity {
     /// Whether it is the longest of several times that counts, and 0 if there is none.
     #[must_use]
     pub fn is_wait(self) -> bool {
-        matches!(self, Quantity::Gap | Quantity::Pause | Quantity::Unowned)
+        matches!(
+            self,
+            Quantity::Gap | Quantity::Pause | Quantity::Unowned | Quantity::Recovery
+        )
+    }
+
+    /// Whether its bounds are written as durations.
+    #[must_use]
+    pub fn is_duration(self) -> bool {
+        self.reading() == Reading::Time || self == Quantity::TimeLag
     }
 
     /// Its unit.
@@ -450,12 +521,19 @@ impl Measure {
         self.until.unwrap_or(end)
     }
 
+    /// Whether it has a bound. One without is only reported.
+    #[must_use]
+    pub fn is_bounded(&self) -> bool {
+        self.below.is_some() || self.above.is_some()
+    }
+
     /// `below 100`, `below 20 ms`
     #[must_use]
     pub fn bounds(&self) -> String {
-        let shown = match self.quantity.reading() {
-            Reading::Time => reports::numbers::time,
-            Reading::Level | Reading::Rate | Reading::Count => reports::numbers::decimal,
+        let shown = if self.quantity.is_duration() {
+            reports::numbers::time
+        } else {
+            reports::numbers::decimal
         };
         let bound = |name: &str, bound: Option<f64>| Some(format!("{name} {}", shown(bound?)));
         let bounds = [bound("above", self.above), bound("below", self.below)];
@@ -475,6 +553,10 @@ impl Measure {
         if let Some(until) = self.until {
             let space = if text.is_empty() { "" } else { " " };
             let _ = write!(text, "{space}until {}", show_duration(until));
+        }
+        if let Some(sustained) = self.sustained {
+            let space = if text.is_empty() { "" } else { " " };
+            let _ = write!(text, "{space}except for less than {}", show_duration(sustained));
         }
         text
     }
@@ -500,9 +582,7 @@ impl fmt::Display for Measure {
 pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
     let that = table.required("that").and_then(|value| quantity(&value));
     let get = |name: &str| table.get(name);
-    let is_time = that
-        .as_ref()
-        .is_some_and(|(quantity, ..)| quantity.reading() == Reading::Time);
+    let is_time = that.as_ref().is_some_and(|(quantity, ..)| quantity.is_duration());
     let number = |name: &str| {
         get(name).and_then(|value| match is_time {
             true => value.duration().map(|bound| bound.as_secs_f64() * 1e3),
@@ -510,12 +590,6 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
         })
     };
     let (below, above) = (number("below"), number("above"));
-    if table.given(&["below", "above"]).is_empty() {
-        table.problem(
-            "a measure needs a bound",
-            "add `below = 100` or `above = 100`: what the figure must be",
-        );
-    }
     if let (Some(below), Some(above), Some(value)) = (below, above, get("above"))
         && above >= below
     {
@@ -539,7 +613,21 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
     }
     let aggregate = get("aggregate").and_then(|value| value.word());
     let aggregate = aggregate.and_then(Aggregate::from_name);
+    let sustained = time("for");
     let (quantity, of, figure) = that?;
+    if let Some(value) = get("for") {
+        if table.given(&["below", "above"]).is_empty() {
+            value.problem("`for` needs a bound", "add `below` or `above`, or remove `for`");
+        } else if matches!(quantity.reading(), Reading::Count | Reading::Time) {
+            let message = format!("`for` needs a level or a rate, and `{}` is neither", quantity.name());
+            value.problem(message, "remove `for`, or measure a level such as `time_lag`");
+        } else if at.is_some() || aggregate.or(figure).is_some() {
+            value.problem(
+                "`for` excludes `at` and an aggregate, which give a single value",
+                "remove one of the two",
+            );
+        }
+    }
     if let (Some(value), Reading::Count) = (get("aggregate"), quantity.reading()) {
         let message = format!("`{}` is one count of the whole time", quantity.name());
         value.problem(message, "remove `aggregate`");
@@ -556,6 +644,7 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
         from: at.or(from).unwrap_or_default(),
         until: at.or(until),
         aggregate: aggregate.or(figure),
+        sustained,
     })
 }
 
@@ -632,9 +721,10 @@ pub(super) fn write(measure: &Measure) -> Written {
     let time = |name, time: Duration| (name, text(&show_duration(time)));
     let number = |name, bound: Option<f64>| {
         let bound = bound?;
-        Some(match measure.quantity.reading() {
-            Reading::Time => time(name, Duration::from_secs_f64(bound / 1e3)),
-            Reading::Level | Reading::Rate | Reading::Count => (name, format!("{bound:?}")),
+        Some(if measure.quantity.is_duration() {
+            time(name, Duration::from_secs_f64(bound / 1e3))
+        } else {
+            (name, format!("{bound:?}"))
         })
     };
     let mut keys = vec![("that", text(&measure.that()))];
@@ -646,6 +736,7 @@ pub(super) fn write(measure: &Measure) -> Written {
         keys.push(time("from", measure.from));
         keys.extend(measure.until.map(|until| time("until", until)));
     }
+    keys.extend(measure.sustained.map(|sustained| time("for", sustained)));
     let aggregate = measure.aggregate.map(|aggregate| ("aggregate", text(aggregate.name())));
     keys.extend(aggregate);
     let mut written = Written::of(&MEASURE);

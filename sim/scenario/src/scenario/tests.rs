@@ -524,7 +524,10 @@ fn messages_about_measures() {
     let clients = "[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n[[workers]]\nname = \"bills\"\ngroup = \"billing\"\ntopics = [\"orders\"]\n";
     let files: Vec<String> = [
         "{ below = 1 }",
-        "{ that = \"lag(billing)\" }",
+        "{ that = \"lag(billing)\", for = \"5s\" }",
+        "{ that = \"lag(billing).max\", below = 1, for = \"5s\" }",
+        "{ that = \"failed()\", below = 1, for = \"5s\" }",
+        "{ that = \"offline()\", below = 1, for = \"1h\" }",
         "{ that = \"lag billing\", below = 1 }",
         "{ that = \"lags(billing)\", below = 1 }",
         "{ that = \"latency(billing)\", below = 1 }",

@@ -6,6 +6,7 @@ use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand, PartitionLag};
 
 use super::progress::{Position, Progress, Reader, lag};
+use super::readers::Readers;
 use super::steps::Steps;
 use super::{Counts, PartitionName};
 use crate::history::{ProcessOutcome, SimTime};
@@ -170,24 +171,16 @@ impl Groups {
     pub fn finish(
         self,
         end: SimTime,
-        buckets: usize,
-        bucket_seconds: f64,
+        (buckets, bucket_seconds): (usize, f64),
+        readers: &mut Readers,
         committed: &SortedMap<TopicPartition, Progress>,
         name: impl Fn(TopicPartition) -> PartitionName,
         owner: impl Fn(NodeId) -> String,
     ) -> Vec<GroupSeries> {
         let series = |(id, mut group): (GroupId, Gathered)| {
-            let owning: Vec<(TopicPartition, NodeId)> = group.owning.keys().copied().collect();
-            for (partition, node) in owning {
-                group.release(end, partition, node);
-            }
-            // What is owned and never committed is behind as well.
-            for owned in &group.owned {
-                let begin = group.begins.get(&owned.partition).copied().unwrap_or(0);
-                group.committed.entry(owned.partition).or_insert_with(|| Position {
-                    begin,
-                    steps: Steps::default(),
-                });
+            group.close(end);
+            for (partition, position) in &group.committed {
+                readers.add(id.to_string(), committed.get(partition), position, group.reader());
             }
             group
                 .owned
@@ -196,10 +189,7 @@ impl Groups {
             let named: SortedMap<_, _> = named
                 .map(|(partition, position)| (name(*partition), (partition, position)))
                 .collect();
-            let reader = match group.reads_committed {
-                true => Reader::Group,
-                false => Reader::ReadUncommitted,
-            };
+            let reader = group.reader();
             let lags = named.into_iter().map(|(name, (partition, position))| PartitionLag {
                 partition: name.to_string(),
                 records: lag(committed.get(partition), position, buckets, reader),
@@ -228,6 +218,30 @@ impl Groups {
 }
 
 impl Gathered {
+    fn reader(&self) -> Reader {
+        if self.reads_committed {
+            Reader::Group
+        } else {
+            Reader::ReadUncommitted
+        }
+    }
+
+    /// The trial has ended.
+    fn close(&mut self, end: SimTime) {
+        let owning: Vec<(TopicPartition, NodeId)> = self.owning.keys().copied().collect();
+        for (partition, node) in owning {
+            self.release(end, partition, node);
+        }
+        // What is owned and never committed is behind as well.
+        for owned in &self.owned {
+            let begin = self.begins.get(&owned.partition).copied().unwrap_or(0);
+            self.committed.entry(owned.partition).or_insert_with(|| Position {
+                begin,
+                steps: Steps::default(),
+            });
+        }
+    }
+
     fn release(&mut self, time: SimTime, partition: TopicPartition, node: NodeId) {
         let Some(from) = self.owning.remove(&(partition, node)) else {
             return;

@@ -5,13 +5,15 @@ mod miss;
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
+use reports::figures::Recovery;
 use reports::numbers::{decimal, time};
-use reports::record::{GroupSeries, Measured};
+use reports::record::{GroupSeries, Indicator, Measured};
 
 use super::Series;
 use super::times::{Time, rank};
 use crate::history::SimTime;
 use crate::scenario::measures::{Aggregate, Measure, Quantity, Reading};
+use crate::units::show_duration;
 
 /// How long a trial was, and how long it should have been.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +33,20 @@ impl Series {
         let until = measure.end(length.duration);
         let end = Duration::from_nanos(length.end.0);
         let values = self.values(measure, until, end);
-        let figure = values.as_ref().and_then(|values| figure(measure, values));
+        let figure = values.as_ref().and_then(|values| match measure.sustained {
+            Some(period) => {
+                // A rate covers its bucket, but it takes two levels to span one.
+                let buckets = (period.as_secs_f64() / self.bucket_seconds) as usize;
+                let samples = buckets + usize::from(measure.quantity.reading() == Reading::Level);
+                let samples = if length.is_cut_off {
+                    samples
+                } else {
+                    samples.min(values.len())
+                };
+                sustained(measure, values, samples.max(1))
+            }
+            None => figure(measure, values),
+        });
         let is_in_bounds = |value: f64| {
             measure.below.is_none_or(|below| value < below) && measure.above.is_none_or(|above| value > above)
         };
@@ -45,8 +60,16 @@ impl Series {
             (Some(_), _) => false,
         };
         // Counted from the request, a time is only a lower bound: it can exceed a limit, but not prove that one was kept.
-        let is_lower_bound = self.times.is_from_request(measure.quantity, measure.of.as_deref());
+        let is_from_request = self.times.is_from_request(measure.quantity, measure.of.as_deref());
+        let is_unrecovered = measure.quantity == Quantity::Recovery
+            && self
+                .recoveries_in(measure, until)
+                .iter()
+                .flatten()
+                .any(|recovery| !recovery.is_recovered);
+        let is_lower_bound = is_from_request || is_unrecovered;
         let is_met = match figure {
+            _ if !measure.is_bounded() => Some(true),
             Some(figure) if is_lower_bound && measure.below.is_none_or(|below| figure.value < below) => None,
             Some(figure) if is_in_bounds(figure.value) => (!may_change).then_some(true),
             Some(_) => (!may_change || is_final).then_some(false),
@@ -54,11 +77,20 @@ impl Series {
         };
         let (bounds, window) = (measure.bounds(), measure.window());
         let space = if window.is_empty() { "" } else { " " };
+        let wanted = if measure.is_bounded() {
+            format!(", {bounds} wanted{space}{window}")
+        } else {
+            format!("{space}{window}")
+        };
         let what = measure.to_string();
         let evidence = match figure {
-            None => format!("{what} was never measured, {bounds} wanted{space}{window}"),
+            None => format!("{what} was never measured{wanted}"),
+            Some(Figure { value, .. }) if is_unrecovered => format!(
+                "{what} was at least {}{wanted}; the load ended first, so raise `duration` to see all of it",
+                time(value)
+            ),
             Some(Figure { value, .. }) if is_lower_bound => format!(
-                "{what} was at least {}, {bounds} wanted{space}{window}; that counts from the Produce request, \
+                "{what} was at least {}{wanted}; that counts from the Produce request, \
                  because the records' timestamps do not show when `send` was called",
                 time(value)
             ),
@@ -66,8 +98,8 @@ impl Series {
                 let shown = |value: f64| match measure.quantity.reading() {
                     Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
                     Reading::Rate => format!("{}/s", decimal(value)),
-                    Reading::Time => time(value),
-                    Reading::Level | Reading::Count => decimal(value),
+                    _ if measure.quantity.is_duration() => time(value),
+                    _ => decimal(value),
                 };
                 let worst = values.as_deref().and_then(greatest);
                 let worst = worst.filter(|_| at.is_none() && measure.quantity.reading() == Reading::Time);
@@ -76,7 +108,10 @@ impl Series {
                     format!(" (at most {}{at})", shown(worst.value))
                 });
                 let at = at.map_or_else(String::new, |at| format!(" at {} s", decimal(at)));
-                format!("{what} was {}{at}{worst}, {bounds} wanted{space}{window}", shown(value))
+                match measure.sustained.map(show_duration) {
+                    Some(period) => format!("{what} had been {} or worse for {period}{at}{wanted}", shown(value)),
+                    None => format!("{what} was {}{at}{worst}{wanted}", shown(value)),
+                }
             }
         };
         let figure = figure.filter(|_| !is_lower_bound || is_met.is_some());
@@ -99,14 +134,18 @@ impl Series {
         let mut groups = self.groups.iter().map(|series| &series.group);
         let is_hidden = matches!(measure.quantity, Quantity::Retried | Quantity::DeadLettered)
             && !measure.of.as_ref().map_or_else(|| groups.all(is_shown), is_shown);
-        if !is_hidden {
+        let evidence = if is_hidden {
+            format!("{measure} cannot be seen in a consumer group's requests; bound `acked(TOPIC)` instead")
+        } else if measure.quantity == Quantity::ProduceRetries {
+            format!("{measure} cannot be seen in a producer's requests; bound `produce_errors()` instead")
+        } else {
             return measured;
-        }
+        };
         Measured {
             value: None,
             at: None,
-            is_met: None,
-            evidence: format!("{measure} cannot be seen in a consumer group's requests; bound `acked(TOPIC)` instead"),
+            is_met: (!measure.is_bounded()).then_some(true),
+            evidence,
             ..measured
         }
     }
@@ -117,6 +156,13 @@ impl Series {
         let of = measure.of.as_deref();
         let times = match measure.quantity {
             Quantity::Unowned => self.unowned(of)?,
+            Quantity::Recovery => {
+                let figure = |recovery: &Recovery| Figure {
+                    value: recovery.seconds * 1e3,
+                    at: Some(rounded(recovery.at + recovery.seconds)),
+                };
+                return Some(self.recoveries_in(measure, until)?.iter().map(figure).collect());
+            }
             quantity if quantity.reading() == Reading::Time => self.times.of(quantity, of)?,
             quantity => {
                 let buckets = self.buckets(quantity, of)?;
@@ -130,6 +176,14 @@ impl Series {
             at: Some(rounded(time.at.seconds())),
         };
         Some(times.map(figure).collect())
+    }
+
+    /// The recoveries from the faults that began in a measure's period.
+    fn recoveries_in(&self, measure: &Measure, until: Duration) -> Option<Vec<Recovery>> {
+        let period = measure.from.as_secs_f64()..=until.as_secs_f64();
+        let mut recoveries = self.recoveries_of(measure.of.as_deref()?)?;
+        recoveries.retain(|recovery| period.contains(&recovery.at));
+        Some(recoveries)
     }
 
     /// A value for each bucket; none if whose it should be never appeared.
@@ -160,6 +214,10 @@ impl Series {
             let all: Vec<Vec<f64>> = named.map(|(_, values)| in_unit(values)).collect();
             (of.is_none() || !all.is_empty()).then(|| sum(&mut all.iter().map(Vec::as_slice)))
         };
+        let indicated = |indicator: Indicator| {
+            let series = self.operations.indicators.iter().filter(|it| it.indicator == indicator);
+            of_named(&mut series.map(|it| (&it.of, &it.values)), 1.0)
+        };
         let shares = self.operations.share_groups.iter();
         let network = self.operations.network.iter();
         match quantity {
@@ -172,7 +230,12 @@ impl Series {
                 let bytes = self.counts_of(quantity, of).into_iter();
                 Some(bytes.map(|bytes| bytes / 1e6 / self.bucket_seconds).collect())
             }
-            Quantity::Failed | Quantity::Unknown => Some(self.counts_of(quantity, of)),
+            Quantity::TimeLag => indicated(Indicator::TimeLag),
+            Quantity::UnderReplicated => indicated(Indicator::UnderReplicated),
+            Quantity::Offline => indicated(Indicator::Offline),
+            Quantity::Failed | Quantity::Unknown | Quantity::ProduceErrors | Quantity::ProduceRetries => {
+                Some(self.counts_of(quantity, of))
+            }
             Quantity::Processed => of_groups(&|group| group.processed.clone()),
             Quantity::Retried => of_groups(&|group| whole(&group.retried)),
             Quantity::DeadLettered => of_groups(&|group| whole(&group.dead_lettered)),
@@ -209,6 +272,7 @@ impl Series {
             | Quantity::ProcessedLatency
             | Quantity::Gap
             | Quantity::Pause
+            | Quantity::Recovery
             | Quantity::Unowned => None,
             Quantity::Rebalances => of_groups(&|group| {
                 let mut counts = vec![0.0; buckets];
@@ -224,7 +288,7 @@ impl Series {
     }
 
     /// That of a consumer group's committed positions; else of what consumers of this name have got.
-    fn lag_of(&self, name: &str) -> Option<Vec<f64>> {
+    pub(super) fn lag_of(&self, name: &str) -> Option<Vec<f64>> {
         let group = self.groups.iter().filter(|group| group.group == name);
         let committed: Vec<&[u64]> = group.flat_map(|group| &group.lag).map(|lag| &lag.records[..]).collect();
         let got = self.lag.iter().filter(|lag| lag.consumer == name);
@@ -235,7 +299,7 @@ impl Series {
         Some((0..first.len()).map(total).collect())
     }
 
-    fn counts_of(&self, quantity: Quantity, of: Option<&str>) -> Vec<f64> {
+    pub(super) fn counts_of(&self, quantity: Quantity, of: Option<&str>) -> Vec<f64> {
         let mut total = vec![0.0; self.throughput.produced.len()];
         for ((counted, name), counts) in &self.counts {
             if *counted == quantity && of.is_none_or(|of| of == name) {
@@ -323,7 +387,8 @@ fn figure(measure: &Measure, values: &[Figure]) -> Option<Figure> {
         (_, Some(Aggregate::P95)) => share(0.95),
         (_, Some(Aggregate::P99)) => share(0.99),
         (_, Some(Aggregate::P999)) => share(0.999),
-        (_, None) if measure.quantity.is_wait() => greatest(values),
+        (Reading::Rate, None) if !measure.is_bounded() => of_all(total() / values.len() as f64),
+        (_, None) if measure.quantity.is_wait() || !measure.is_bounded() => greatest(values),
         (_, None) => {
             let low = least().filter(|low| measure.above.is_some_and(|above| low.value <= above));
             low.or_else(|| match measure.below {
@@ -336,6 +401,21 @@ fn figure(measure: &Measure, values: &[Figure]) -> Option<Figure> {
         value: rounded(figure.value),
         ..figure
     })
+}
+
+/// The worst value that held for so many samples in a row, at the time of the last of them.
+fn sustained(measure: &Measure, values: &[Figure], samples: usize) -> Option<Figure> {
+    let held = |mildest: fn(f64, f64) -> f64| {
+        values.windows(samples).map(move |window| Figure {
+            value: rounded(window.iter().map(|figure| figure.value).fold(window[0].value, mildest)),
+            at: window[samples - 1].at,
+        })
+    };
+    let low = held(f64::max).min_by(|a, b| a.value.total_cmp(&b.value))?;
+    if measure.below.is_none() || measure.above.is_some_and(|above| low.value <= above) {
+        return Some(low);
+    }
+    held(f64::min).min_by(|a, b| b.value.total_cmp(&a.value))
 }
 
 /// Of equal ones the first.
@@ -354,7 +434,7 @@ struct Figure {
 }
 
 /// Rounded to thousandths, so that the number is the same when it is read back from JSON.
-fn rounded(value: f64) -> f64 {
+pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 

@@ -34,6 +34,19 @@ pub(super) struct Position {
     pub steps: Steps,
 }
 
+impl Position {
+    /// The median of its advances; 0 if there are too few to call any usual.
+    pub fn stride(&self) -> u64 {
+        let advances = self.steps.changes().windows(2).map(|pair| pair[1].1 - pair[0].1);
+        let mut advances: Vec<i64> = advances.filter(|advance| *advance > 0).collect();
+        if advances.len() < 2 {
+            return 0;
+        }
+        let middle = (advances.len() - 1) / 2;
+        *advances.select_nth_unstable(middle).1 as u64
+    }
+}
+
 impl Progress {
     /// A leader's high watermark reached `to`.
     pub fn reach(&mut self, bucket: usize, to: Offset) {
@@ -80,6 +93,30 @@ impl Progress {
             add(*bucket, self.records(from, *to, Reader::ReadUncommitted));
             from = *to;
         }
+    }
+
+    /// At the end of each bucket, how many buckets ago the first record from `position` on became committed. Within a
+    /// bucket, the high watermark is taken to advance evenly.
+    pub fn ages(&self, position: &Position, buckets: usize, reader: Reader) -> Vec<f64> {
+        let ends = self.end.changes();
+        let mut offsets = position.steps.levels(position.begin);
+        let age = |(bucket, records): (usize, u64)| {
+            if records == 0 {
+                return 0.0;
+            }
+            let offset = offsets.at(bucket);
+            let index = ends.partition_point(|(_, end)| self.records(offset, *end, reader) == 0);
+            let Some((arrival, end)) = ends.get(index) else {
+                return 0.0;
+            };
+            let start = index.checked_sub(1).map_or(0, |previous| ends[previous].1);
+            (bucket + 1).saturating_sub(*arrival) as f64 - (offset - start).max(0) as f64 / (end - start) as f64
+        };
+        lag(Some(self), position, buckets, reader)
+            .into_iter()
+            .enumerate()
+            .map(age)
+            .collect()
     }
 
     /// How many records that are for programs stand between two offsets.

@@ -9,6 +9,7 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, LagSeries, PartitionLag, ShareSeries};
 
 use super::progress::{Position, Reader, lag};
+use super::readers::Readers;
 use super::steps::Steps;
 use super::{Counts, Metrics};
 use crate::history::{Entry, ProcessOutcome, ShareEvent, ShareStep, SimTime};
@@ -106,6 +107,7 @@ impl Metrics {
         buckets: usize,
         lags: &mut Vec<LagSeries>,
         groups: &mut Vec<GroupSeries>,
+        readers: &mut Readers,
     ) -> Vec<ShareSeries> {
         let mut all = Vec::new();
         for (id, group) in core::mem::take(&mut self.share_groups) {
@@ -130,6 +132,7 @@ impl Metrics {
             let mut unfinished = Vec::new();
             for (name, (partition_id, partition)) in names {
                 let committed = self.committed.get(partition_id);
+                readers.add(id.to_string(), committed, &partition.start, reader);
                 let from_start = lag(committed, &partition.start, buckets, reader);
                 let undelivered = lag(committed, &partition.delivered, buckets, reader);
                 let acquired = partition.acquired_counts.in_buckets(buckets);

@@ -1,8 +1,10 @@
 //! What programs did, in numbers: sends, their answers, records that they got.
 
 use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
 
 use super::Counts;
+use super::steps::Steps;
 use crate::scenario::measures::Quantity;
 
 /// How many of what, per bucket, by the index of the programs' group; none is of those that are in no group.
@@ -38,5 +40,23 @@ impl Work {
             ((what, name), counts.0)
         });
         named.collect()
+    }
+}
+
+/// Sends that have no result yet.
+#[derive(Default)]
+pub(super) struct Pending {
+    by_process: SortedMap<NodeId, u64>,
+    pub total: Steps,
+}
+
+impl Pending {
+    /// Changes the count of one process.
+    pub fn update(&mut self, bucket: usize, process: NodeId, change: impl FnOnce(u64) -> u64) {
+        let count = self.by_process.entry(process).or_default();
+        let before = *count;
+        *count = change(before);
+        self.total
+            .set(bucket, self.total.last() + *count as i64 - before as i64);
     }
 }

@@ -16,7 +16,7 @@ impl Metrics {
     }
 
     /// A request or response counts when it is sent, for the group of the connection's client.
-    pub(crate) fn count_cross_zone(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+    pub(super) fn count_cross_zone(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let ends = self.zones.get(&link.client).zip(self.zones.get(&link.server));
         let bytes = match traffic {
             _ if ends.is_none_or(|(one, other)| one == other) => return,

@@ -82,6 +82,17 @@ impl Judge<'_> {
                 "measure earlier, or raise `duration`",
             );
         }
+        let period = measure.end(duration).saturating_sub(measure.from);
+        if measure.sustained.is_some_and(|sustained| sustained >= period) {
+            self.add(
+                &format!("{path}.for"),
+                format!(
+                    "this bound cannot be missed: the measured period is only {}",
+                    show_duration(period)
+                ),
+                "shorten `for`, or measure for longer",
+            );
+        }
         if let Some(until) = measure
             .until
             .filter(|until| measure.from <= duration && *until > duration + settle)

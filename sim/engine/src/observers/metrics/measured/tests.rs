@@ -71,11 +71,32 @@ fn series() -> Series {
         latencies: Vec::new(),
         times: times(),
         counts: SortedMap::from(counts),
+        pending: vec![0; BUCKETS],
+        strides: SortedMap::new(),
+        conditions: Default::default(),
     }
 }
 
 /// Of a trial of 4 s that ended at 4.8 s: the measure and what it says, with `yes`, `no`, or `?` for what cannot be decided.
 const MEASURED: &[(&str, &str)] = &[
+    ("that = 'lag(billing)'", "yes lag(billing) was 100 at 2 s"),
+    ("that = 'acked(checkout)'", "yes acked(checkout) was 10/s"),
+    (
+        "that = 'lag(billing)', below = 60, for = '1s'",
+        "no lag(billing) had been 60 or worse for 1s at 3 s, below 60 wanted except for less than 1s",
+    ),
+    (
+        "that = 'lag(billing)', below = 61, for = '1s'",
+        "yes lag(billing) had been 60 or worse for 1s at 3 s, below 61 wanted except for less than 1s",
+    ),
+    (
+        "that = 'acked(checkout)', above = 1, for = '500ms'",
+        "no acked(checkout) had been 0/s or worse for 500ms at 1.5 s, above 1 wanted except for less than 500ms",
+    ),
+    (
+        "that = 'acked(checkout)', above = 1, for = '1s'",
+        "yes acked(checkout) had been 10/s or worse for 1s at 1 s, above 1 wanted except for less than 1s",
+    ),
     (
         "that = 'lag(billing)', below = 101",
         "yes lag(billing) was 100 at 2 s, below 101 wanted",
