@@ -1,7 +1,5 @@
 //! Throughput and lag of many seeds over time, from which bands are drawn: the contents of `curves.json`.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use crate::record::RunRecord;
@@ -72,18 +70,8 @@ impl Curves {
     }
 }
 
-/// For each bucket, the highest total lag of any group, or of any plain consumers if there is no group.
+/// For each bucket, the highest total lag of any group, or of consumers without one.
 fn highest_lag(record: &RunRecord) -> Vec<u64> {
-    let groups = record.groups.iter();
-    let of_groups = groups.flat_map(|group| group.lag.iter().map(|lag| (&group.group, &lag.records)));
-    let consumers = record.lag.iter().filter(|_| record.groups.is_empty());
-    let mut totals: BTreeMap<&String, Vec<u64>> = BTreeMap::new();
-    for (name, records) in of_groups.chain(consumers.map(|lag| (&lag.consumer, &lag.records))) {
-        let sums = totals.entry(name).or_insert_with(|| vec![0; records.len()]);
-        for (sum, lag) in sums.iter_mut().zip(records) {
-            *sum = sum.saturating_add(*lag);
-        }
-    }
     let higher = |one: Vec<u64>, other: Vec<u64>| one.into_iter().zip(other).map(|(a, b)| a.max(b)).collect();
-    totals.into_values().reduce(higher).unwrap_or_default()
+    record.lag_totals().into_values().reduce(higher).unwrap_or_default()
 }

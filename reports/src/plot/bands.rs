@@ -39,9 +39,13 @@ pub fn scene(title: &str, sets: &[(&str, &[Curves])]) -> Scene {
     let worst = if sets.len() == 1 { " · red: the worst seed" } else { "" };
     let key = format!("line: median · band: lowest to highest seed{worst} · dashes: a fault begins in every seed");
     scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, key));
-    panel(&mut scene, sets, 114.0, "Throughput, records/s written", |trial| {
-        &trial.throughput
-    });
+    panel(
+        &mut scene,
+        sets,
+        114.0,
+        "Throughput, records/s that passed the high watermark",
+        |trial| &trial.throughput,
+    );
     panel(
         &mut scene,
         sets,
