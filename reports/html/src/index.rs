@@ -45,11 +45,13 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
         section("Failures", &failures(folder, scenarios)),
+        section("Against the baseline", &bands(folder, scenarios, "baseline.svg")?),
         section("Throughput and lag", &cards(folder, scenarios)),
         section("Scenarios", &verdicts(folder, scenarios)?),
+        section("Over seeds", &bands(folder, scenarios, "seeds.svg")?),
         section(
             "Derived faults",
             &scenarios.iter().filter_map(derived_faults).collect::<String>()
@@ -256,6 +258,26 @@ fn kept(folder: &Path, row: &SummaryRow) -> Result<String, Error> {
     let links = links.filter_map(|seed| link(folder, scenario, &seed.to_string(), &label(*seed)));
     let more = (seeds.len() > LINKS).then(|| format!("and {} more", thousands((seeds.len() - LINKS) as u64)));
     Ok(links.chain(more).collect::<Vec<_>>().join(", "))
+}
+
+/// The plot with this file name of each scenario that has one. Only the first few are embedded, to keep the page small.
+fn bands(folder: &Path, scenarios: &[ScenarioSummary], file: &str) -> Result<String, Error> {
+    const EMBEDDED: usize = 12;
+    let mut plots = Vec::new();
+    for ScenarioSummary { row, .. } in scenarios {
+        let path = relative_path(&row.scenario).join(file);
+        if !folder.join(&path).is_file() {
+            continue;
+        }
+        let name = xml(&row.scenario);
+        plots.push(if plots.len() < EMBEDDED {
+            let plot = href(&read(&folder.join(&path))?.unwrap_or_default());
+            format!("<img alt=\"Throughput and lag: {name}\" src=\"data:image/svg+xml,{plot}\">\n")
+        } else {
+            format!("<p><a href=\"{}\">{name}</a></p>\n", href(&path.to_string_lossy()))
+        });
+    }
+    Ok(plots.concat())
 }
 
 /// The plots of the scenarios that share a `compare` value.

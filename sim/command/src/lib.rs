@@ -7,6 +7,8 @@
 mod acls;
 mod args;
 mod backend;
+mod bands;
+mod baseline;
 mod capacity;
 mod catalogue;
 mod columns;

@@ -14,6 +14,7 @@ use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::keep::{KeepError, copy_trial};
 
 use super::args::{CommandLine, MergeArgs};
+use super::bands::{Bands, BandsError};
 use super::exit::Exit;
 use super::publish::Publish;
 use super::recording::RECORDING;
@@ -72,6 +73,12 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         voice.report(format!("error: failed to {error}"));
         exit = exit.or_worse(Exit::Internal);
     }
+    if let Some(out) = &args.out
+        && let Err(error) = merge_bands(&parts, out)
+    {
+        voice.report(format!("error: failed to {error}"));
+        exit = exit.or_worse(error.exit());
+    }
     for missing in whole.missing_shards_text() {
         voice.say(format!("\nincomplete: {missing}"));
     }
@@ -87,6 +94,12 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         exit = exit.or_worse(Exit::Internal);
     }
     voice.end(exit)
+}
+
+fn merge_bands(parts: &Parts, out: &Path) -> Result<(), BandsError> {
+    let bands = Bands::load(&parts.folders)?;
+    bands.save(&parts.whole, out)?;
+    bands.draw(&parts.whole, out)
 }
 
 /// The folder of the first trial of each failure, by scenario and seed: in its shard, or a copy of it in `out`.

@@ -11,13 +11,15 @@ use reports_html::index;
 
 use super::Host;
 use super::args::{Profile, PublishArgs};
+use super::baseline::Comparison;
 use super::voice::Voice;
 
 /// Where results go.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Publish {
     /// A folder gets `summary.json`, `summary.md` and `index.html`.
     pub folder: Option<PathBuf>,
+    /// The run against its baseline, for the Markdown page and the annotations.
+    pub comparison: Option<Comparison>,
     junit: Option<PathBuf>,
     /// A file is added to.
     markdown: Option<PathBuf>,
@@ -40,6 +42,7 @@ impl Publish {
         let in_folder = folder.filter(|_| is_ci).map(|folder| folder.join("junit.xml"));
         Publish {
             folder: folder.map(Path::to_owned),
+            comparison: None,
             junit: args.junit.clone().or(in_folder),
             markdown: args
                 .markdown
@@ -76,11 +79,15 @@ impl Publish {
             // The page of a job is one file for all of its steps.
             let append = |path: &Path| {
                 let mut page = OpenOptions::new().create(true).append(true).open(path)?;
+                if let Some(comparison) = &self.comparison {
+                    writeln!(page, "{}", comparison.markdown())?;
+                }
                 page.write_all(summary.markdown().as_bytes())
             };
             self.at(path, with_folder(path, append))?;
         }
-        let annotations = summary.annotations();
+        let mut annotations = summary.annotations();
+        annotations.extend(self.comparison.iter().flat_map(Comparison::annotations));
         if self.annotations && !annotations.is_empty() {
             voice.workflow_commands(&annotations);
         }

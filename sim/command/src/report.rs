@@ -12,6 +12,7 @@ use reports_html::{Error, index};
 use sim_engine::sweep::keep::{meaning, report_line};
 
 use super::args::ReportArgs;
+use super::bands::Bands;
 use super::exit::Exit;
 use super::voice::Voice;
 
@@ -92,6 +93,17 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             counted(without_events, "trial")
         ));
     }
+    match &summary {
+        Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),
+        None if args.baseline.is_given() => {
+            voice.report(format!(
+                "error: {} has no summary to compare with the baseline\n  hint: name the folder of a finished run",
+                terminal(&folder.to_string_lossy())
+            ));
+            exit = exit.or_worse(Exit::Usage);
+        }
+        None => {}
+    }
     let last = match summary.is_some() || !kept.scenarios.is_empty() {
         true => {
             let index = index::draw(folder, &summary.unwrap_or_else(|| kept.summary()))?;
@@ -114,6 +126,24 @@ fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
         trial.export_trace()?;
     }
     trial.draw(meaning).map(drop)
+}
+
+/// Draws the plots over seeds, and compares the run with its baseline.
+fn over_seeds(summary: &RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exit {
+    let mut exit = Exit::AsExpected;
+    if let Some(comparison) = args.baseline.compare(summary) {
+        voice.say(comparison.text());
+        exit = comparison.exit();
+    }
+    let drawn = Bands::load(&[&args.folder]).and_then(|bands| {
+        bands.draw(summary, &args.folder)?;
+        args.baseline.write(summary, &bands, &args.folder)
+    });
+    if let Err(error) = drawn {
+        voice.report(format!("error: failed to {error}"));
+        exit = exit.or_worse(error.exit());
+    }
+    exit
 }
 
 fn fail(error: &Error, voice: &mut Voice) -> Exit {

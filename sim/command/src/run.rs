@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Mutex;
 
+use reports::curves::Curves;
 use reports::escape::terminal;
 use reports::numbers::counted;
 use reports::record::RunRecord;
@@ -23,6 +24,7 @@ use sim_history::units::show_duration;
 
 use super::Host;
 use super::args::{RunArgs, SweepArgs};
+use super::baseline::BaselineArgs;
 use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
@@ -36,6 +38,7 @@ use super::voice::Voice;
 use super::wall;
 use super::watchdog::Watchdog;
 
+mod bands;
 mod report;
 mod shrink;
 
@@ -118,6 +121,8 @@ struct Collected {
     reach: Reach,
     /// The first trial of each scenario, by its `compare` value.
     compared: BTreeMap<String, Vec<RunRecord>>,
+    /// The curves for the plots over seeds, each with the index of its scenario.
+    curves: Vec<(usize, Curves)>,
     /// The trial of a run that [describes it](Run::describes_its_trial).
     single: Option<Outcome>,
 }
@@ -167,15 +172,15 @@ impl<'a> Run<'a> {
             sweep_file,
             ..Collected::default()
         };
-        let mut swept = self.sweep(&mut collected, voice);
-        // A grid has results to store even if no trial was kept.
-        if !plan.cells.is_empty()
+        let mut swept = self.sweep(&mut collected, &args.baseline, voice);
+        // Grids, curves and comparisons are stored even if no trial was kept.
+        if (!plan.cells.is_empty() || !collected.curves.is_empty() || args.baseline.is_given())
             && let Err(error) = self.store.folder()
         {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }
         let publish = Publish::new(&args.publish, self.store.used_folder().as_deref(), args.profile, host);
-        self.report(swept, &collected, &publish, voice)
+        self.report(swept, &collected, publish, &args.baseline, voice)
     }
 
     /// A single trial with real clients shares the terminal with them, and is described in full instead of in a table.
@@ -187,7 +192,7 @@ impl<'a> Run<'a> {
         self.interrupted.is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
-    fn sweep(&self, collected: &mut Collected, voice: &mut Voice) -> Swept {
+    fn sweep(&self, collected: &mut Collected, baseline: &BaselineArgs, voice: &mut Voice) -> Swept {
         let plan = &self.plan;
         let (tallies, todo) = self.resume(collected.sweep_file.as_ref(), voice);
         let total = match plan.mode {
@@ -229,6 +234,7 @@ impl<'a> Run<'a> {
                 seed,
                 keep: plan.keep || is_first,
                 returns_record: self.describes_its_trial()
+                    || self.keeps_curves(scenario, seed, baseline)
                     || plan.plots && is_first && loaded.scenario.compare.is_some(),
                 verify: plan.verifies(index),
                 is_rerun: false,
@@ -255,6 +261,11 @@ impl<'a> Run<'a> {
             collected.ended_early |= stops || finished.is_cut_off;
             collected.verified += u64::from(finished.is_verified);
             collected.reach.add(&outcome.reached);
+            if let Some(record) = &outcome.record
+                && self.keeps_curves(job.scenario, job.seed, baseline)
+            {
+                collected.curves.push((job.scenario, Curves::of(record)));
+            }
             if self.describes_its_trial() {
                 collected.single = Some(finished.outcome);
             } else if has_lines {
@@ -269,7 +280,10 @@ impl<'a> Run<'a> {
                     outcome.judgement.headline()
                 )));
                 voice.flush();
-            } else if let (Some(name), Some(record)) = (&scenario.compare, finished.outcome.record) {
+            } else if let (Some(name), Some(record)) = (&scenario.compare, finished.outcome.record)
+                && job.seed == plan.scenarios[job.scenario].1.start
+                && keeps_first
+            {
                 collected.compared.entry(name.clone()).or_default().push(record);
             }
         };

@@ -16,6 +16,7 @@ use clap::{Args, Parser, Subcommand};
 use sim_engine::follow::Moment;
 use sim_engine::load::shipped;
 
+use super::baseline::BaselineArgs;
 use super::filter::Filter;
 use super::grid::Axis;
 use super::shard::Shard;
@@ -193,7 +194,9 @@ pub struct ReportArgs {
     /// Also write each trial's events to `trace.json`, which Perfetto opens
     #[arg(long)]
     pub perfetto: bool,
-    /// Print only errors
+    #[command(flatten)]
+    pub baseline: BaselineArgs,
+    /// Print only errors, and the comparison with a baseline
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -298,6 +301,8 @@ pub struct SweepArgs {
     /// Keep going after failures [default]
     #[arg(long, overrides_with = "fail_fast")]
     pub no_fail_fast: bool,
+    #[command(flatten)]
+    pub baseline: BaselineArgs,
     #[command(flatten)]
     pub publish: PublishArgs,
     /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a

@@ -16,6 +16,7 @@ use sim_engine::sweep::summary::summarize;
 use sim_engine::sweep::tally::Group;
 
 use super::{Collected, Run};
+use crate::baseline::BaselineArgs;
 use crate::exit::Exit;
 use crate::identity;
 use crate::plan::Mode;
@@ -27,7 +28,14 @@ use crate::voice::Voice;
 
 impl Run<'_> {
     /// Prints and publishes the results.
-    pub(super) fn report(&self, mut swept: Swept, collected: &Collected, publish: &Publish, voice: &mut Voice) -> Exit {
+    pub(super) fn report(
+        &self,
+        mut swept: Swept,
+        collected: &Collected,
+        mut publish: Publish,
+        baseline: &BaselineArgs,
+        voice: &mut Voice,
+    ) -> Exit {
         self.draw_comparisons(collected, &mut swept.troubles);
         let summary = self.summary(&swept);
         if let Some(folder) = publish.folder.as_ref().filter(|_| self.plan.plots)
@@ -35,7 +43,16 @@ impl Run<'_> {
         {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }
+        if let Some(folder) = &publish.folder
+            && let Err(error) = self.write_bands(&summary, &swept, collected, baseline, folder)
+        {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
         let mut exit = exit(&summary);
+        publish.comparison = baseline.compare(&summary);
+        if let Some(comparison) = &publish.comparison {
+            exit = exit.or_worse(comparison.exit());
+        }
         for trouble in &swept.troubles {
             voice.report(format!("error: {trouble}"));
             if let Trouble::Internal(_) = trouble {
@@ -50,10 +67,10 @@ impl Run<'_> {
         }
         match &collected.single {
             Some(outcome) => {
-                self.print_trial(outcome, &summary.scenarios[0], &swept, publish, voice);
+                self.print_trial(outcome, &summary.scenarios[0], &swept, &publish, voice);
                 self.shrink(&Failures::of(&summary.scenarios), &swept, voice);
             }
-            None => self.print_table(&summary, &swept, collected, publish, voice),
+            None => self.print_table(&summary, &swept, collected, &publish, voice),
         }
         if let Err(error) = publish.write(&summary, voice) {
             voice.report(format!("error: {error}"));
@@ -71,6 +88,9 @@ impl Run<'_> {
         voice: &mut Voice,
     ) {
         voice.remark(story(outcome));
+        if let Some(comparison) = &publish.comparison {
+            voice.say(comparison.text());
+        }
         let mut lines = Vec::from_iter(publish.index_line());
         if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
             lines.push(terminal(&format!("files: {}", folder.display())));
@@ -118,6 +138,9 @@ impl Run<'_> {
         for grid in Grid::all(summary) {
             voice.say(format!("\n{}", grid.text()));
         }
+        if let Some(comparison) = &publish.comparison {
+            voice.say(format!("\n{}", comparison.text()));
+        }
         let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
         let only = match &summary.scenarios[..] {
             [ScenarioSummary { row, .. }] => {
@@ -146,7 +169,7 @@ impl Run<'_> {
     }
 
     /// The command that runs a trial again: from its seed, or else from its recording.
-    fn replay(&self, swept: &Swept, scenario: usize, seed: u64) -> String {
+    pub(super) fn replay(&self, swept: &Swept, scenario: usize, seed: u64) -> String {
         if self.executor.runs_programs() {
             // The kept scenario has the command, and says what the programs were.
             let is_repeatable = self.executor.is_deterministic() && !swept.unrepeatable.contains(&(scenario, seed));

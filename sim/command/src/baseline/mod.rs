@@ -1,0 +1,109 @@
+//! `--baseline`: compares the figures of a run with those of a stored one.
+
+mod comparison;
+mod difference;
+mod text;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
+use reports::escape::{relative_path, terminal};
+use reports::figures::Figure;
+use reports::run::{self, RunSummary, ScenarioSummary};
+use reports::{plot, whole};
+
+use crate::bands::{Bands, BandsError};
+pub use comparison::Comparison;
+
+/// The flags of a comparison. Parsing loads the baseline, so a damaged one is refused before anything runs.
+#[derive(Args, Debug, Default)]
+pub struct BaselineArgs {
+    /// Compare throughput, peak lag and recovery time with the run in this folder, and exit with 1 if one is worse
+    #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().try_map(Baseline::load))]
+    baseline: Option<Box<Baseline>>,
+    /// How much worse than the baseline a figure may be. A difference within the seeds' noise never fails
+    #[arg(long, value_name = "PERCENT", requires = "baseline", default_value = "10%", value_parser = percentage)]
+    tolerance: f64,
+}
+
+#[derive(Clone, Debug)]
+struct Baseline {
+    summary: RunSummary,
+    bands: Bands,
+}
+
+impl BaselineArgs {
+    pub fn is_given(&self) -> bool {
+        self.baseline.is_some()
+    }
+
+    /// Compares a run with the baseline, if there is one.
+    pub fn compare(&self, summary: &RunSummary) -> Option<Comparison> {
+        Some(Comparison::of(
+            &self.baseline.as_ref()?.summary,
+            summary,
+            self.tolerance,
+        ))
+    }
+
+    /// Writes `baseline.md` to the folder of a run, and draws the run's curves over those of the baseline.
+    pub fn write(&self, summary: &RunSummary, bands: &Bands, folder: &Path) -> Result<(), BandsError> {
+        let (Some(baseline), Some(comparison)) = (&self.baseline, self.compare(summary)) else {
+            return Ok(());
+        };
+        let path = folder.join("baseline.md");
+        whole::write(&path, comparison.markdown().as_bytes())
+            .map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
+        for scenario in &summary.scenarios {
+            let name = &scenario.row.scenario;
+            let Some(stored) = comparison::find(&baseline.summary, name) else {
+                continue;
+            };
+            let sets = [
+                ("this run", bands.of(scenario)),
+                ("baseline", baseline.bands.of(stored)),
+            ];
+            if sets.iter().all(|(_, trials)| !trials.is_empty()) {
+                let title = format!("{name} — against the baseline");
+                plot::bands("baseline", &title, &sets, &folder.join(relative_path(name)))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Baseline {
+    fn load(folder: PathBuf) -> Result<Box<Baseline>, String> {
+        let refusal = |why: String| {
+            let hint = "store a baseline with `trial run SCENARIOS --seeds 0..20 --out DIR`";
+            format!("{}\n  hint: {hint}", terminal(&why))
+        };
+        let summary = RunSummary::load(&folder).map_err(|error| refusal(error.to_string()))?;
+        let path = folder.join(run::FILE);
+        if summary.scenarios.is_empty() {
+            return Err(refusal(format!("{} has no scenarios", path.display())));
+        }
+        if let Some(damaged) = summary.scenarios.iter().find(|scenario| !has_valid_figures(scenario)) {
+            let name = &damaged.row.scenario;
+            return Err(refusal(format!("{} has damaged figures for {name}", path.display())));
+        }
+        let bands = Bands::load(&[folder]).map_err(|error| refusal(format!("failed to {error}")))?;
+        Ok(Box::new(Baseline { summary, bands }))
+    }
+}
+
+fn has_valid_figures(scenario: &ScenarioSummary) -> bool {
+    let figures = &scenario.row.details.figures;
+    let mut values = Figure::ALL.into_iter().flat_map(|figure| figures.values(figure));
+    figures.trials().is_sorted_by(|one, next| one.seed < next.seed)
+        && values.all(|(_, value)| (0.0..1e20).contains(&value))
+}
+
+/// `10%` as 0.1. The sign is required, because a bare `0.1` could mean either.
+fn percentage(text: &str) -> Result<f64, &'static str> {
+    match text.strip_suffix('%').map(|number| number.trim_end().parse::<f64>()) {
+        Some(Ok(percent)) if percent.is_finite() && percent >= 0.0 => Ok(percent / 100.0),
+        _ => Err("give a percentage of zero or more, such as `10%`"),
+    }
+}
