@@ -1,11 +1,11 @@
 //! The index of a run: its failures by signature, its comparisons, and each scenario's verdict, with links to reports.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use reports::diagnosis::SHRUNK_FOLDER;
-use reports::escape::{relative_path, xml};
+use reports::escape::{file_name, relative_path, xml};
 use reports::numbers::{self, counted, thousands};
 use reports::run::{FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
@@ -45,8 +45,9 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}{}{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
+        section("Over settings", &grids(folder, scenarios)?),
         section("Failures", &failures(folder, scenarios)),
         section("Against the baseline", &bands(folder, scenarios, "baseline.svg")?),
         section("Throughput and lag", &cards(folder, scenarios)),
@@ -278,6 +279,20 @@ fn bands(folder: &Path, scenarios: &[ScenarioSummary], file: &str) -> Result<Str
         });
     }
     Ok(plots.concat())
+}
+
+/// The plot of each scenario that `--vary` ran.
+fn grids(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Error> {
+    let cells = scenarios.iter().filter_map(|one| one.row.cell.as_ref());
+    let mut images = String::new();
+    for name in BTreeSet::from_iter(cells.map(|cell| &cell.scenario)) {
+        let file = file_name(&format!("grid-{name}")) + ".svg";
+        if let Some(plot) = read(&folder.join(file))? {
+            let plot = href(&plot);
+            images += &format!("<img alt=\"Grid: {}\" src=\"data:image/svg+xml,{plot}\">\n", xml(name));
+        }
+    }
+    Ok(images)
 }
 
 /// The plots of the scenarios that share a `compare` value.

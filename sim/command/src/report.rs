@@ -128,7 +128,7 @@ fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
     trial.draw(meaning).map(drop)
 }
 
-/// Draws the plots over seeds, and compares the run with its baseline.
+/// Draws the plots over seeds and settings, and compares the run with its baseline.
 fn over_seeds(summary: &RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exit {
     let mut exit = Exit::AsExpected;
     if let Some(comparison) = args.baseline.compare(summary) {
@@ -137,6 +137,7 @@ fn over_seeds(summary: &RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exi
     }
     let drawn = Bands::load(&[&args.folder]).and_then(|bands| {
         bands.draw(summary, &args.folder)?;
+        reports::plot::grids(summary, &args.folder)?;
         args.baseline.write(summary, &bands, &args.folder)
     });
     if let Err(error) = drawn {
