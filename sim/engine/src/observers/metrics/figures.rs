@@ -14,6 +14,8 @@ use crate::scenario::measures::Quantity;
 
 /// Members that get partitions within this many seconds of the first belong to a group's start-up.
 const JOINING: f64 = 15.0;
+/// So many seconds show a group's normal lag: two intervals of automatic commits.
+const CALM: f64 = 10.0;
 /// Faults that begin within this many seconds share their effects, which take a while to show.
 const TOGETHER: f64 = 5.0;
 /// A rise that begins more than this many seconds after a fault has ended has another cause.
@@ -111,7 +113,9 @@ impl Series {
         let lowest = draining
             .min_by_key(|(_, lag)| stride.max(**lag))
             .map_or(0, |(index, _)| index);
-        let started = (joined + lowest).max(self.bucket_of(self.conditions.warm_up));
+        let remainder = records.windows(2).take(first_fault).skip(joined + lowest);
+        let falling = remainder.take_while(|pair| pair[1] < pair[0]).count();
+        let started = (joined + lowest + falling).max(self.bucket_of(self.conditions.warm_up));
         Some(Lag {
             name,
             records,
@@ -141,9 +145,7 @@ impl Series {
         if faults.is_empty() || first_active(&self.throughput.produced).is_none() {
             return Vec::new();
         }
-        let backlogs = lags
-            .into_iter()
-            .map(|lag| Backlog::new(lag.records, lag.started..self.first_fault(), lag.stride));
+        let backlogs = lags.into_iter().map(|lag| self.consumer_backlog(lag));
         let backlogs: Vec<Backlog> = backlogs.chain(self.producer_backlogs()).collect();
         let end = self.loaded().end;
         let recovery = |fault: &FaultBand| {
@@ -164,6 +166,17 @@ impl Series {
             Recovery::new(&fault.name, rounded(fault.from), rounded(seconds), is_recovered)
         };
         faults.iter().map(recovery).collect()
+    }
+
+    fn consumer_backlog(&self, lag: Lag<'_>) -> Backlog {
+        let before = lag.started..self.first_fault();
+        let enough = self.bucket_of(CALM);
+        let end = self.loaded().end;
+        let after = end.saturating_sub(enough)..end;
+        let highest = |period: &Range<usize>| lag.records.get(period.clone()).and_then(|levels| levels.iter().max());
+        // Just after start-up, lag may still be high enough to hide an outage.
+        let is_inflated = before.len() < enough && highest(&after) < highest(&before);
+        Backlog::new(lag.records, if is_inflated { after } else { before }, lag.stride)
     }
 
     /// Lag stays low while nothing can be written. These show such an outage: sends that wait, sends that fail, and
