@@ -230,6 +230,9 @@ fn details(row: &SummaryRow) -> Vec<String> {
             Some((low, high)) => format!("{low} to {high}"),
             None => "not measured".to_owned(),
         };
+        if measured.is_unbounded {
+            return format!("{what}: {figures}");
+        }
         format!("{what}: {figures}, met in {} of {}", measured.met, measured.trials)
     });
     let detail = (!row.detail.is_empty()).then(|| row.detail.clone());
@@ -237,6 +240,8 @@ fn details(row: &SummaryRow) -> Vec<String> {
     detail
         .into_iter()
         .chain(row.details.checked_line())
+        .chain(row.details.figures.headline())
+        .chain(row.details.figures.recovery_lines())
         .chain(row.details.weakness_lines())
         .chain(allowed)
         .chain(measures)

@@ -1,12 +1,16 @@
 //! `trial report`: draws the reports of a stored run or trial again, and exports them.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
+use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{relative_path, terminal};
 use reports::numbers::counted;
+use reports::openmetrics::Exposition;
 use reports::record::RunRecord;
 use reports::run::{self, FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
+use reports::{plot, whole};
 use reports_html::trial::{self, SERIES, TRACE, Trial};
 use reports_html::{Error, index};
 use sim_engine::sweep::keep::{meaning, report_line};
@@ -53,6 +57,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     });
 
     let (mut kept, mut drawn, mut without_events) = (Kept::default(), 0, 0);
+    let mut metrics = Exposition::default();
     for path in &trials {
         let result = Trial::load(path).and_then(|trial| {
             let record = trial.record();
@@ -64,6 +69,13 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             {
                 index::begin(folder)?;
                 kept.add(record);
+            }
+            // A shrunk trial has the name of its original, but another scenario.
+            if args.openmetrics.is_some() && (path == folder || !path.ends_with(SHRUNK_FOLDER)) {
+                metrics.add(record);
+            }
+            if !args.no_plots {
+                exit = exit.or_worse(draw_skipped_plots(record, path, voice));
             }
             draw(&trial, args).map(|()| trial.has_timeline())
         });
@@ -87,6 +99,9 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         counted(drawn, "report"),
         beside.unwrap_or_default()
     ));
+    if let Some(file) = &args.openmetrics {
+        exit = exit.or_worse(export_metrics(&metrics, file, voice));
+    }
     if without_events > 0 {
         voice.remark(format!(
             "note: {} stored without events; `trial replay --out` records them",
@@ -145,6 +160,38 @@ fn over_seeds(summary: &RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exi
         exit = exit.or_worse(error.exit());
     }
     exit
+}
+
+fn draw_skipped_plots(record: &RunRecord, folder: &Path, voice: &mut Voice) -> Exit {
+    // Every trial with plots has this one.
+    if !folder.join("throughput.svg").is_file()
+        && let Err(error) = plot::write_plots(record, folder)
+    {
+        voice.report(format!("error: failed to {error}"));
+        return Exit::Internal;
+    }
+    Exit::AsExpected
+}
+
+fn export_metrics(metrics: &Exposition, file: &Path, voice: &mut Voice) -> Exit {
+    let name = terminal(&file.to_string_lossy());
+    if metrics.trials() == 0 {
+        voice.report(format!(
+            "error: no kept trial has metrics for {name}\n  hint: run the trials again with --keep"
+        ));
+        return Exit::NothingSelected;
+    }
+    if let Err(error) = whole::write(file, metrics.to_string().as_bytes()) {
+        voice.report(format!(
+            "error: failed to write {name}: {error}\n  hint: name a file in a folder that exists"
+        ));
+        return Exit::Internal;
+    }
+    voice.remark(format!(
+        "wrote the metrics of {} to {name}",
+        counted(metrics.trials() as u64, "trial")
+    ));
+    Exit::AsExpected
 }
 
 fn fail(error: &Error, voice: &mut Voice) -> Exit {

@@ -21,6 +21,7 @@ mod confirm;
 mod diagnosis;
 mod earlier;
 mod endings;
+mod figures;
 mod grids;
 mod hunts;
 mod judging;
@@ -64,6 +65,7 @@ fn main() -> ExitCode {
         replays::TESTS,
         diagnosis::TESTS,
         report::TESTS,
+        figures::TESTS,
         traces::TESTS,
         endings::TESTS,
         catalogue::TESTS,

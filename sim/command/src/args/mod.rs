@@ -194,6 +194,12 @@ pub struct ReportArgs {
     /// Also write each trial's events to `trace.json`, which Perfetto opens
     #[arg(long)]
     pub perfetto: bool,
+    /// Also write the metrics of all kept trials to this file, for Prometheus
+    #[arg(long, value_name = "FILE")]
+    pub openmetrics: Option<PathBuf>,
+    /// Do not draw the SVG and PNG plots of trials that have none
+    #[arg(long)]
+    pub no_plots: bool,
     #[command(flatten)]
     pub baseline: BaselineArgs,
     /// Print only errors, and the comparison with a baseline

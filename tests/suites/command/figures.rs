@@ -1,0 +1,157 @@
+//! Throughput, peak lag and recovery of every run, the operator's measures, and their export.
+
+use std::collections::BTreeSet;
+
+use reports::figures::Figures;
+use serde_json::Value;
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    figures_are_in_every_output_and_the_same_for_kept_trials,
+    figures_leave_out_start_up_but_not_overload,
+    figures_of_recovery_follow_each_outage,
+    figures_of_an_unfinished_recovery_meet_no_bound,
+    figures_of_partitions_and_producers_show_a_crash,
+    figures_are_exported_and_skipped_plots_drawn,
+];
+
+const SHOP: &str = r#"
+duration = "40s"
+topics = [{ name = "orders", partitions = 3 }]
+producers = [{ name = "shop", topic = "orders", rate = 20 }]
+workers = [{ name = "billing", topics = ["orders"], processing = "5ms" }]
+"#;
+
+const PAUSE: &str = r#"faults = [{ at = "15s", for = "6s", pause = "client billing/1" }]"#;
+
+/// The JSON line of one trial.
+fn run(place: &Place, scenario: &str, exit: i32) -> Value {
+    place.write("shop.toml", scenario);
+    place
+        .real("run shop.toml --seed 0 --json --no-keep")
+        .ended(exit)
+        .json()
+        .remove(0)
+}
+
+fn figures(line: &Value) -> Figures {
+    serde_json::from_value(line["figures"][0].clone()).expect("figures")
+}
+
+fn measure(line: &Value, index: usize) -> f64 {
+    line["measures"][index]["value"].as_f64().expect("a value")
+}
+
+fn figures_are_in_every_output_and_the_same_for_kept_trials(place: &Place) {
+    let line = run(place, &format!("{SHOP}{PAUSE}"), 0);
+    let said = place.real("run shop.toml --seed 0 --keep --out out").ended(0);
+    let record = reports::record::load(&place.0.join("out/shop/0/record.json")).expect("a record");
+    assert_eq!(record.details.figures.trials(), [figures(&line)]);
+    let peak = figures(&line).peak_lag.expect("a lag");
+    assert!((90..160).contains(&peak), "{line}");
+    assert!(
+        (17.0..23.0).contains(&figures(&line).throughput.expect("a rate")),
+        "{line}"
+    );
+    let headline = format!("/s · peak lag {peak} · recovery ");
+    said.prints(&headline);
+    assert!(place.text("out/index.html").contains(&headline));
+    assert!(place.text("out/summary.md").contains(&format!("/s | {peak} | ")));
+}
+
+fn figures_leave_out_start_up_but_not_overload(place: &Place) {
+    let scenario = format!("{SHOP}measures = [{{ that = 'lag(billing)' }}]");
+    let calm = run(place, &scenario, 0);
+    assert!(measure(&calm, 0) > 40.0, "{calm}");
+    assert!(figures(&calm).peak_lag.expect("a lag") < 15, "{calm}");
+    assert_eq!(figures(&calm).recoveries, []);
+    let overloaded = run(place, &scenario.replace("5ms", "65ms"), 0);
+    assert!(figures(&overloaded).peak_lag.expect("a lag") as f64 >= measure(&overloaded, 0));
+}
+
+fn figures_of_recovery_follow_each_outage(place: &Place) {
+    let more = r#"
+        measures = [{ that = "time_lag(billing)" }, { that = "recovery(billing)", below = "6s", from = "20s" }]
+        faults = [
+          { at = "12s", for = "8s", pause = "client billing/1" },
+          { at = "25s", for = "3s", pause = "client billing/1" },
+          { at = "35s", for = "10ms", pause = "client billing/1" },
+        ]"#;
+    let line = run(place, &format!("{SHOP}{more}"), 0);
+    let recoveries = figures(&line).recoveries;
+    assert_eq!(recoveries.len(), 3);
+    for (recovery, expected) in recoveries.iter().zip([8.0..=10.0, 3.0..=5.0, 0.0..=0.0]) {
+        assert!(
+            recovery.is_recovered && expected.contains(&recovery.seconds),
+            "{recovery:?}"
+        );
+    }
+    assert!((7_500.0..10_000.0).contains(&measure(&line, 0)), "{line}");
+    assert!((3_000.0..=5_000.0).contains(&measure(&line, 1)), "{line}");
+}
+
+fn figures_of_an_unfinished_recovery_meet_no_bound(place: &Place) {
+    let faults = "faults = [{ at = '30s', pause = 'client billing/1' }]";
+    for (bound, exit) in [("5s", 1), ("1m", 2)] {
+        let measures = format!("measures = [{{ that = 'recovery(billing)', below = '{bound}' }}]");
+        let line = run(place, &format!("{SHOP}{faults}\n{measures}"), exit);
+        assert!(!figures(&line).is_recovered());
+    }
+}
+
+fn figures_of_partitions_and_producers_show_a_crash(place: &Place) {
+    let scenario = r#"
+        duration = "45s"
+        cluster = { dedicated_controllers = 1 }
+        topics = [
+          { name = "orders", partitions = 3, config = { "min.insync.replicas" = 3 } },
+          { name = "single", partitions = 3, replication_factor = 1 },
+        ]
+        producers = [{ name = "shop", topic = "orders", rate = 20 }]
+        faults = [{ at = "10s", for = "20s", kill = "broker 2" }]
+        measures = [
+          { that = "under_replicated(orders)", above = 2, below = 4, at = "25s" },
+          { that = "under_replicated()", below = 1, from = "42s" },
+          { that = "offline(single)", above = 0, below = 2, at = "25s" },
+          { that = "offline(orders)", below = 1 },
+          { that = "offline(single)", below = 1, for = "25s" },
+          { that = "produce_errors(shop)", above = 0, from = "10s" },
+          { that = "produce_retries(shop)", above = 0, from = "10s" },
+          { that = "produce_errors(shop)", below = 1, from = "42s" },
+          { that = "produce_retries(shop)", below = 1, from = "42s" },
+        ]"#;
+    let line = run(place, scenario, 0);
+    // Nobody consumes, so only the waiting sends show the outage.
+    assert!((20.0..30.0).contains(&figures(&line).recoveries[0].seconds), "{line}");
+    let alerted = run(place, &scenario.replace(r#"for = "25s""#, r#"for = "5s""#), 1);
+    assert_eq!(alerted["measures"][4]["met"], false);
+}
+
+fn figures_are_exported_and_skipped_plots_drawn(place: &Place) {
+    let scenario = SHOP.replace("40s", "10s");
+    place.write("a\"b.toml", &scenario);
+    place.real("run a\"b.toml --seed 0 --no-keep --out none").ended(0);
+    place.real("report none --openmetrics metrics.txt").ended(4);
+    place.real("run a\"b.toml --seed 0 --keep --out out").ended(0);
+    place.real("report out --openmetrics metrics.txt").ended(0);
+    let text = place.text("metrics.txt");
+    assert!(text.ends_with("\n# EOF\n"));
+    assert!(
+        text.contains(r#"trial_offline_partitions{scenario="a\"b",seed="0",topic="orders"} 0 10"#),
+        "{text}"
+    );
+    let mut samples = BTreeSet::new();
+    for line in text.lines().filter(|line| !line.starts_with('#')) {
+        let fields: Vec<&str> = line.rsplitn(3, ' ').collect();
+        let time: u64 = fields[0].parse().expect("whole seconds");
+        assert!(samples.insert((fields[2], time)), "{line} is repeated");
+    }
+
+    let has_plots = || place.files().iter().any(|file| file.ends_with("0/throughput.png"));
+    assert!(!has_plots());
+    place.draw_plots();
+    place.real("report out").ended(0);
+    assert!(has_plots());
+}
