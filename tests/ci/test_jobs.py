@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "sim/packages/ci"
 ACTION = yaml.safe_load((PACKAGE / "action.yml").read_text())
 JOB = yaml.safe_load((PACKAGE / "gitlab.yml").read_text())[".trial-hunt"]
-WORKFLOW, PIPELINE = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/ci.md").read_text(), re.DOTALL)
+WORKFLOW, PIPELINE, BASELINE = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/ci.md").read_text(), re.DOTALL)
 SCENARIO = """
 duration = "3s"
 cluster.brokers = 1
@@ -119,6 +119,7 @@ def test_bad_input_is_refused(variables: dict[str, str], tmp_path: Path) -> None
 def test_the_definitions_and_the_documented_examples_are_valid(tmp_path: Path) -> None:
     Checkout(tmp_path, "github", CORRECT)
     (tmp_path / ".github/workflows/example.yml").write_text(WORKFLOW)
+    (tmp_path / ".github/workflows/baseline.yml").write_text(BASELINE)
     # actionlint checks steps only in workflows.
     steps = {
         "on": {"workflow_call": {"inputs": {name: {"type": "string"} for name in ACTION["inputs"]}}},
