@@ -14,6 +14,7 @@ macro_rules! tests {
 }
 
 mod acls;
+mod baselines;
 mod capacity;
 mod catalogue;
 mod ci;
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         catalogue::TESTS,
         usage::TESTS,
         acls::TESTS,
+        baselines::TESTS,
         capacity::TESTS,
         grids::TESTS,
         selection::TESTS,

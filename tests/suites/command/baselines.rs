@@ -1,0 +1,150 @@
+//! `--baseline`, and the plots over seeds.
+
+use serde_json::{Value, json};
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_longer_session_timeout_is_worse_than_the_baseline,
+    what_a_baseline_cannot_judge_is_stated,
+    a_damaged_baseline_is_refused_before_any_trial,
+    bands_of_merged_shards_equal_those_of_one_run,
+];
+
+/// A worker dies, and its partitions wait until its session has timed out.
+fn dead_worker(place: &Place, name: &str, session_timeout_ms: u32) {
+    let text = format!(
+        r#"duration = "40s"
+compare = "timeouts"
+allow = ["reprocessed"]
+cluster = {{ brokers = 1, config = {{ "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 }} }}
+topics = [{{ name = "orders", partitions = 2 }}]
+producers = [{{ name = "shop", topic = "orders", rate = 10, keys = {{ distribution = "uniform", count = 100 }} }}]
+faults = [{{ at = "14s", kill = "client billing/2" }}]
+[[workers]]
+name = "billing"
+count = 2
+topics = ["orders"]
+consumer = {{ "session.timeout.ms" = {session_timeout_ms}, "heartbeat.interval.ms" = 1000 }}
+"#
+    );
+    place.write(&format!("scenarios/{name}.toml"), &text);
+}
+
+fn edit_summary(place: &Place, folder: &str, edit: impl FnOnce(&mut Value)) {
+    let path = format!("{folder}/summary.json");
+    let mut summary = serde_json::from_str(&place.text(&path)).unwrap();
+    edit(&mut summary);
+    place.write(&path, &summary.to_string());
+}
+
+/// The figures of each seed of the first scenario.
+fn figures(summary: &mut Value) -> &mut Vec<Value> {
+    summary["scenarios"][0]["row"]["figures"].as_array_mut().unwrap()
+}
+
+fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
+    place.draw_plots();
+    dead_worker(place, "a", 6_000);
+    place.real("run scenarios --seeds 0..6 --out main").ended(0);
+    let unchanged = place.real("run scenarios --seeds 6..12 --baseline main --out same --no-plots");
+    unchanged.ended(0).prints("0 of 3 figures worse");
+
+    dead_worker(place, "a", 12_000);
+    let worse = place.real("run scenarios --seeds 6..12 --baseline main --out new --markdown page.md --annotations");
+    worse.ended(1).prints("::error title=a::recovery is");
+    let markdown = place.text("new/baseline.md");
+    assert!(markdown.contains("| **a** | **recovery** |"), "{markdown}");
+    assert!(markdown.contains("| a | throughput |"), "{markdown}");
+    assert!(place.text("page.md").starts_with(&markdown));
+    assert!(place.text("new/a/baseline.svg").contains("baseline: 6 seeds"));
+    assert!(place.text("new/index.html").contains("Against the baseline"));
+
+    place.real("report new --baseline main").ended(1);
+    place
+        .real("report new --baseline main --tolerance 300%")
+        .ended(0)
+        .prints("within tolerance");
+    place.real("report same --baseline new").ended(0).prints("better");
+
+    // The same recovery times, but as lower bounds.
+    edit_summary(place, "same", |summary| {
+        for trial in figures(summary) {
+            trial["recoveries"][0]["recovered"] = json!(false);
+        }
+    });
+    place
+        .real("report same --baseline main")
+        .ended(1)
+        .prints("not recovered 0 % 100 %");
+}
+
+fn what_a_baseline_cannot_judge_is_stated(place: &Place) {
+    for name in ["both", "gone", "fresh"] {
+        dead_worker(place, name, 6_000);
+    }
+    place.real("run scenarios -E !fresh --seeds 0..2 --out main").ended(0);
+    edit_summary(place, "main", |summary| summary["build"] = json!("0.1.0"));
+    dead_worker(place, "both", 12_000);
+    let said = place
+        .real("run scenarios -E !gone --seeds 0..2 --baseline main --out new")
+        .ended(0);
+    for note in [
+        "no figure could be judged",
+        "both: too few seeds",
+        "fresh: added",
+        "gone: removed",
+        "another version",
+    ] {
+        said.prints(note);
+        assert!(place.text("new/baseline.md").contains(note), "{note}");
+    }
+    edit_summary(place, "main", |summary| figures(summary).clear());
+    place
+        .real("report new --baseline main")
+        .ended(0)
+        .prints("the baseline has no figures");
+}
+
+fn a_damaged_baseline_is_refused_before_any_trial(place: &Place) {
+    let refused = |flags: &str, why: &str| {
+        let said = place.real(&format!("run scenarios --out new {flags}")).ended(64);
+        said.prints(why);
+        assert!(said.out.is_empty() && !place.0.join("new").exists());
+    };
+    dead_worker(place, "a", 6_000);
+    refused("--baseline main", "summary.json cannot be read");
+    place.real("run scenarios --seeds 0..1 --out main").ended(0);
+    refused("--baseline main --tolerance 0.1", "such as `10%`");
+    refused("--tolerance 5%", "--baseline");
+    place.write("main/curves.json", "{");
+    refused("--baseline main", "curves.json");
+    edit_summary(place, "main", |summary| figures(summary)[0]["throughput"] = json!(-1));
+    refused("--baseline main", "damaged figures for a");
+    place.write("main/summary.json", &place.text("main/summary.json")[..40]);
+    refused("--baseline main", "is no summary of a run");
+}
+
+fn bands_of_merged_shards_equal_those_of_one_run(place: &Place) {
+    place.draw_plots();
+    dead_worker(place, "a", 6_000);
+    dead_worker(place, "b", 12_000);
+    let trials = place
+        .real("run scenarios --seeds 0..4 --out whole --json")
+        .ended(0)
+        .json();
+    place.real("run scenarios --seeds 0..4 --shard 1/2 --out one").ended(0);
+    place.real("run scenarios --seeds 0..4 --shard 2/2 --out two").ended(0);
+    place.real("merge two one --out merged").ended(0);
+    let peak_lag = |trial: &&Value| trial["figures"][0]["peak_lag"].as_u64().unwrap();
+    let worst = trials[..4].iter().rev().max_by_key(peak_lag).unwrap();
+    let replay = format!("trial replay scenarios/a.toml --seed {}", worst["seed"]);
+    for file in ["a/seeds.svg", "compare-timeouts-seeds.svg"] {
+        let plot = place.text(&format!("merged/{file}"));
+        assert!(plot.contains(&replay), "{file} lacks `{replay}`");
+        assert!(plot == place.text(&format!("whole/{file}")), "{file} differs");
+    }
+    place.real("run scenarios --seeds 4..5 --out whole --no-plots").ended(0);
+    assert!(!place.0.join("whole/a/seeds.svg").exists() && !place.0.join("whole/curves.json").exists());
+}
