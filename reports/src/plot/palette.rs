@@ -7,12 +7,18 @@ use std::cmp::Reverse;
 
 type Rgb = [u8; 3];
 
+/// So many of the most frequent colours count as flat.
+const FLAT: usize = 16;
+/// How far a blend may move. Each attempt compares all colours, so there are few.
+const TOLERANCES: [u8; 9] = [0, 3, 6, 10, 14, 20, 32, 64, u8::MAX];
+const BUCKETS: usize = 4096;
+
 /// An image as runs of one colour, row after row.
 pub struct Runs {
     /// Each colour, with its number of pixels.
     colours: Vec<(Rgb, usize)>,
-    /// Indices into `colours`, by their green and blue channels. Few colours share both.
-    by_channels: Vec<Vec<usize>>,
+    /// Indices into `colours`, by a hash of the colour.
+    buckets: Vec<Vec<usize>>,
     /// An index into `colours`, and a length.
     runs: Vec<(usize, usize)>,
 }
@@ -22,7 +28,7 @@ impl Runs {
     pub fn new() -> Runs {
         Runs {
             colours: Vec::new(),
-            by_channels: vec![Vec::new(); 1 << 16],
+            buckets: vec![Vec::new(); BUCKETS],
             runs: Vec::new(),
         }
     }
@@ -40,7 +46,8 @@ impl Runs {
     }
 
     fn index_of(&mut self, colour: Rgb) -> usize {
-        let candidates = &mut self.by_channels[usize::from(u16::from_be_bytes([colour[1], colour[2]]))];
+        let hash = (usize::from(colour[0]) * 61 + usize::from(colour[1])) * 61 + usize::from(colour[2]);
+        let candidates = &mut self.buckets[hash % BUCKETS];
         if let Some(index) = candidates.iter().find(|index| self.colours[**index].0 == colour) {
             return *index;
         }
@@ -57,7 +64,7 @@ impl Runs {
         let mut ranked = self.colours.clone();
         ranked.sort_unstable_by_key(|(colour, count)| (Reverse(*count), *colour));
         let ranked: Vec<Rgb> = ranked.into_iter().map(|(colour, _)| colour).collect();
-        let palette = (0..=u8::MAX).find_map(|tolerance| palette(&ranked, tolerance));
+        let palette = TOLERANCES.into_iter().find_map(|tolerance| palette(&ranked, tolerance));
         let palette = palette.expect("with the largest tolerance one colour covers all");
         let entries: Vec<u8> = self
             .colours
@@ -88,11 +95,11 @@ fn nearest(palette: &[Rgb], colour: Rgb) -> u8 {
     nearest as u8
 }
 
-/// Takes each colour that is further than `tolerance` from those before it; `None` if there are more than 256 such.
+/// Takes the flat colours, and each that is further than `tolerance` from those before it; `None` if they exceed 256.
 fn palette(colours: &[Rgb], tolerance: u8) -> Option<Vec<Rgb>> {
     let mut palette: Vec<Rgb> = Vec::new();
     for &colour in colours {
-        if palette.iter().all(|&entry| distance(entry, colour) > tolerance) {
+        if palette.len() < FLAT || palette.iter().all(|&entry| distance(entry, colour) > tolerance) {
             if palette.len() == 256 {
                 return None;
             }
@@ -114,6 +121,18 @@ fn distance(one: Rgb, other: Rgb) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_faint_shade_is_not_taken_for_a_blend() {
+        let mut runs = Runs::new();
+        runs.push([253, 251, 252], 100);
+        runs.push([255; 3], 200);
+        for level in 0..=u8::MAX {
+            runs.push([level, 0, 0], 1);
+        }
+        let (palette, indices) = runs.indexed();
+        assert_eq!(palette[usize::from(indices[0])], [253, 251, 252]);
+    }
 
     #[test]
     fn flat_colours_stay_exact_and_blends_stay_close() {

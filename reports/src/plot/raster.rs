@@ -25,26 +25,25 @@ const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 pub fn draw(scene: &Scene, pixels: &mut Vec<u8>) -> Result<Vec<u8>, String> {
     let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
     pixels.resize(width * height * 3, u8::MAX);
-    {
-        let backend = BitMapBackend::with_buffer(pixels, (width as u32, height as u32));
-        let sheet = Sheet {
-            area: backend.into_drawing_area(),
-            scale: SCALE,
-        };
-        for mark in &scene.marks {
-            paint(&sheet, mark).map_err(|error| error.to_string())?;
-        }
-        sheet.area.present().map_err(|error| error.to_string())?;
+    for mark in &scene.marks {
+        paint(pixels, (width, height), mark).map_err(|error| error.to_string())?;
     }
     encode(reduce(pixels, width), width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
 }
 
-fn paint<DB: DrawingBackend>(sheet: &Sheet<DB>, mark: &Mark) -> Painted<DB> {
+fn paint<'a>(pixels: &'a mut [u8], (width, height): (usize, usize), mark: &Mark) -> Painted<BitMapBackend<'a>> {
+    let sheet = |pixels: &'a mut [u8]| Sheet {
+        area: BitMapBackend::with_buffer(pixels, (width as u32, height as u32)).into_drawing_area(),
+        scale: SCALE,
+    };
     match mark {
-        Mark::Line { points, colour, width } => paint_line(sheet, points, *colour, *width),
-        Mark::Area { points, colour } => paint_area(sheet, points, *colour),
-        Mark::Disc { at, radius, colour } => sheet.disc(*at, *radius, *colour),
-        Mark::Text(text) => paint_text(sheet, text),
+        Mark::Line { points, colour, width } => paint_line(&sheet(pixels), points, *colour, *width),
+        Mark::Area { points, colour } => paint_area(&sheet(pixels), points, *colour),
+        Mark::Disc { at, radius, colour } => sheet(pixels).disc(*at, *radius, *colour),
+        Mark::Text(text) => {
+            paint_text(pixels.as_chunks_mut().0, (width, height), text);
+            Ok(())
+        }
     }
 }
 
@@ -87,16 +86,17 @@ fn paint_line<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: C
     bends.iter().try_for_each(|bend| sheet.disc(*bend, half, colour))
 }
 
-fn paint_text<DB: DrawingBackend>(sheet: &Sheet<DB>, text: &Text) -> Painted<DB> {
-    let colour = rgba(text.colour);
+fn paint_text(pixels: &mut [[u8; 3]], (width, height): (usize, usize), text: &Text) {
+    let (red, green, blue) = text.colour.rgb;
     let at = (text.left() * SCALE, text.at.1 * SCALE);
-    let mut result = Ok(());
     text::pixels(&text.text, text.size * SCALE, text.bold, at, |x, y, coverage| {
-        if coverage > 0.0 && result.is_ok() {
-            result = sheet.area.draw_pixel((x, y), &colour.mix(coverage));
+        let alpha = (coverage * text.colour.alpha * 256.0 + 0.5) as u32;
+        if alpha > 0 && x >= 0 && y >= 0 && (x as usize) < width && (y as usize) < height {
+            let blend = |old: u8, new: u8| ((u32::from(old) * (256 - alpha) + u32::from(new) * alpha) / 256) as u8;
+            let pixel = &mut pixels[y as usize * width + x as usize];
+            *pixel = [blend(pixel[0], red), blend(pixel[1], green), blend(pixel[2], blue)];
         }
     });
-    result
 }
 
 /// The mean of every square of two by two pixels. It whitens each row while that is still in the cache.
@@ -143,8 +143,9 @@ fn encode(runs: Runs, width: usize, height: usize) -> Result<Vec<u8>, png::Encod
     encoder.set_palette(palette.as_flattened());
     encoder.set_depth(png::BitDepth::Eight);
     // Plots are white with a few colours: rows without a filter make the smallest files, and the quickest.
-    encoder.set_deflate_compression(png::DeflateCompression::Level(5));
     encoder.set_filter(png::Filter::NoFilter);
+    // Higher levels hash every byte of a long run, which takes as long as painting.
+    encoder.set_deflate_compression(png::DeflateCompression::Level(1));
     let mut writer = encoder.write_header()?;
     writer.write_image_data(&indices)?;
     writer.finish()?;
