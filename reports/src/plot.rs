@@ -72,9 +72,9 @@ pub enum PlotError {
 /// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
 /// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
 /// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment`,
-/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries` and `dead-letters`, and `measure-N` if the Nth measure was
-/// missed, each as `.svg` and `.png`, into the
-/// folder `dir`, which is created if need be, and returns their paths in this order. Each file is there whole or not at all.
+/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries` and `dead-letters`, and `measure-N` if the Nth measure
+/// was missed, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and returns their paths
+/// in this order. Each file is there whole or not at all.
 ///
 /// # Errors
 /// [`PlotError::Invalid`] for a record that does not pass [`RunRecord::validate`], and what the file system says.

@@ -83,10 +83,11 @@ function boundsOf({ below, above }) {
 
 /** The time axis of a large chart, and the moments of misses and of recovery. @param {Miss[]} misses @param {Span} zoom @param {number} width */
 function moments(misses, zoom, width) {
-  /** @param {string} what @param {number} time */
-  const moment = (what, time) =>
-    rule(`moment ${what}${shareOf(time, zoom) > 0.5 ? " late" : ""}`, time, zoom, html("span", {}, `${what} at ${Number(time.toFixed(3))} s`));
-  const marks = [...misses.map(({ at }) => moment("missed", at)), report.recovered_at !== null && moment("recovered", report.recovered_at)];
+  /** @param {string} what @param {number} time @param {number} limit Beyond so many pixels, the label is on the left. */
+  const moment = (what, time, limit) =>
+    rule(`moment ${what}${shareOf(time, zoom) * width > limit ? " late" : ""}`, time, zoom, html("span", {}, `${what} at ${Number(time.toFixed(3))} s`));
+  const room = Math.min(150, width / 2);
+  const marks = [...misses.map(({ at }) => moment("missed", at, room)), report.recovered_at !== null && moment("recovered", report.recovered_at, width - room)];
   return [html("div", { class: "levels" }, marks), html("div", { class: "times" }, axisTicks(zoom, width, ""))];
 }
 

@@ -5,7 +5,7 @@ use reports::record::RunRecord;
 
 /// What the charts' lines and colours mean.
 pub(crate) const LEGEND: &str = "One trial of each scenario. Throughput is the records that became committed per second. \
-    Lag is the total of each group. Faults are shaded, and a missed bound on lag is dashed.";
+    Lag is the total of each group. Start-up is grey, faults are amber, and a missed bound on lag is dashed.";
 
 /// Both charts. They contain no text of the user's.
 pub(crate) fn charts(record: &RunRecord) -> String {
@@ -36,10 +36,11 @@ struct Bound {
 }
 
 fn chart(record: &RunRecord, name: &str, lines: &[Vec<f64>], bounds: &[Bound], show: fn(f64) -> String) -> String {
-    let peak = lines.iter().flatten().copied().fold(0.0, f64::max);
+    // A lag of one record must not fill the chart.
+    let peak = lines.iter().flatten().copied().fold(10.0, f64::max);
     let seconds = record.throughput.committed.len().max(1) as f64 * record.bucket_seconds;
     let x = |at: f64| (1000.0 * at / seconds) as u32;
-    let y = |value: f64| (200.0 - 200.0 * value / peak.max(f64::MIN_POSITIVE)) as u32;
+    let y = |value: f64| (200.0 - 200.0 * value / peak) as u32;
     let shades = record
         .faults
         .iter()
@@ -58,6 +59,12 @@ fn chart(record: &RunRecord, name: &str, lines: &[Vec<f64>], bounds: &[Bound], s
     let dashes = bounds
         .iter()
         .map(|bound| format!("M{} {}H{}", x(bound.from), y(bound.value), x(bound.until)));
+    let started = x(record
+        .details
+        .figures
+        .trials()
+        .first()
+        .map_or(0.0, |figures| figures.from));
     let range = if lines.is_empty() {
         "no consumer".to_owned()
     } else {
@@ -66,6 +73,7 @@ fn chart(record: &RunRecord, name: &str, lines: &[Vec<f64>], bounds: &[Bound], s
     format!(
         "<figure class=\"{name}\"><figcaption><span>{name}</span> <span>{range}</span></figcaption>\
          <svg viewBox=\"0 -4 1000 208\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name} over time\">\
+         <path class=\"start\" d=\"M0 0H{started}v200H0z\"/>\
          <path class=\"faults\" d=\"{}\"/><path class=\"curve\" d=\"{}\"/><path class=\"bound\" d=\"{}\"/></svg>\
          <div><span>0 s</span> <span>{}</span></div></figure>",
         shades.collect::<String>(),

@@ -35,7 +35,7 @@ const LINES: usize = OTHERS.len();
 const LINES_BESIDE_BAND: usize = 8;
 const LEGEND_TEXT: f64 = 13.0;
 
-/// The colour of a total that is drawn over its partitions.
+/// The colour of a total that is drawn with its partitions.
 const TOTAL: Colour = Colour::hex(0x11_1827);
 const TOTAL_WIDTH: f64 = 2.6;
 
@@ -47,7 +47,7 @@ pub fn scene(record: &RunRecord) -> Scene {
     } else if !record.operations.share_groups.is_empty() {
         "records not yet finished"
     } else if is_mixed {
-        "past the commit (no group: poll)"
+        "past the committed offset, if any"
     } else {
         "past the committed offset"
     };
@@ -68,8 +68,10 @@ pub fn scene(record: &RunRecord) -> Scene {
         records,
     };
     let mut sums: Vec<LagSeries> = record.lag_totals().into_iter().map(total).collect();
-    // The partitions of several groups would hide their totals.
     if sums.len() > 1 {
+        // The partitions of groups have a plot of their own, and would hide the totals here.
+        lag.retain(|lag| !record.is_in_group(&lag.consumer));
+        sums.append(&mut lag);
         lag = sums;
     } else if lag.len() > 1 {
         totals.sum = sums.pop();
@@ -77,7 +79,7 @@ pub fn scene(record: &RunRecord) -> Scene {
     scene_of(record, &lag, &totals, &words, &[])
 }
 
-/// What is drawn over the series.
+/// What is drawn besides the series.
 #[derive(Default)]
 pub(super) struct Totals<'a> {
     /// Their sum.
@@ -136,13 +138,13 @@ pub(super) fn scene_of(
     }
     if max > 0 {
         band(&mut scene, &frame, record, &ranked.rest);
-        // The worst is painted over all others but their sum.
+        // The worst is painted over all others, and over their sum.
         let lines = ranked
             .lines
             .iter()
             .rev()
             .map(|line| (line.series, line.colour, line.width));
-        for (series, colour, width) in lines.chain(totals.sum.iter().map(|sum| (sum, TOTAL, TOTAL_WIDTH))) {
+        for (series, colour, width) in totals.sum.iter().map(|sum| (sum, TOTAL, TOTAL_WIDTH)).chain(lines) {
             let at_end = |(bucket, records): (usize, &u64)| at_end_of(&frame, record, bucket, *records);
             let points = series.records.iter().enumerate().map(at_end);
             scene.line(

@@ -25,7 +25,10 @@ pub fn scene(record: &RunRecord, measured: &Measured, miss: &Miss) -> Scene {
         title: format!("{}: {}", measured.what, title(record)),
         ..Scene::default()
     };
-    let frame = Frame::paint(&mut scene, record, &values);
+    // The frame marks every miss of the record that it is given.
+    let mut alone = record.clone();
+    alone.operations.misses = vec![miss.clone()];
+    let frame = Frame::paint(&mut scene, &alone, &values);
     paint_bounds(&mut scene, &frame, miss);
     // Waits and latencies have no value between their points.
     for stretch in miss
