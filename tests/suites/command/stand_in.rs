@@ -167,6 +167,9 @@ fn series(seed: u64) -> Series {
         records: vec![0, seed * 10],
     };
     Series {
+        pending: Vec::new(),
+        strides: Default::default(),
+        conditions: Default::default(),
         bucket_seconds: 1.0,
         healed_at: None,
         faults: Vec::new(),
