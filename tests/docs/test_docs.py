@@ -40,6 +40,14 @@ def test_cluster_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
     assert digest in (ROOT / "docs/throughput.svg").read_text(), f"the plot is of another trial: copy {plot} to docs/"
 
 
+def test_sizing_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
+    Reader(tmp_path, environment).follow("docs/tutorial-sizing.md")
+    plot = tmp_path / "sizes/grid-billing.svg"
+    assert plot.read_text() == (ROOT / "docs/sizing.svg").read_text(), f"copy {plot} to docs/sizing.svg"
+    assert (tmp_path / "change/billing/baseline.png").is_file()
+    assert "worse" in (tmp_path / "change/baseline.md").read_text()
+
+
 def test_service_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
     reader = Reader(tmp_path, environment, varying=NUMBERS)
     reader.follow("docs/tutorial-service.md")
