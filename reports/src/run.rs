@@ -407,6 +407,10 @@ impl ScenarioSummary {
                 });
             }
         }
+        if other.seeds.first() < self.seeds.first() {
+            // A cell replays its first seed.
+            self.row.cell.clone_from(&other.row.cell);
+        }
         self.seeds.extend(other.seeds);
         self.seeds.sort_unstable();
         for failure in other.failures {
