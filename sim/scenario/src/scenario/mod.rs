@@ -213,7 +213,7 @@ section! {
         key("directory", String, Words("this file's folder"), "the folder that `programs` run in, relative to this file");
     measures: Vec<Measure> => tables(measures::read, measures::write),
         key("measures", Tables(&measures::MEASURE), Value("[]"),
-            "metrics that must stay within bounds, such as a lag; a trial in which one does not is `missed`");
+            "metrics to report, or to keep within bounds, such as a lag; a trial in which one does not is `missed`");
     cluster: Cluster => table(Cluster::read, Cluster::write),
         key("cluster", Table(&cluster::CLUSTER), Value("{}"), "the nodes and what they run on");
     security: Option<Security> => optional(Security::read, Security::write),
