@@ -175,8 +175,8 @@ const MISTAKES: &[(&str, &str)] = &[
     // Missing keys, and keys that need or exclude each other.
     ("[[topics]]\nname = \"t\"", "[[topics]]\npartitions = 3"),
     (
-        "[[measures]]\nthat = \"sent()\"\nbelow = 5",
-        "[[measures]]\nthat = \"sent()\"",
+        "[[measures]]\nthat = \"sent()\"\nbelow = 5\nfor = \"5s\"",
+        "[[measures]]\nthat = \"sent()\"\nbelow = 5\nfor = \"5s\"\naggregate = \"max\"",
     ),
     (
         "[[measures]]\nthat = \"sent()\"\nbelow = 5\nat = \"5s\"",
