@@ -161,7 +161,8 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
             _ => continue,
         };
         let mut values = one.values.iter().map(|value| Some(*value as f64 / divisor));
-        add(chart, one.of.clone(), unit, &mut values);
+        let name = if one.of.is_empty() { "other clients" } else { &one.of };
+        add(chart, name.to_owned(), unit, &mut values);
     }
     all
 }
