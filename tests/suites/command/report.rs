@@ -99,6 +99,7 @@ fn the_report_of_a_liveness_failure_shows_where_progress_stopped(place: &Place) 
 
 fn a_missed_measure_is_drawn_with_the_values_that_were_judged(place: &Place) {
     place.draw_plots();
+    place.draw_plots();
     place.write("missed.toml", include_str!("../../browser/missed.toml"));
     place.real("run missed.toml --seed 0 --out out").ended(1);
     let record = reports::record::load(&place.0.join("out/missed/0/record.json")).expect("it was kept");
