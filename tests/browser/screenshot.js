@@ -5,7 +5,7 @@ const path = require("node:path");
 const { ROOT, launch, makeReport, visit } = require("./harness.js");
 
 async function main() {
-  const original = makeReport("screenshot", 1, "shrink", "shipped:swarm/short-truncations", "--seed", "37", "--quirk", "epoch-end-next-larger");
+  const original = makeReport("screenshot", 1, "shrink", "tests/browser/failover.toml");
   const browser = await launch();
   await visit(browser, path.join(path.dirname(original), "shrunk/report.html"), async (page) => {
     const last = await page.locator("#chance").boundingBox();
