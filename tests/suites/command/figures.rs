@@ -11,6 +11,7 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     figures_are_in_every_output_and_the_same_for_kept_trials,
     figures_leave_out_start_up_but_not_overload,
+    figures_begin_after_the_first_automatic_commit,
     figures_of_recovery_follow_each_outage,
     figures_of_an_unfinished_recovery_meet_no_bound,
     figures_of_partitions_and_producers_show_a_crash,
@@ -154,4 +155,10 @@ fn figures_are_exported_and_skipped_plots_drawn(place: &Place) {
     place.draw_plots();
     place.real("report out").ended(0);
     assert!(has_plots());
+}
+
+fn figures_begin_after_the_first_automatic_commit(place: &Place) {
+    let commits = r#"commit = "auto", consumer = { "auto.commit.interval.ms" = 10000 }"#;
+    let line = run(place, &SHOP.replace(r#"processing = "5ms""#, commits), 0);
+    assert!(figures(&line).from >= 10.0, "{line}");
 }

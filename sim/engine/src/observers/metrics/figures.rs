@@ -110,7 +110,13 @@ impl Series {
         let ceiling = with_margin(2 * initial + stride);
         let calm = records.iter().take(first_fault).skip(joined);
         let draining = calm.take_while(|lag| **lag <= ceiling).enumerate();
+        // However small it is, the backlog of the start lasts until the group's first commit.
+        let first_fall = draining
+            .clone()
+            .zip(draining.clone().skip(1))
+            .find(|((_, before), (_, after))| after < before);
         let lowest = draining
+            .skip(first_fall.map_or(0, |(_, (index, _))| index))
             .min_by_key(|(_, lag)| stride.max(**lag))
             .map_or(0, |(index, _)| index);
         let remainder = records.windows(2).take(first_fault).skip(joined + lowest);
