@@ -36,7 +36,6 @@ pub mod diagnosis;
 pub mod escape;
 pub mod faults;
 pub mod figures;
-pub mod grid;
 pub mod latency;
 pub mod numbers;
 pub mod openmetrics;

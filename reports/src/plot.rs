@@ -37,8 +37,8 @@ use std::{fs, io};
 
 use crate::capacity::Point;
 use crate::curves::Curves;
-use crate::grid::Grid;
 use crate::record::{Invalid, RunRecord};
+use crate::run::grid::Grid;
 use crate::{escape, whole};
 
 pub use table::{Table, Unit};

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::details::Details;
 use crate::figures::Figure;
-use crate::grid::Grid;
 use crate::summary::SummaryRow;
 use crate::verdict::Word;
 use crate::whole;
@@ -20,6 +19,9 @@ mod junit;
 #[cfg(feature = "junit")]
 pub use junit::junit;
 mod shards;
+use grid::Grid;
+
+pub mod grid;
 
 /// The newest version of the format.
 pub const SCHEMA_VERSION: u32 = 1;

@@ -10,12 +10,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::details::{Coverage, Details};
 use crate::faults::FaultTable;
-use crate::grid::Cell;
 use crate::latency::{self, Latencies};
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
 
 pub use table::{brief_table, table};
+
+/// One combination of settings.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Cell {
+    /// The name of the scenario that was varied.
+    pub scenario: String,
+    /// Its index in the grid, in which the last key changes fastest.
+    pub index: usize,
+    /// Each varied key with its value.
+    pub settings: Vec<(String, String)>,
+    /// The command that replays its first seed.
+    pub replay: String,
+}
 
 /// Anomalies of one check that the contract allows.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

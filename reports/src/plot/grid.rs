@@ -3,7 +3,7 @@
 use super::scene::{Colour, Mark, Scene, Text, WIDTH};
 use super::sheet::{BAD, GOOD, INK, MARGIN, QUIET, SMALL};
 use super::text;
-use crate::grid::{Column, Grid, Row};
+use crate::run::grid::{Column, Grid, Row};
 
 const TOP: f64 = 132.0;
 const ROW: f64 = 46.0;

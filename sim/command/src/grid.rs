@@ -4,7 +4,7 @@ use core::str::FromStr;
 use std::collections::BTreeMap;
 
 use reports::escape::printable;
-use reports::grid::Cell;
+use reports::summary::Cell;
 use sim_engine::load::files::Loaded;
 use sim_scenario::toml_file::assignment::Assignment;
 

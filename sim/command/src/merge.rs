@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory as _;
 use reports::escape::terminal;
-use reports::grid::Grid;
 use reports::run::ScenarioSummary;
+use reports::run::grid::Grid;
 use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::keep::{KeepError, copy_trial};
 

@@ -3,8 +3,8 @@
 use std::io;
 
 use reports::escape::terminal;
-use reports::grid::Grid;
 use reports::numbers::{counted, thousands};
+use reports::run::grid::Grid;
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use sim_engine::runner::Outcome;
 use sim_engine::sweep::engine::Swept;

@@ -6,26 +6,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use serde::{Deserialize, Serialize};
-
+use super::{RunSummary, ScenarioSummary};
 use crate::escape;
 use crate::figures::Figure;
 use crate::numbers::{counted, time};
-use crate::run::{RunSummary, ScenarioSummary};
-
-/// One combination of settings.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Cell {
-    /// The name of the scenario that was varied.
-    pub scenario: String,
-    /// Its index in the grid, in which the last key changes fastest.
-    pub index: usize,
-    /// Each varied key with its value.
-    pub settings: Vec<(String, String)>,
-    /// The command that replays its first seed.
-    pub replay: String,
-}
+use crate::summary::Cell;
 
 /// The cells of one scenario.
 #[derive(Debug)]
