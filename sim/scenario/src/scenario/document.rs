@@ -4,8 +4,8 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 use super::{TOP, keys};
-use crate::toml_file::assignment::Edit;
 use crate::toml_file::dotted::join_keys;
+use crate::toml_file::edit::Edit;
 use crate::toml_file::error::Problem;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::sources::Sources;

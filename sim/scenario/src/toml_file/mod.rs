@@ -5,6 +5,7 @@
 pub mod assignment;
 pub(crate) mod dotted;
 pub mod draws;
+pub(crate) mod edit;
 pub mod error;
 mod excerpt;
 pub mod interpret;
