@@ -116,7 +116,9 @@ fn the_tour_is_short_and_small(place: &Place) {
     // Lines of progress depend on the machine's speed: one every ten seconds.
     let errors = said.err.lines().filter(|line| !line.contains(" trials, "));
     assert_eq!(errors.count(), 0, "{}", said.err);
-    assert!(said.out.lines().count() <= 57, "{}", said.out);
+    let figures = said.out.matches("\n    throughput ").count();
+    assert_eq!(figures, 16, "one line of figures per scenario: {}", said.out);
+    assert!(said.out.lines().count() - figures <= 57, "{}", said.out);
     let size = |file: &String| fs::metadata(place.0.join(file)).expect("a file").len();
     let bytes: u64 = place.files().iter().map(size).sum();
     assert!(bytes < 30_000_000, "{bytes} bytes");
