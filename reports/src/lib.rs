@@ -14,7 +14,7 @@
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
 //! | [`faults`] | which of a hunt's derived faults were tried |
 //! | [`figures`] | throughput, peak lag and recovery time of each trial |
-//! | [`grid`] | a scenario's figures for each combination of settings |
+//! | [`run::grid`] | a scenario's figures for each combination of settings |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | [`openmetrics`] | the series and figures of trials, for Prometheus |
