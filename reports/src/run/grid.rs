@@ -33,6 +33,7 @@ pub(crate) struct Column {
 }
 
 /// The values of a cell's seeds.
+#[cfg_attr(not(feature = "plots"), expect(dead_code, reason = "only plots read the numbers"))]
 pub(crate) struct Entry {
     /// Summaries keep none for measures.
     pub median: Option<f64>,
