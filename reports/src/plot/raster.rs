@@ -144,8 +144,8 @@ fn encode(runs: Runs, width: usize, height: usize) -> Result<Vec<u8>, png::Encod
     encoder.set_depth(png::BitDepth::Eight);
     // Plots are white with a few colours: rows without a filter make the smallest files, and the quickest.
     encoder.set_filter(png::Filter::NoFilter);
-    // Higher levels hash every byte of a long run, which takes as long as painting.
-    encoder.set_deflate_compression(png::DeflateCompression::Level(1));
+    // Level 1 is faster, but its files are half as large again.
+    encoder.set_deflate_compression(png::DeflateCompression::Level(5));
     let mut writer = encoder.write_header()?;
     writer.write_image_data(&indices)?;
     writer.finish()?;
