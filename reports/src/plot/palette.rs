@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 
 type Rgb = [u8; 3];
 
-/// So many of the most frequent colours count as flat.
+/// How many of the most frequent colours count as flat.
 const FLAT: usize = 16;
 /// How far a blend may move. Each attempt compares all colours, so there are few.
 const TOLERANCES: [u8; 9] = [0, 3, 6, 10, 14, 20, 32, 64, u8::MAX];

@@ -41,7 +41,7 @@ impl Cluster {
             let is_of_metadata = fetch
                 .partitions
                 .iter()
-                .any(|of| of.partition == TopicPartition::CLUSTER_METADATA);
+                .any(|fetched| fetched.partition == TopicPartition::CLUSTER_METADATA);
             (!is_of_metadata).then(|| request.error_response(ErrorCode::UnknownServerError))
         }));
         self.pass(SECOND);

@@ -14,7 +14,7 @@ use crate::scenario::measures::Quantity;
 
 /// Members that get partitions within this many seconds of the first belong to a group's start-up.
 const JOINING: f64 = 15.0;
-/// So many seconds show a group's normal lag: two intervals of automatic commits.
+/// The seconds needed to measure a group's normal lag: two intervals of automatic commits.
 const CALM: f64 = 10.0;
 /// Faults that begin within this many seconds share their effects, which take a while to show.
 const TOGETHER: f64 = 5.0;

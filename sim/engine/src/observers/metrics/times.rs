@@ -317,9 +317,9 @@ impl Times {
         self.parts_of(quantity, of).any(|part| part.is_from_request)
     }
 
-    fn parts_of(&self, quantity: Quantity, of: Option<&str>) -> impl Iterator<Item = &Part> {
+    fn parts_of(&self, quantity: Quantity, name: Option<&str>) -> impl Iterator<Item = &Part> {
         let parts = self.parts.iter().filter(move |part| part.quantity == quantity);
-        parts.filter(move |part| of.is_none_or(|of| part.program == of || part.topic == of))
+        parts.filter(move |part| name.is_none_or(|name| part.program == name || part.topic == name))
     }
 
     /// The latencies over time, and their distributions.
