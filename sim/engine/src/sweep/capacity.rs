@@ -89,6 +89,10 @@ pub fn sustained(scenario: &Scenario, duration: Option<Duration>) -> Scenario {
     }
     let hardware = &mut sustained.cluster.hardware;
     let cached = hardware.disk_bytes_per_sec as f64 * f64::from(hardware.disks) * CACHED;
+    if hardware.dirty_limit.is_some() {
+        // The default size would shrink with the limit.
+        hardware.page_cache = Some(hardware.page_cache_bytes());
+    }
     hardware.dirty_limit = hardware.dirty_limit.map(|limit| limit.min(cached as u64));
     sustained
 }

@@ -53,7 +53,12 @@ section! {
     dirty_limit: Option<u64>,
         key("dirty_limit", Bytes(0, u64::MAX), Words("none: a write waits for the disk"),
             "how much unwritten data the page cache holds before writers wait (Linux `vm.dirty_ratio`). If it is set, \
-             recent writes are read from memory, and fsyncs do not wait for each other");
+             fsyncs do not wait for each other");
+    /// [`Hardware::page_cache_bytes`] applies the default.
+    page_cache: Option<u64>,
+        key("page_cache", Bytes(0, u64::MAX), Words("five times `dirty_limit`, or none without it"),
+            "how much recently written or read data stays in memory. Other data is read from the disk, which delays \
+             writes. The newest `log.tail.cache.bytes` of each partition are in memory besides");
     disk_size: Option<u64>,
         key("disk_size", Bytes(1, u64::MAX), Words("no limit"),
             "total disk capacity: a broker that fills it halts, and starts again with more room when all faults are \
@@ -75,6 +80,15 @@ section! {
     stall: Duration,
         key("stall", PositiveDuration, Value("\"10ms\""),
             "median time of a stall; one in a hundred lasts ten times as long");
+}
+
+impl Hardware {
+    /// The size of the page cache. By default, Linux lets a fifth of the available memory be dirty.
+    #[must_use]
+    pub fn page_cache_bytes(&self) -> u64 {
+        let implied = self.dirty_limit.map(|limit| limit.saturating_mul(5));
+        self.page_cache.or(implied).unwrap_or(0)
+    }
 }
 
 impl Default for Hardware {

@@ -59,6 +59,7 @@ fn linkedin_2014() -> Profile {
             disk_price: None,
             // Linux: `vm.dirty_ratio` is 20 % of the memory.
             dirty_limit: Some(6_400_000_000),
+            page_cache: Some(32_000_000_000),
             // Half a turn and a mean seek: 4.2 ms and 8.5 ms.
             fsync: micros(12_700),
             fsync_p99: None,
@@ -98,6 +99,7 @@ fn i3en_2xlarge() -> Profile {
             disk_price: None,
             // Linux: `vm.dirty_ratio` is 20 % of the memory.
             dirty_limit: Some(12_800_000_000),
+            page_cache: Some(64_000_000_000),
             // Fitted: the publish latency with an fsync for each batch. Such disks are said to take 10 to 100 µs, and StreamNative
             // measured 1 to 6 ms for one of a hundred.
             fsync: micros(40),
@@ -128,6 +130,7 @@ fn m5_xlarge() -> Profile {
             // What AWS grants without a surcharge.
             disk_bytes_per_sec: 125_000_000,
             dirty_limit: Some(3_200_000_000),
+            page_cache: Some(16_000_000_000),
             // Measured by klite: 2.6 ms. AWS promises milliseconds of one digit.
             fsync: micros(2_600),
             fsync_p99: Some(micros(9_000)),
@@ -146,6 +149,7 @@ fn laptop() -> Profile {
             disks: 1,
             disk_bytes_per_sec: 2_000_000_000,
             dirty_limit: Some(3_200_000_000),
+            page_cache: Some(16_000_000_000),
             // Flash disks without a capacitor were seen to take about 200 synced writes a second.
             fsync: micros(5_000),
             fsync_p99: Some(micros(20_000)),

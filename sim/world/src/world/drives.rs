@@ -18,6 +18,8 @@ pub(super) struct Drives {
 struct Drive {
     /// When it has done everything so far.
     free: u64,
+    /// Until when reads keep it from writing.
+    reading_until: u64,
     /// What the page cache has for it, if writes do not wait for it.
     write_back: Option<WriteBack>,
 }
@@ -43,6 +45,7 @@ impl Drives {
     pub(super) fn new(count: u32, dirty_limit: Option<u64>) -> Drives {
         let drive = |_| Drive {
             free: 0,
+            reading_until: 0,
             write_back: dirty_limit.map(|limit| WriteBack::new(limit / u64::from(count))),
         };
         Drives {
@@ -62,13 +65,17 @@ impl Drives {
 
     /// They have nothing to do at `now`.
     pub(super) fn clear(&mut self, now: u64) {
-        self.drives.iter_mut().for_each(|drive| drive.free = now);
+        for drive in &mut self.drives {
+            drive.free = now;
+            drive.reading_until = now;
+        }
     }
 
     /// Moves the ends of all outstanding work.
     pub(super) fn reschedule(&mut self, new_time: impl Fn(u64) -> u64) {
         for drive in &mut self.drives {
             drive.free = new_time(drive.free);
+            drive.reading_until = new_time(drive.reading_until);
             if let Some(write_back) = &mut drive.write_back {
                 write_back.reschedule(&new_time);
             }
@@ -77,9 +84,27 @@ impl Drives {
 
     /// Something is written to `file` at `now` that takes its disk `time`. Returns how long the writer waits.
     pub(super) fn write(&mut self, file: FileName, now: u64, time: u64) -> u64 {
-        match &mut self.drive(Some(file)).write_back {
-            Some(write_back) => write_back.write(now, time),
-            None => time,
+        let drive = self.drive(Some(file));
+        let reading = drive.reading_until.saturating_sub(now);
+        match &mut drive.write_back {
+            Some(write_back) => match write_back.write(now + reading, time) {
+                0 => 0,
+                excess => reading + excess,
+            },
+            None => reading + time,
+        }
+    }
+
+    /// A read of `file` at `now` takes its disk `time`, in which the disk writes nothing.
+    pub(super) fn delay_writes(&mut self, file: FileName, now: u64, time: u64) {
+        if time == 0 {
+            return;
+        }
+        let drive = self.drive(Some(file));
+        let begin = drive.reading_until.max(now);
+        drive.reading_until = begin + time;
+        if let Some(write_back) = &mut drive.write_back {
+            write_back.interrupt(begin, time);
         }
     }
 
@@ -118,6 +143,24 @@ mod tests {
     use broker_core::types::{Offset, TopicId};
 
     use super::*;
+
+    #[test]
+    fn a_read_delays_the_writes_that_the_page_cache_cannot_take() {
+        let file = FileName::QuorumState;
+        // The waits of two writes during the read, and of one long after it.
+        for (dirty_limit, read, expected) in [
+            (None, 0, [40, 40, 40]),
+            (None, 500, [440, 340, 40]),
+            (Some(100), 0, [0, 0, 0]),
+            (Some(100), 500, [0, 320, 0]),
+        ] {
+            let mut drives = Drives::new(1, dirty_limit);
+            drives.write(file, 0, 40);
+            drives.delay_writes(file, 0, read);
+            let waits = [100, 200, 1_000].map(|now| drives.write(file, now, 40));
+            assert_eq!(waits, expected, "{dirty_limit:?}, {read}");
+        }
+    }
 
     #[test]
     fn partitions_are_spread_over_disks_that_work_at_the_same_time() {

@@ -207,6 +207,7 @@ impl World<'_> {
         node.state = State::PowerOff;
         node.power_cycle += 1;
         node.drives.clear(self.now);
+        node.page_cache.clear();
         let label = format!("power {} loss {}", node.id, node.power_cycle);
         let lost_bytes = node.disk.lose_power(&mut Random::new(self.seed, &label));
         self.note(index, Environment::PowerLost { lost_bytes });
@@ -222,6 +223,7 @@ impl World<'_> {
         let node = &mut self.nodes[index];
         node.power_cycle += 1;
         node.drives.clear(self.now);
+        node.page_cache.clear();
         node.directories.metadata.0 += 1;
         node.directories.logs.0 += 1;
         self.cluster.disk_replaced(node.id);

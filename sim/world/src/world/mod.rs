@@ -7,8 +7,8 @@
 //! The modules: `engine` the loop · `event` what the queue holds · `turn` one input and its consequences · `traffic` messages
 //! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `load_balancer`, `target` the fault
 //! plan · `node`, `network`, `disk` the hardware, with `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`,
-//! `write_back`, `stalls` · `host` the executor of programs · `drivers`, `steps` Trial's own clients · `external` real
-//! ones · `record` digest, history and trace · `queue`, `rope` the tools.
+//! `page_cache`, `write_back`, `stalls` · `host` the executor of programs · `drivers`, `steps` Trial's own clients ·
+//! `external` real ones · `record` digest, history and trace · `queue`, `rope` the tools.
 
 mod backlog;
 mod cluster;
@@ -29,10 +29,12 @@ mod idle;
 mod kafka_cpu;
 mod lifecycle;
 mod load_balancer;
+mod memory;
 mod muting;
 mod network;
 mod node;
 mod operations;
+mod page_cache;
 mod pingpong;
 mod plan;
 mod queue;

@@ -14,6 +14,7 @@ use super::disk::Disk;
 use super::drives::Drives;
 use super::event::DiskDone;
 use super::network::Connection;
+use super::page_cache::PageCache;
 use super::usage::Usage;
 use crate::clocks::NodeClocks;
 use crate::faults::Drift;
@@ -36,8 +37,10 @@ pub(super) struct Node {
     /// Whether its process ended by itself: nothing but a fault's end starts it again.
     pub(super) has_ended: bool,
     pub(super) membership: Membership,
-    /// Whether its broker refuses connections, as it does while it starts.
+    /// Whether its broker refuses connections, as it does while it starts and while it stops.
     pub(super) is_closed: bool,
+    /// Whether this run of its broker has opened its listener.
+    pub(super) has_listened: bool,
     /// How many faults keep its process from running.
     pub(super) kept_down: u32,
     /// How many faults pause its process.
@@ -66,6 +69,7 @@ pub(super) struct Node {
     pub(super) directories: Directories,
     /// What the disks have to do.
     pub(super) drives: Drives,
+    pub(super) page_cache: PageCache,
     /// Decides how long an fsync takes, if that is left to chance.
     pub(super) fsyncs: Option<Random>,
     /// How many times as long the disk takes, for each fault that slows it.
@@ -167,6 +171,7 @@ impl Node {
             has_ended: false,
             membership: Membership::Member,
             is_closed: false,
+            has_listened: false,
             kept_down: 0,
             kept_still: 0,
             held_programs: 0,
@@ -182,6 +187,7 @@ impl Node {
             disk: Disk::default(),
             directories: Directories::default(),
             drives: Drives::new(1, None),
+            page_cache: PageCache::default(),
             fsyncs: None,
             disk_slowness: Vec::new(),
             stuck_disks: 0,
@@ -207,6 +213,7 @@ impl Node {
         self.disk_size = hardware.disk_size;
         let disk = PerByte::from_bandwidth(hardware.disk_bytes_per_sec);
         self.drives = Drives::new(hardware.disks, hardware.dirty_limit.map(|limit| disk.bytes(limit)));
+        self.page_cache = PageCache::new(hardware.page_cache_bytes());
         let chance = || Random::new(seed, &format!("fsyncs {}", self.id));
         self.fsyncs = hardware.fsync_p99.map(|_| chance());
     }
@@ -277,11 +284,6 @@ impl Node {
         }
     }
 
-    /// Whether what it reads is in its page cache: all that was written since it got power.
-    pub(super) fn is_cached(&self) -> bool {
-        self.drives.has_cache() && self.power_cycle == 0
-    }
-
     /// What its hardware has done since the trial began.
     pub(super) fn usage(&self) -> Usage {
         let (cores, [network_threads, io_threads]) = match &self.cores {
@@ -345,6 +347,7 @@ impl Node {
         self.incarnation = self.deaths.len() as u32;
         self.state = State::Running;
         self.has_ended = false;
+        self.has_listened = false;
     }
 }
 

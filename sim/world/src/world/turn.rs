@@ -314,6 +314,7 @@ impl World<'_> {
                 Some(Output::Trace(event)) => self.state_fact(index, event),
                 Some(Output::Listen { is_open }) => {
                     self.nodes[index].is_closed = !is_open;
+                    self.nodes[index].has_listened |= is_open;
                     self.show_listener(index, is_open);
                 }
                 Some(Output::Halt { reason }) => {
@@ -468,22 +469,32 @@ impl World<'_> {
                 node.busy_until = begins + waits;
                 node.usage.writes += waits;
                 self.memory += bytes.len() as u64;
+                node.page_cache.touch(file, at, bytes.len() as u64);
                 node.disk.write(file, at, bytes);
             }
             DiskOp::Truncate { file, len } => node.disk.truncate(file, len),
             // The size is stated by the removal or replacement that follows.
-            DiskOp::Link { file, link } => return node.disk.link(file, link),
-            DiskOp::Remove { file } => node.disk.remove(file),
+            DiskOp::Link { file, link } => {
+                node.page_cache.rename(file, link);
+                return node.disk.link(file, link);
+            }
+            DiskOp::Remove { file } => {
+                node.page_cache.remove(file);
+                node.disk.remove(file);
+            }
             DiskOp::List => {
                 let reply = DiskReply::Files(node.disk.list());
                 self.end_disk_operation(index, op, None, DiskTime::default(), None, Ok(reply));
             }
             DiskOp::Read { file, at, len } => {
                 let bytes = node.disk.read(file, at, len);
-                let time = match node.is_cached() {
-                    true => DiskTime::default(),
-                    false => DiskTime::in_turn(disk_time(node, self.costs.disk, bytes.len() as u64)),
-                };
+                let missing = node.page_cache.touch(file, at, bytes.len() as u64);
+                let time = DiskTime::in_turn(disk_time(node, self.costs.disk, missing));
+                node.drives
+                    .delay_writes(file, node.busy_until.max(self.now), time.in_turn);
+                if node.drives.has_cache() {
+                    node.usage.disk += time.in_turn;
+                }
                 self.end_disk_operation(index, op, Some(file), time, None, Ok(DiskReply::Data(bytes)));
             }
             DiskOp::Sync { file } => {
@@ -494,6 +505,8 @@ impl World<'_> {
             DiskOp::Replace { file, bytes } => {
                 self.memory += bytes.len() as u64;
                 let len = bytes.len() as u64;
+                node.page_cache.remove(file);
+                node.page_cache.touch(file, 0, len);
                 let point = node.disk.replace(file, bytes);
                 let time = self.sync_time(index, len);
                 self.end_disk_operation(index, op, Some(file), time, Some(point), Ok(DiskReply::Done));

@@ -38,6 +38,11 @@ impl WriteBack {
         }
     }
 
+    /// The disk does other work for `time` from `begin` on.
+    pub(super) fn interrupt(&mut self, begin: u64, time: u64) {
+        self.clean_at = self.clean_at.max(begin) + time;
+    }
+
     /// Something is written at `now` that takes the disk `time`. Returns how long the writer waits (Linux
     /// `balance_dirty_pages`).
     pub(super) fn write(&mut self, now: u64, time: u64) -> u64 {
