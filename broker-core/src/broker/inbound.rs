@@ -211,6 +211,20 @@ impl Running {
         }
     }
 
+    /// Closes the broker's listener and its connections (Kafka `SocketServer.stopProcessingRequests`).
+    #[cold]
+    pub(super) fn close_broker_listener(&mut self, ctx: &mut Context<'_>) {
+        ctx.out.listen(false);
+        let accepted = self
+            .inbound
+            .open
+            .extract_if(|_, open| open.listener == Listener::Broker);
+        for (connection, _) in accepted {
+            ctx.out.hang_up(connection);
+        }
+        self.notice_hung_up(ctx);
+    }
+
     /// Forgets the connections that were closed here.
     #[inline]
     pub(super) fn notice_hung_up(&mut self, ctx: &mut Context<'_>) {

@@ -320,6 +320,12 @@ impl Running {
 
     fn handle(&mut self, ctx: &mut Context<'_>, identity: &Identity, input: Input) -> Result<(), HaltReason> {
         match input {
+            // The host accepted it just before the listener closed.
+            Input::Opened {
+                connection,
+                listener: Listener::Broker,
+                ..
+            } if self.has_stopped_serving() => ctx.out.hang_up(connection),
             Input::Opened {
                 connection,
                 listener,

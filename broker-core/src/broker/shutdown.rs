@@ -3,7 +3,7 @@
 //! | step | what happens | until |
 //! |---|---|---|
 //! | leaders move | heartbeats say `want_shut_down`; the controller gives the broker's leaderships to others, takes it out of the ISRs and lets nobody take it back in | the controller says `should_shut_down`, or patience ends |
-//! | flushing | the broker serves nobody; high watermarks and logs are written out | the disk has all of it |
+//! | flushing | the broker closes its listener and the connections to it; high watermarks and logs are written out | the disk has all of it |
 //! | marking | the broker epoch is written to `.kafka_cleanshutdown` (KIP-966) | the disk has answered |
 //! | end | a controller that leads the quorum resigns | at once |
 //!
@@ -80,7 +80,15 @@ impl Running {
         }
     }
 
+    /// Whether the broker's listener is closed for good. That of a controller in the same process stays open.
+    pub(super) fn has_stopped_serving(&self) -> bool {
+        self.shutdown.is_some() && self.broker.is_none()
+    }
+
     fn begin_flushing(&mut self, ctx: &mut Context<'_>) {
+        if self.broker.is_some() {
+            self.close_broker_listener(ctx);
+        }
         self.shutdown = Some(self.broker.take().map_or(Shutdown::Done, |broker| {
             let (mut replicas, broker_epoch) = (Box::new(broker.replicas), broker.lifecycle.broker_epoch());
             replicas.shut_down(ctx);

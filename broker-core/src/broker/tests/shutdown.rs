@@ -132,6 +132,44 @@ fn without_controlled_shutdown_the_session_times_out() {
 }
 
 #[test]
+fn the_broker_listener_closes_before_the_logs_are_flushed() {
+    let config = BrokerConfig {
+        controlled_shutdown_enable: false,
+        ..BrokerConfig::default()
+    };
+    let mut cluster = Cluster::with(config, Quirks::default(), 1);
+    cluster.create_topic("orders");
+    let now = Now::at(cluster.now);
+    // From here on, no disk operation ends.
+    let mut broker = cluster.nodes.get_mut(&1).unwrap().machine.take().unwrap();
+    let mut handle = |input| -> Vec<Output> {
+        broker.handle(now, input);
+        core::iter::from_fn(|| broker.poll()).collect()
+    };
+    let opened = |number, listener| Input::Opened {
+        connection: ConnectionId::Inbound(number),
+        peer: Endpoint::of(NodeId(2), listener),
+        listener,
+        client_id: None,
+    };
+    let closes = |outputs: &[Output], number| {
+        let wanted = ConnectionId::Inbound(number);
+        outputs
+            .iter()
+            .any(|output| matches!(output, Output::Close { connection } if *connection == wanted))
+    };
+    assert!(!closes(&handle(opened(901, Listener::Broker)), 901));
+    handle(opened(902, Listener::Controller));
+
+    let outputs = handle(Input::Stop);
+    assert!(matches!(outputs[0], Output::Listen { is_open: false }), "{outputs:?}");
+    assert!(closes(&outputs, 901));
+    assert!(!closes(&outputs, 902), "the controller still votes");
+    assert!(closes(&handle(opened(903, Listener::Broker)), 903));
+    assert!(!closes(&handle(opened(904, Listener::Controller)), 904));
+}
+
+#[test]
 fn nobody_is_let_go_without_a_majority() {
     let mut cluster = Cluster::new(Quirks::default());
     cluster.create_topic("orders");

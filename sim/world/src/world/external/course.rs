@@ -277,7 +277,7 @@ impl World<'_> {
                     _ if broker.membership == node::Membership::Removed => "removed",
                     node::State::Dead | node::State::PowerOff => "down",
                     node::State::Paused => "paused",
-                    node::State::Running if broker.is_closed => "starting",
+                    node::State::Running if broker.is_closed && !broker.has_listened => "starting",
                     node::State::Running if self.cluster.is_fenced(broker.id) => "fenced",
                     node::State::Running => "running",
                 };
