@@ -573,6 +573,7 @@ fn workers(work: Work, name: &str, group: &str) -> WorkerGroup {
         pattern: None,
         program,
         commit: work.commit,
+        commit_last_record: false,
         transactions: None,
         processing: ms,
         failure: 0.0,

@@ -16,6 +16,9 @@ section! {
         key("name", String, Required, "its name");
     latency: Duration,
         key("latency", Duration, Value("\"10ms\""), "how long a call takes on average, exponentially distributed");
+    capacity: Option<f64>,
+        key("capacity", Number(0.001, 1e9), Words("no limit"),
+            "how many calls it takes per second, from all callers together; further calls wait in order of arrival");
     failure: f64,
         key("failure", Probability, Value("0.0"), "probability that a call fails");
     ambiguous: f64,

@@ -50,6 +50,7 @@ section! {
             belongs("output_topic", "program", &["aggregator", "transform"], &["aggregator", "transform"]),
             belongs("transactions", "commit", &["transaction"], &[]),
             belongs("tasks", "commit", &["async-pool"], &[]),
+            belongs("commit_last_record", "commit", &["before", "after", "async"], &[]),
         ],
     }
 
@@ -106,6 +107,10 @@ section! {
              response), `auto` (by `enable.auto.commit`), `async-pool` (on a timer, while tasks are still \
              processing), `transaction` (atomically with the records sent) or `none`"),
         key("tasks", Whole(1, 10_000), Value("8"), "for `async-pool`: how many records are processed at once");
+    commit_last_record: bool => value(|value| value.boolean(), |is_set: &bool| is_set.then(|| "true".to_owned())),
+        key("commit_last_record", Boolean, Value("false"),
+            "for `before`, `after` and `async`: whether they commit the last record's offset + 1 instead of the \
+             consumer's position, which is also past transaction markers and aborted records");
     /// Present exactly with [`CommitMode::Transaction`].
     transactions: Option<Transactions> => transactions::binding(true, commit == CommitMode::Transaction),
         key("transactions", Table(&transactions::OF_WORKERS), Words("one every 100 ms"),

@@ -295,15 +295,23 @@ impl ConsumerClient {
     /// # Errors
     /// As [`ConsumerClient::commit`].
     pub async fn commit_offsets(&mut self, offsets: &[(TopicPartition, Offset)]) -> Result<(), CommitError> {
-        let positions = {
-            let mut station = self.shared.lock();
-            let of = |(partition, offset): &(TopicPartition, Offset)| {
-                let id = station.past_partition_id(self.client, partition)?;
-                Some((id, OffsetAndMetadata::at(*offset)))
-            };
-            offsets.iter().filter_map(of).collect()
-        };
+        let positions = self.by_partition_id(offsets);
         self.commit_and_wait(Some(positions)).await
+    }
+
+    /// Commits these positions without waiting.
+    pub(super) fn commit_offsets_async(&mut self, offsets: &[(TopicPartition, Offset)]) {
+        let positions = self.by_partition_id(offsets);
+        self.with(|consumer, now| consumer.commit_async(now, Some(positions)));
+    }
+
+    fn by_partition_id(&self, offsets: &[(TopicPartition, Offset)]) -> Vec<(types::TopicPartition, OffsetAndMetadata)> {
+        let mut station = self.shared.lock();
+        let of = |(partition, offset): &(TopicPartition, Offset)| {
+            let id = station.past_partition_id(self.client, partition)?;
+            Some((id, OffsetAndMetadata::at(*offset)))
+        };
+        offsets.iter().filter_map(of).collect()
     }
 
     /// Commits the positions of all partitions without waiting. A commit that fails is not retried.

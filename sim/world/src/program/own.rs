@@ -97,6 +97,7 @@ impl OwnProgram {
             pattern: None,
             program: WorkerProgram::Plain,
             commit: CommitMode::After,
+            commit_last_record: false,
             transactions: None,
             processing: Duration::ZERO,
             failure: 0.0,

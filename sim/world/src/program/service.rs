@@ -1,13 +1,14 @@
 //! Services outside the cluster, as programs call them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_core::random::Random;
 
 use super::clock::Clock;
 use super::received::ConsumerRecord;
 use super::station::Shared;
-use crate::history::{ServiceCalled, What};
+use crate::history::{ServiceCalled, SimTime, What};
 use crate::scaled::exponential;
 
 /// A client of a service.
@@ -38,7 +39,8 @@ impl ServiceClient {
         }
     }
 
-    /// Calls the service about a record. It takes the service's latency, exponentially distributed.
+    /// Calls the service about a record. It takes the service's latency, exponentially distributed, after any wait for
+    /// its capacity.
     ///
     /// # Errors
     /// When the service fails, or its answer is lost: then the call took effect all the same.
@@ -47,8 +49,9 @@ impl ServiceClient {
         let latency = exponential(spec.latency.as_nanos() as f64, &mut self.random);
         let (fails, takes_effect) = (self.random.chance(spec.failure), self.random.chance(spec.ambiguous));
         let clock = Clock::new(self.shared.clone());
-        if !spec.latency.is_zero() {
-            clock.sleep(std::time::Duration::from_nanos(latency)).await;
+        let queued = self.enqueue(clock.now());
+        if !(queued + spec.latency).is_zero() {
+            clock.sleep(queued + Duration::from_nanos(latency)).await;
         }
         let is_down = self.is_refused();
         let ok = !fails && !is_down;
@@ -70,6 +73,12 @@ impl ServiceClient {
         let mut station = self.shared.lock();
         let service = station.service(&self.name).expect("it was there when this was made");
         service.spec.clone()
+    }
+
+    fn enqueue(&self, now: SimTime) -> Duration {
+        let mut station = self.shared.lock();
+        let service = station.service(&self.name).expect("it was there when this was made");
+        service.enqueue(now)
     }
 
     /// Whether it is down and refuses this call.

@@ -86,6 +86,13 @@ impl Judge<'_> {
                  in `[[groups]]`",
             );
         }
+        if workers.commit_last_record {
+            self.add(
+                &format!("{path}.commit_last_record"),
+                "a share consumer acknowledges records, and commits no offsets",
+                "remove this, or `share`",
+            );
+        }
         if matches!(
             workers.commit,
             CommitMode::AsyncPool { .. } | CommitMode::Transaction | CommitMode::None

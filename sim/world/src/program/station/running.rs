@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use super::Station;
+use crate::history::SimTime;
 use crate::scenario::{Scenario, Service};
 
 /// The pause before a shipped program is started again that has failed.
@@ -40,6 +41,20 @@ pub(crate) struct ServiceState {
     pub(crate) down: u32,
     /// How many calls failed because of that.
     pub(crate) refused: u64,
+    /// When its capacity allows the next call.
+    free_at: SimTime,
+}
+
+impl ServiceState {
+    /// Queues a call, and returns how long it waits for its turn. A service that is down queues nothing.
+    pub(crate) fn enqueue(&mut self, now: SimTime) -> Duration {
+        let Some(capacity) = self.spec.capacity.filter(|_| self.down == 0) else {
+            return Duration::ZERO;
+        };
+        let turn = self.free_at.max(now);
+        self.free_at = turn + Duration::from_nanos((1e9 / capacity) as u64);
+        turn.since(now)
+    }
 }
 
 impl Running {
@@ -116,6 +131,7 @@ pub(super) fn services(scenario: &Scenario) -> Vec<ServiceState> {
         spec: spec.clone(),
         down: 0,
         refused: 0,
+        free_at: SimTime::default(),
     };
     scenario.services.iter().map(state).collect()
 }

@@ -72,6 +72,7 @@ impl Counts<'_> {
     }
 
     fn forget(&mut self, partitions: &[TopicPartition]) {
+        self.commits.forget(partitions);
         self.by_partition.retain(|partition, _| !partitions.contains(partition));
     }
 }

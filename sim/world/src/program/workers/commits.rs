@@ -3,30 +3,35 @@
 use core::time::Duration;
 
 use broker_core::client::producer::TransactionError;
+use broker_core::sorted::SortedMap;
+use broker_core::types::Offset;
 
-use super::POLL;
 use super::transactions::Transactor;
+use super::{POLL, behind};
 use crate::history::ProcessOutcome;
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::partition::TopicPartition;
 use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
-use crate::scenario::CommitMode;
+use crate::scenario::{CommitMode, WorkerGroup};
 
 /// When positions are committed. A commit that fails is not tried again at once: the next one brings newer positions,
 /// and whether partitions have moved is known after the next poll. If that brings nothing, the commit is still owed.
 pub(super) struct Commits {
     mode: CommitMode,
     owed: bool,
+    /// With `commit_last_record`: the offset after the last record of each assigned partition.
+    offsets: Option<SortedMap<TopicPartition, Offset>>,
     /// With [`CommitMode::Transaction`].
     transactor: Option<Transactor>,
 }
 
 impl Commits {
-    pub(super) fn new(mode: CommitMode, transactor: Option<Transactor>) -> Commits {
+    pub(super) fn new(group: &WorkerGroup, transactor: Option<Transactor>) -> Commits {
         Commits {
-            mode,
+            mode: group.commit,
             owed: false,
+            offsets: group.commit_last_record.then(SortedMap::new),
             transactor,
         }
     }
@@ -51,6 +56,9 @@ impl Commits {
         if let Some(transactor) = &mut self.transactor {
             transactor.add(records);
         }
+        if let Some(offsets) = &mut self.offsets {
+            offsets.extend(records.iter().map(behind));
+        }
         if self.mode == CommitMode::Before {
             self.commit(consumer).await;
         }
@@ -73,6 +81,9 @@ impl Commits {
             if !seen.contains(&record.partition) {
                 seen.push(record.partition.clone());
                 consumer.seek(&record.partition, record.offset());
+                if let Some(offsets) = &mut self.offsets {
+                    offsets.insert(record.partition.clone(), record.offset());
+                }
                 if let Some(transactor) = &mut self.transactor {
                     transactor.give_back(record);
                 }
@@ -84,7 +95,10 @@ impl Commits {
     pub(super) async fn after_work(&mut self, consumer: &mut ConsumerClient) {
         match (self.mode, &mut self.transactor) {
             (CommitMode::After, _) => self.commit(consumer).await,
-            (CommitMode::Async, _) => consumer.commit_async(),
+            (CommitMode::Async, _) => match self.explicit_offsets() {
+                Some(offsets) => consumer.commit_offsets_async(&offsets),
+                None => consumer.commit_async(),
+            },
             (_, Some(transactor)) if transactor.time_left() == Some(Duration::ZERO) => transactor.end(consumer).await,
             _ => {}
         }
@@ -109,21 +123,39 @@ impl Commits {
         transactor.failure().map_or(Ok(()), Err)
     }
 
+    /// These partitions are no longer assigned. A later commit must not overwrite the offsets of their new owners.
+    pub(super) fn forget(&mut self, partitions: &[TopicPartition]) {
+        if let Some(offsets) = &mut self.offsets {
+            offsets.retain(|partition, _| !partitions.contains(partition));
+        }
+    }
+
+    /// What to commit instead of the consumer's positions.
+    fn explicit_offsets(&self) -> Option<Vec<(TopicPartition, Offset)>> {
+        self.offsets.clone().map(Vec::from_iter)
+    }
+
     async fn commit(&mut self, consumer: &mut ConsumerClient) {
-        self.owed = consumer.commit().await.is_err();
+        let result = match self.explicit_offsets() {
+            Some(offsets) => consumer.commit_offsets(&offsets).await,
+            None => consumer.commit().await,
+        };
+        self.owed = result.is_err();
     }
 }
 
 impl RebalanceListener for Commits {
     /// Polls happen between two batches: whatever was polled before is processed.
-    async fn revoked(&mut self, consumer: &mut ConsumerClient, _: &[TopicPartition]) {
+    async fn revoked(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) {
         match &mut self.transactor {
             Some(transactor) => transactor.end(consumer).await,
             None => self.after_work(consumer).await,
         }
+        self.forget(partitions);
     }
 
-    async fn lost(&mut self, consumer: &mut ConsumerClient, _: &[TopicPartition]) {
+    async fn lost(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) {
+        self.forget(partitions);
         if let Some(transactor) = &mut self.transactor {
             transactor.doom();
             transactor.end(consumer).await;

@@ -76,7 +76,7 @@ pub(super) async fn run(group: Arc<WorkerGroup>, number: u32, mut env: Env) -> E
         (Some(producer), Some(spec)) => Some(Transactor::start(&mut env, producer.clone(), spec.clone()).await),
         _ => None,
     };
-    let mut commits = Commits::new(group.commit, transactor);
+    let mut commits = Commits::new(&group, transactor);
     let hands = Hands::new(Arc::clone(&group), env);
     let polled = work(hands, &mut consumer, &mut commits, producer.as_ref()).await;
     let committed = commits.finish(&mut consumer).await;

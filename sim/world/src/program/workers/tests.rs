@@ -454,3 +454,36 @@ fn who_waits_in_a_poll_stays_a_member() {
     let scribe = held("consumer = { \"max.poll.interval.ms\" = 100 }\n");
     assert_eq!(scribe.assignments, 1);
 }
+
+#[test]
+fn workers_share_the_capacity_of_a_service() {
+    // 200 records arrive in the ten seconds.
+    for (count, capacity, expected) in [(1, 8, 79..=81), (2, 8, 79..=81), (2, 100, 150..=250)] {
+        let history = history(&format!(
+            "count = {count}\nservice = \"db\"\n[[services]]\nname = \"db\"\nlatency = \"0s\"\ncapacity = {capacity}"
+        ));
+        let processed = ended_between(&history, 10, 20);
+        assert!(expected.contains(&processed), "{count} at {capacity}/s: {processed}");
+    }
+}
+
+#[test]
+fn a_commit_of_the_last_record_stops_before_the_marker() {
+    for commit in ["before", "after", "async"] {
+        for (commit_last_record, distance) in [(true, 1), (false, 2)] {
+            let Scribe { history, .. } = held_with(&format!(
+                "topics = [\"dead\"]\ncommit = \"{commit}\"\ncommit_last_record = {commit_last_record}\n\
+                 consumer = {{ \"isolation.level\" = \"read_committed\" }}\n\
+                 [[producers]]\nname = \"job\"\ntopic = \"dead\"\nrate = 5\nstop = \"10s\"\n\
+                 transactions = {{ size = 1 }}\nconfig = {{ \"transactional.id\" = \"job\" }}"
+            ));
+            let before_probes = history.iter().filter(|entry| entry.at.time < SimTime(19_000_000_000));
+            let committed = before_probes.rev().find_map(|entry| match &entry.what {
+                What::CommitInvoked(CommitInvoked { offsets, .. }) => Some(offsets.first()?.1),
+                _ => None,
+            });
+            let last = ends(&history).last().unwrap().1.offset;
+            assert_eq!(committed, Some(Offset(last.0 + distance)), "{commit}");
+        }
+    }
+}
