@@ -104,7 +104,10 @@ fn default_of(section: &SettingsSection, key: &str) -> String {
 fn setting_text(section: &SettingsSection, setting: &Setting) -> String {
     let key = setting.key;
     let mut text = format!("\"{key}\" (key of `{}`)\n  {}\n", section.place, setting.meaning);
-    let _ = writeln!(text, "  Kafka's setting of {}{}", section.whose, also(section, key));
+    // The second was released before Trial's settings had a prefix.
+    let is_trials = key.starts_with("trial.") || key == "log.tail.cache.bytes";
+    let owner = if is_trials { "not in Kafka: Trial's" } else { "Kafka's" };
+    let _ = writeln!(text, "  {owner} setting of {}{}", section.whose, also(section, key));
     if let Some(note) = settings::note_of(key) {
         let _ = writeln!(text, "  {note}");
     }

@@ -622,3 +622,11 @@ fn absent_features_are_said_to_be_absent() {
         assert!(!said(name).contains("(absent)"), "{name}");
     }
 }
+
+#[test]
+fn settings_that_only_trial_has_are_not_attributed_to_kafka() {
+    for key in ["log.tail.cache.bytes", "trial.verify.reads"] {
+        assert!(said(key).contains("not in Kafka: Trial's setting of a node"), "{key}");
+    }
+    assert!(said("num.io.threads").contains("  Kafka's setting of a node"));
+}
