@@ -169,6 +169,7 @@ fn series(seed: u64) -> Series {
     Series {
         pending: Vec::new(),
         strides: Default::default(),
+        offset_lags: Default::default(),
         conditions: Default::default(),
         bucket_seconds: 1.0,
         healed_at: None,

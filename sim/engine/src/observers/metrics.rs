@@ -30,6 +30,7 @@ mod operations;
 mod progress;
 mod readers;
 mod recovery;
+mod samples;
 mod send_times;
 mod share;
 mod steps;
@@ -123,6 +124,8 @@ pub struct Series {
     /// By how many records the positions of each group usually advance at a time. A group that commits every few
     /// seconds has this much lag without being behind.
     pub strides: SortedMap<String, u64>,
+    /// The measure `offset_lag` in each bucket, by group or consumers.
+    pub offset_lags: SortedMap<String, Vec<u64>>,
     /// What the trial was put through. [`Metrics::finish`] leaves it empty.
     pub conditions: Conditions,
 }
@@ -323,6 +326,7 @@ impl Metrics {
         Series {
             pending: self.pending.total.in_buckets(buckets),
             strides: readers.strides,
+            offset_lags: readers.offset_lags,
             conditions: Conditions::default(),
             lag,
             groups,

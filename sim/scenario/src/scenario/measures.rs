@@ -129,6 +129,7 @@ pub enum Quantity {
     Offline,
     ProduceErrors,
     ProduceRetries,
+    OffsetLag,
 }
 
 /// How a quantity is read.
@@ -434,6 +435,14 @@ impl Quantity {
             Reading::Count,
             "records",
             "records that producers sent again, once for each retry",
+        ),
+        (
+            Quantity::OffsetLag,
+            "offset_lag",
+            Whose::Readers,
+            Reading::Level,
+            "offsets",
+            "`lag` with transaction markers and aborted records, as Kafka's tools count it",
         ),
     ];
 

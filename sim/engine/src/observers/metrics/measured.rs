@@ -10,7 +10,7 @@ use reports::numbers::{decimal, time};
 use reports::record::{GroupSeries, Indicator, Measured};
 
 use super::Series;
-use super::times::{Time, rank};
+use super::samples::{Time, rank};
 use crate::history::SimTime;
 use crate::scenario::measures::{Aggregate, Measure, Quantity, Reading};
 use crate::units::show_duration;
@@ -94,7 +94,7 @@ impl Series {
                  because the records' timestamps do not show when `send` was called",
                 time(value)
             ),
-            Some(Figure { value, at }) => {
+            Some(Figure { value, at, .. }) => {
                 let shown = |value: f64| match measure.quantity.reading() {
                     Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
                     Reading::Rate => format!("{}/s", decimal(value)),
@@ -160,6 +160,7 @@ impl Series {
                 let figure = |recovery: &Recovery| Figure {
                     value: recovery.seconds * 1e3,
                     at: Some(rounded(recovery.at + recovery.seconds)),
+                    count: 1,
                 };
                 return Some(self.recoveries_in(measure, until)?.iter().map(figure).collect());
             }
@@ -174,6 +175,7 @@ impl Series {
         let figure = |time: Time| Figure {
             value: time.millis(),
             at: Some(rounded(time.at.seconds())),
+            count: time.count,
         };
         Some(times.map(figure).collect())
     }
@@ -230,6 +232,7 @@ impl Series {
                 let bytes = self.counts_of(quantity, of).into_iter();
                 Some(bytes.map(|bytes| bytes / 1e6 / self.bucket_seconds).collect())
             }
+            Quantity::OffsetLag => of_named(&mut self.offset_lags.iter(), 1.0),
             Quantity::TimeLag => indicated(Indicator::TimeLag),
             Quantity::UnderReplicated => indicated(Indicator::UnderReplicated),
             Quantity::Offline => indicated(Indicator::Offline),
@@ -353,6 +356,7 @@ impl Series {
         let figure = |bucket: usize| Figure {
             value: values[bucket],
             at: Some(rounded(read_at(bucket).as_secs_f64())),
+            count: 1,
         };
         meant.into_iter().map(figure).collect()
     }
@@ -360,16 +364,32 @@ impl Series {
 
 /// What a measure makes of its values.
 fn figure(measure: &Measure, values: &[Figure]) -> Option<Figure> {
-    let of_all = |value: f64| Some(Figure { value, at: None });
-    let total = || values.iter().map(|figure| figure.value).sum::<f64>();
+    let of_all = |value: f64| {
+        Some(Figure {
+            value,
+            at: None,
+            count: 1,
+        })
+    };
+    let total = || {
+        values
+            .iter()
+            .map(|figure| figure.value * figure.count as f64)
+            .sum::<f64>()
+    };
+    let mean = || total() / values.iter().map(|figure| figure.count).sum::<u64>() as f64;
     if values.is_empty() {
         // That nobody waited is good to know; that no record was timed is not.
-        return measure.quantity.is_wait().then_some(Figure { value: 0.0, at: None });
+        return measure.quantity.is_wait().then_some(Figure {
+            value: 0.0,
+            at: None,
+            count: 1,
+        });
     }
     let share = |share: f64| {
-        let mut sorted: Vec<f64> = values.iter().map(|figure| figure.value).collect();
-        sorted.sort_by(f64::total_cmp);
-        of_all(rank(&sorted, share))
+        let mut sorted = values.to_vec();
+        sorted.sort_by(|a, b| a.value.total_cmp(&b.value));
+        of_all(rank(&sorted, share, |figure| figure.count).value)
     };
     let least = || {
         values
@@ -379,7 +399,7 @@ fn figure(measure: &Measure, values: &[Figure]) -> Option<Figure> {
     };
     let figure = match (measure.quantity.reading(), measure.aggregate) {
         (Reading::Count, _) => of_all(total()),
-        (_, Some(Aggregate::Mean)) => of_all(total() / values.len() as f64),
+        (_, Some(Aggregate::Mean)) => of_all(mean()),
         (_, Some(Aggregate::Last)) => values.last().copied(),
         (_, Some(Aggregate::Max)) => greatest(values),
         (_, Some(Aggregate::Min)) => least(),
@@ -387,7 +407,7 @@ fn figure(measure: &Measure, values: &[Figure]) -> Option<Figure> {
         (_, Some(Aggregate::P95)) => share(0.95),
         (_, Some(Aggregate::P99)) => share(0.99),
         (_, Some(Aggregate::P999)) => share(0.999),
-        (Reading::Rate, None) if !measure.is_bounded() => of_all(total() / values.len() as f64),
+        (Reading::Rate, None) if !measure.is_bounded() => of_all(mean()),
         (_, None) if measure.quantity.is_wait() || !measure.is_bounded() => greatest(values),
         (_, None) => {
             let low = least().filter(|low| measure.above.is_some_and(|above| low.value <= above));
@@ -408,7 +428,7 @@ fn sustained(measure: &Measure, values: &[Figure], samples: usize) -> Option<Fig
     let held = |mildest: fn(f64, f64) -> f64| {
         values.windows(samples).map(move |window| Figure {
             value: rounded(window.iter().map(|figure| figure.value).fold(window[0].value, mildest)),
-            at: window[samples - 1].at,
+            ..window[samples - 1]
         })
     };
     let low = held(f64::max).min_by(|a, b| a.value.total_cmp(&b.value))?;
@@ -431,6 +451,8 @@ struct Figure {
     value: f64,
     /// In seconds, if one moment has it.
     at: Option<f64>,
+    /// How many records or buckets it stands for.
+    count: u64,
 }
 
 /// Rounded to thousandths, so that the number is the same when it is read back from JSON.

@@ -17,7 +17,7 @@ pub(super) struct Progress {
     pub transactions: Transactions,
 }
 
-/// Whose lag is meant. Markers count for nobody.
+/// Whose lag is meant. Markers count only for an exporter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reader {
     /// Every record below the high watermark counts.
@@ -26,6 +26,8 @@ pub(super) enum Reader {
     ReadCommitted,
     /// A `read_committed` group, as Kafka's tools show it: up to the high watermark. Aborted records do not count.
     Group,
+    /// Every offset below the high watermark counts.
+    Exporter,
 }
 
 /// Where a consumer group began in a partition, and where it ended.
@@ -124,7 +126,10 @@ impl Progress {
         if to <= from {
             return 0;
         }
-        let skipped = self.transactions.skipped(from..to, reader != Reader::ReadUncommitted);
+        let skipped = match reader {
+            Reader::Exporter => 0,
+            _ => self.transactions.skipped(from..to, reader != Reader::ReadUncommitted),
+        };
         // After an unclean election, a probe and a marker may have had the same offset.
         ((to - from) as u64).saturating_sub(self.probes.range(from..to).count() as u64 + skipped)
     }
@@ -143,7 +148,7 @@ pub(super) fn lag(committed: Option<&Progress>, position: &Position, buckets: us
         .map(|bucket| {
             let end = match reader {
                 Reader::ReadCommitted => end.at(bucket).min(held_back.at(bucket)),
-                Reader::ReadUncommitted | Reader::Group => end.at(bucket),
+                Reader::ReadUncommitted | Reader::Group | Reader::Exporter => end.at(bucket),
             };
             committed.records(position.at(bucket), end, reader)
         })

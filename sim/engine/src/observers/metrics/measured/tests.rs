@@ -73,6 +73,7 @@ fn series() -> Series {
         counts: SortedMap::from(counts),
         pending: vec![0; BUCKETS],
         strides: SortedMap::new(),
+        offset_lags: SortedMap::new(),
         conditions: Default::default(),
     }
 }

@@ -97,6 +97,7 @@ fn lag_counts_only_the_records_that_a_reader_can_get() {
         lags_by_reader(&series),
         [("audit", &[3, 3, 5, 5][..]), ("readers", &[0, 3, 3, 3])]
     );
+    assert_eq!(series.offset_lags["readers"], [3, 4, 6, 7]);
     assert_eq!(series.throughput.committed, [3.0, 0.0, 2.0, 0.0]);
     assert_eq!(series.stable[0].high_watermark, [3, 4, 6, 7]);
     assert_eq!(series.stable[0].last_stable_offset, [0, 4, 4, 7]);
