@@ -6,6 +6,7 @@
 pub mod clocks;
 pub mod history;
 pub mod mark;
+pub mod sparse;
 pub mod units;
 pub mod verdict;
 pub mod words;

@@ -1,0 +1,205 @@
+//! A list whose older items can be dropped without changing the index of any other.
+
+use core::ops::{Index, IndexMut};
+
+/// A `Vec` with gaps. The items that [`SparseVec::retain_below`] has not reached are as cheap to access as in a `Vec`.
+#[derive(Clone, Debug)]
+pub struct SparseVec<T> {
+    /// The items below `tail_start`, sorted by index.
+    head: Vec<(usize, T)>,
+    tail_start: usize,
+    tail: Vec<T>,
+}
+
+impl<T> Default for SparseVec<T> {
+    fn default() -> SparseVec<T> {
+        SparseVec::starting_at(0)
+    }
+}
+
+impl<T> SparseVec<T> {
+    /// An empty list whose first item gets the index `start`.
+    #[must_use]
+    pub fn starting_at(start: usize) -> SparseVec<T> {
+        SparseVec {
+            head: Vec::new(),
+            tail_start: start,
+            tail: Vec::new(),
+        }
+    }
+
+    /// The index of the next item.
+    #[must_use]
+    pub fn end(&self) -> usize {
+        self.tail_start + self.tail.len()
+    }
+
+    /// How many items it holds.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.head.len() + self.tail.len()
+    }
+
+    /// How many bytes they take.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        size_of_val(&self.head[..]) + size_of_val(&self.tail[..])
+    }
+
+    /// The items after the last gap, to append to them.
+    pub fn tail_mut(&mut self) -> &mut Vec<T> {
+        &mut self.tail
+    }
+
+    /// Appends an item.
+    #[inline]
+    pub fn push(&mut self, item: T) {
+        self.tail.push(item);
+    }
+
+    /// The item at `index`.
+    #[inline]
+    #[must_use]
+    pub fn get(&self, index: usize) -> Option<&T> {
+        match index.checked_sub(self.tail_start) {
+            Some(position) => self.tail.get(position),
+            None => Some(&self.head[self.search(index).ok()?].1),
+        }
+    }
+
+    /// The item at `index`.
+    #[inline]
+    pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
+        match index.checked_sub(self.tail_start) {
+            Some(position) => self.tail.get_mut(position),
+            None => self.search(index).ok().map(|position| &mut self.head[position].1),
+        }
+    }
+
+    /// The item at `index`. If there is none, `filler` is put there, and at each index between the end and it.
+    #[inline]
+    pub fn get_or_fill(&mut self, index: usize, filler: T) -> &mut T
+    where
+        T: Clone,
+    {
+        if index >= self.end() {
+            self.tail.resize(index + 1 - self.tail_start, filler);
+        } else if index < self.tail_start
+            && let Err(position) = self.search(index)
+        {
+            self.head.insert(position, (index, filler));
+        }
+        &mut self[index]
+    }
+
+    /// Whether `index` is below the end and has no item.
+    #[inline]
+    #[must_use]
+    pub fn is_gap(&self, index: usize) -> bool {
+        index < self.tail_start && self.search(index).is_err()
+    }
+
+    /// The items with their indexes, in order.
+    pub fn iter(&self) -> impl Iterator<Item = (usize, &T)> {
+        let head = self.head.iter().map(|(index, item)| (*index, item));
+        head.chain((self.tail_start..).zip(&self.tail))
+    }
+
+    /// The items, in order.
+    pub fn values(&self) -> impl Iterator<Item = &T> {
+        self.head.iter().map(|(_, item)| item).chain(&self.tail)
+    }
+
+    /// The items, in order.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.head.iter_mut().map(|(_, item)| item).chain(&mut self.tail)
+    }
+
+    /// Drops the items below the index `end` for which `keep` returns false.
+    pub fn retain_below(&mut self, end: usize, mut keep: impl FnMut(usize, &T) -> bool) {
+        self.head.retain(|(index, item)| *index >= end || keep(*index, item));
+        let count = end.saturating_sub(self.tail_start).min(self.tail.len());
+        let visited = (self.tail_start..).zip(self.tail.drain(..count));
+        self.head.extend(visited.filter(|(index, item)| keep(*index, item)));
+        self.tail_start += count;
+    }
+
+    /// Removes and returns the items from `start` on, which keep their indexes.
+    #[must_use]
+    pub fn split_off(&mut self, start: usize) -> SparseVec<T> {
+        let rest = SparseVec {
+            head: self
+                .head
+                .split_off(self.head.partition_point(|(index, _)| *index < start)),
+            tail_start: self.tail_start.max(start),
+            tail: self.tail.split_off(start.saturating_sub(self.tail_start)),
+        };
+        self.tail_start = self.tail_start.min(start);
+        rest
+    }
+
+    #[inline(never)]
+    fn search(&self, index: usize) -> Result<usize, usize> {
+        self.head.binary_search_by_key(&index, |(index, _)| *index)
+    }
+}
+
+impl<T> Index<usize> for SparseVec<T> {
+    type Output = T;
+
+    #[inline]
+    fn index(&self, index: usize) -> &T {
+        self.get(index).expect("an item that is referred to is not dropped")
+    }
+}
+
+impl<T> IndexMut<usize> for SparseVec<T> {
+    #[inline]
+    fn index_mut(&mut self, index: usize) -> &mut T {
+        self.get_mut(index).expect("an item that is referred to is not dropped")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The indexes 0, 3 and 6 to 9, each with its own value.
+    fn thinned() -> SparseVec<usize> {
+        let mut list = SparseVec::default();
+        list.tail_mut().extend(0..10);
+        list.retain_below(6, |index, _| index % 3 == 0);
+        list
+    }
+
+    fn indexes(list: &SparseVec<usize>) -> Vec<usize> {
+        assert!(list.iter().all(|(index, item)| index == *item && list[index] == index));
+        list.values().copied().collect()
+    }
+
+    #[test]
+    fn items_keep_their_indexes() {
+        let mut list = thinned();
+        assert_eq!(indexes(&list), [0, 3, 6, 7, 8, 9]);
+        assert_eq!(
+            [2, 3, 6, 10].map(|index| list.is_gap(index)),
+            [true, false, false, false]
+        );
+        list.retain_below(3, |_, _| false);
+        list.get_or_fill(1, 1);
+        list.get_or_fill(3, 0);
+        list.get_or_fill(10, 10);
+        assert_eq!(indexes(&list), [1, 3, 6, 7, 8, 9, 10]);
+    }
+
+    #[test]
+    fn a_list_splits_at_any_index() {
+        for start in 0..=10 {
+            let mut list = thinned();
+            let rest = list.split_off(start);
+            assert_eq!((list.end(), rest.end()), (start, 10));
+            let expected: (Vec<_>, Vec<_>) = indexes(&thinned()).into_iter().partition(|index| *index < start);
+            assert_eq!((indexes(&list), indexes(&rest)), expected);
+        }
+    }
+}
