@@ -816,6 +816,11 @@ pub trait Observer {
         false
     }
 
+    /// About how many bytes it keeps of the history. With `None`, the world assumes that it keeps everything.
+    fn memory(&self) -> Option<u64> {
+        None
+    }
+
     /// The standard input for the invariant with this index in the scenario.
     ///
     /// # Errors

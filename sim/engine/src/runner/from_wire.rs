@@ -164,6 +164,10 @@ impl Observer for FromWire {
         self.observers.settled(now)
     }
 
+    fn memory(&self) -> Option<u64> {
+        self.observers.memory()
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         self.observers.awaits_outputs(now)
     }

@@ -134,6 +134,11 @@ impl<'a> Backlog<'a> {
         self.observer
     }
 
+    /// See [`Observer::memory`].
+    pub(super) fn memory(&self) -> Option<u64> {
+        self.observer.memory()
+    }
+
     /// Shows the observer what is left.
     pub(super) fn finish(mut self) {
         self.catch_up();

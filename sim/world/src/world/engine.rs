@@ -505,7 +505,7 @@ impl<'a> World<'a> {
     }
 
     #[inline]
-    fn exceeded_limit(&self) -> Option<End> {
+    fn exceeded_limit(&mut self) -> Option<End> {
         let limits = &self.scenario.limits;
         let words = if self.step > limits.events {
             format!("more than {} events", limits.events)
@@ -513,7 +513,7 @@ impl<'a> World<'a> {
             format!("more than {} records", limits.records)
         } else if self.now > self.last_moment {
             format!("more than {:?} of simulated time", limits.sim_time)
-        } else if self.memory > limits.memory {
+        } else if self.memory > limits.memory && self.recount_memory() > limits.memory {
             format!("more than {} bytes of logs and history", limits.memory)
         } else {
             self.station.cut_off.clone()?

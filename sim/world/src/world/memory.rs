@@ -1,0 +1,39 @@
+//! What counts against `limits.memory`.
+
+use std::collections::BTreeMap;
+
+use broker_core::disk::FileName;
+
+use super::engine::World;
+
+impl World<'_> {
+    /// Replaces the running total of all writes with what is still held. It reads every disk, so it runs only when that
+    /// total has passed the limit.
+    #[cold]
+    pub(super) fn recount_memory(&mut self) -> u64 {
+        if let Some(history) = self.observer.memory() {
+            self.memory = history + self.log_bytes();
+        }
+        self.memory
+    }
+
+    /// Replicas share the bytes of their batches, so only the largest replica of each partition counts.
+    fn log_bytes(&self) -> u64 {
+        let mut largest = BTreeMap::new();
+        let mut other_files = 0;
+        for node in &self.nodes {
+            let mut logs = BTreeMap::new();
+            for (name, bytes) in node.disk.list() {
+                match name {
+                    FileName::Segment { partition, .. } => *logs.entry(partition).or_insert(0) += bytes,
+                    _ => other_files += bytes,
+                }
+            }
+            for (partition, bytes) in logs {
+                let most = largest.entry(partition).or_insert(0);
+                *most = bytes.max(*most);
+            }
+        }
+        other_files + largest.values().sum::<u64>()
+    }
+}
