@@ -62,6 +62,8 @@ pub struct Contract {
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
     pub(crate) forbidden: Vec<Check>,
     pub(crate) policy: Policy,
+    /// After how many sends settled records are forgotten, if ever.
+    pub(crate) forget_every: Option<usize>,
     /// The commands that judge the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
@@ -142,6 +144,8 @@ impl Contract {
                 .filter_map(|name| Check::from_name(name))
                 .collect(),
             policy: Policy::of(scenario),
+            // That many sends take about a twentieth of the limit, or of its default.
+            forget_every: (!is_from_wire).then_some((scenario.limits.memory >> 12).min(1 << 18) as usize),
             invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),

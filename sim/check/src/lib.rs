@@ -2,8 +2,8 @@
 //!
 //! [`Checks`] is driven as an [`Observer`], and knows nothing in advance but a [`Contract`]. The model applies each event.
 //! It has an outline of every replica's log and, per partition, a ledger of what was committed. The [`RULES`] then read
-//! the model and what changed, and report violations and what the contract allows. Sends are judged at the end, when
-//! every unknown outcome has been resolved.
+//! the model and what changed, and report violations and what the contract allows. Sends are judged when every
+//! unknown outcome has been resolved: at the end, or in a long trial once retention has deleted their records.
 //!
 //! The cost of a fact does not depend on the length of any log, except at a truncation, a recovery or a role change.
 //! The periodic checks of replication skip idle partitions.
@@ -221,6 +221,22 @@ impl Checks {
         if waits.is_empty() { Ok(()) } else { Err(waits) }
     }
 
+    /// How many records have been judged and forgotten, and the highest uid among them.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn forgotten(&self) -> (usize, Option<history::Uid>) {
+        let sends = &self.model.sends;
+        (sends.sends.end() - sends.sends.count(), sends.last_forgotten)
+    }
+
+    /// Whether this record is one of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_forgotten(&self, uid: history::Uid) -> bool {
+        self.model.sends.has_forgotten(uid)
+    }
+
     /// The findings so far.
     #[must_use]
     pub fn findings(&self) -> &Findings {
@@ -260,6 +276,7 @@ impl Checks {
             sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
             unchecked: [outputs.unchecked, shares.unchecked, programs.unchecked].concat(),
             undecided: verdict::model_defect(&self.findings)
+                .or(self.model.forgetting.missed.take())
                 .or(shares.undecided)
                 .or(programs.undecided)
                 .or(outputs.undecided)
@@ -343,6 +360,9 @@ impl Observer for Checks {
             self.rules.calm_tick(scene, &self.model, period);
         }
         self.rules.tick(scene, &self.model, awaited, hindered);
+        if self.model.start_forgetting() {
+            self.forget_settled();
+        }
     }
 
     fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
@@ -375,6 +395,10 @@ impl Observer for Checks {
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
         self.settled_at(now)
+    }
+
+    fn memory(&self) -> Option<u64> {
+        (!self.model.contract.is_from_wire).then(|| self.model.bytes() as u64)
     }
 
     fn awaits_outputs(&self, now: At) -> bool {

@@ -258,14 +258,31 @@ impl Checks {
 
     /// Matches the committed logs with the sends, batch by batch, while both are in the processor's cache.
     pub(crate) fn place_sends(&mut self, is_drained: bool) {
-        let (scene, model) = (&mut scene!(self, self.now, NodeId::default()), &mut self.model);
-        let mut placed = PlacedBatch::default();
-        for (_, partition, batch) in model.batches_by_commit() {
-            (placed.partition, placed.batch) = (partition, batch);
-            model.place_batch(&mut placed);
-            self.rules.batch_placed(scene, model, &placed);
+        self.place_batches(&self.model.batches_by_commit(|partition| partition.ledger.batches.len()));
+        self.model.place_lost();
+        self.rules
+            .sends_placed(&mut scene!(self, self.now, NodeId::default()), &self.model, is_drained);
+    }
+
+    /// Judges the batches that have settled, and frees their records.
+    #[cold]
+    pub(crate) fn forget_settled(&mut self) {
+        let settled = self
+            .model
+            .batches_by_commit(|partition| self.model.settled_batches(partition, &self.nodes));
+        if !settled.is_empty() {
+            self.place_batches(&settled);
+            self.model.forget_placed();
         }
-        model.place_lost();
-        self.rules.sends_placed(scene, model, is_drained);
+    }
+
+    fn place_batches(&mut self, batches: &[(u64, usize, usize)]) {
+        let scene = &mut scene!(self, self.now, NodeId::default());
+        let mut placed = PlacedBatch::default();
+        for &(_, partition, batch) in batches {
+            (placed.partition, placed.batch) = (partition, batch);
+            self.model.place_batch(&mut placed);
+            self.rules.batch_placed(scene, &self.model, &placed);
+        }
     }
 }

@@ -2,14 +2,13 @@
 
 use broker_core::digest::digest_of;
 use broker_core::protocol::{Acks, ErrorCode};
-use broker_core::types::Offset;
 
 use super::{Site, loss};
 use crate::Finish;
 use crate::history::{At, PolledRecord, Uid};
-use crate::model::ledger::Committed;
 use crate::model::names::{error_text, record_name};
 use crate::model::reads::Poll;
+use crate::model::records::Committed;
 use crate::model::sends::{Ack, Outcome, Send};
 use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
@@ -24,7 +23,7 @@ impl Rule for SendOutcomes {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn sends_placed(&mut self, scene: &mut Scene<'_>, model: &Model, is_drained: bool) {
-        for send in &model.sends.sends {
+        for send in model.sends.sends.values() {
             if let Some(ack) = model.sends.ack(send) {
                 // Nearly every record is where its ack says.
                 if ack
@@ -200,7 +199,7 @@ impl Rule for ObservedOffsets {
         for partition in model.partitions.iter() {
             let ledger = &partition.ledger;
             for (number, lost) in ledger.versions.iter().enumerate() {
-                for (offset, before) in (lost.base.0..).map(Offset).zip(&lost.records) {
+                for (offset, before) in lost.records.kept() {
                     let site = Site {
                         model,
                         partition,

@@ -4,14 +4,15 @@ use broker_core::config::Partitioner;
 
 use super::{Site, partitioners};
 use crate::model::placement::PlacedBatch;
+use crate::model::places::Places;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]
 pub(crate) struct KeyPlacement {
-    /// For each send the index of its key among all distinct keys, and how many those are.
-    keys: (Vec<u32>, usize),
+    /// Gives each distinct key an index.
+    keys: Places,
     /// The partitioner of each program, if it partitions by key.
     partitioners: Vec<Option<Partitioner>>,
     /// By topic, key and partitioner: the partition of the key's last record.
@@ -27,15 +28,10 @@ impl Rule for KeyPlacement {
             &model.sends,
             placed.partition as u32,
         );
-        if self.homes.is_empty() {
-            self.keys = sends.keys.places();
-            self.partitioners = sends
-                .nodes
-                .iter()
-                .map(|node| model.groups.workers.partitioner(*node))
-                .collect();
-            self.homes = vec![Vec::new(); sends.topic_count()];
-        }
+        let new_programs = sends.nodes[self.partitioners.len()..].iter();
+        self.partitioners
+            .extend(new_programs.map(|node| model.groups.workers.partitioner(*node)));
+        self.homes.resize(sends.topic_count(), Vec::new());
         for record in placed.records.iter().filter(|record| record.earlier.is_none()) {
             let Some((index, send)) = record.send.map(|index| (index, &sends.sends[index])) else {
                 continue;
@@ -43,8 +39,9 @@ impl Rule for KeyPlacement {
             let Some(partitioner) = self.partitioners[send.program as usize].filter(|_| send.has_key) else {
                 continue;
             };
-            let (homes, key) = (&mut self.homes[send.topic as usize], self.keys.0[index]);
-            homes.resize(self.keys.1, [None; 3]);
+            let key = self.keys.place(&sends.keys.get(index)) as u32;
+            let homes = &mut self.homes[send.topic as usize];
+            homes.resize(self.keys.len(), [None; 3]);
             let homes = &mut homes[key as usize];
             let previous = homes[partitioner as usize].replace(here);
             let report = |scene: &mut Scene<'_>, kind, why: String| {

@@ -1,4 +1,4 @@
-//! The rules about what became of each send. They run at the end of a trial, when every unknown outcome has shown itself.
+//! The rules about what became of each send. They run when every unknown outcome has shown itself.
 //!
 //! | file | checks |
 //! |---|---|

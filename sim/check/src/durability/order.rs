@@ -13,7 +13,7 @@ use crate::model::placement::PlacedBatch;
 use crate::model::sends::{Outcome, Send};
 use crate::model::wire::Exchange;
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Harm, Model, Nodes, Partition, Scene};
+use crate::model::{Harm, Model, Nodes, Partition, Scene, grown};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling};
 
@@ -73,8 +73,7 @@ impl Rule for SendOrder {
     fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
         let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
         let commit = &partition.ledger.commits[placed.batch];
-        self.latest
-            .resize_with(model.partitions.len(), || vec![0; sends.nodes.len()]);
+        grown(&mut self.latest, placed.partition).resize(sends.nodes.len(), 0);
         for record in &placed.records {
             let Some(index) = record.send else { continue };
             let (send, site) = (
@@ -262,7 +261,9 @@ pub(crate) fn forgotten_producer(
 /// When the leader of the first copy started to append, if the second copy has another producer epoch. A producer learns
 /// of a loss only from the next leader, which may be after the send.
 fn renumbered_since(partition: &Partition, first: Offset, second: Offset) -> Option<At> {
-    let [first, second] = [first, second].map(|offset| &partition.ledger.batches[partition.ledger.count_below(offset)]);
+    let [first, second] =
+        [first, second].map(|offset| partition.ledger.batches.get(partition.ledger.count_below(offset)));
+    let (first, second) = first.zip(second)?;
     let began = partition
         .leader_appends
         .iter()

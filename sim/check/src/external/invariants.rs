@@ -68,7 +68,7 @@ impl Invariants {
 fn unfinished_work(scene: &Scene<'_>, model: &Model) -> Option<String> {
     let mut partitions = model.partitions.iter();
     if let Some(partition) =
-        partitions.find(|partition| !partition.ledger.records.is_empty() && model.is_undiscovered(partition))
+        partitions.find(|partition| !partition.ledger.batches.is_empty() && model.is_undiscovered(partition))
     {
         return Some(format!(
             "the service had not found the new partition {}",

@@ -3,7 +3,7 @@
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::after_record_loss;
-use crate::history::{At, ProcessEnded, ProcessOutcome};
+use crate::history::{At, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::places::Places;
@@ -25,6 +25,8 @@ struct Latest {
     partition: TopicPartition,
     offset: Offset,
     send: usize,
+    uid: Uid,
+    program: u32,
     by: NodeId,
     stint: u32,
     at: At,
@@ -58,6 +60,8 @@ impl Rule for KeyOrder {
             partition,
             offset,
             send: index,
+            uid: send.uid,
+            program: send.program,
             by: scene.node,
             stint,
             at: scene.at,
@@ -69,7 +73,7 @@ impl Rule for KeyOrder {
         let is_late = match latest.partition == partition {
             true => offset < latest.offset,
             // Across partitions only one producer's own order says which came first.
-            false => index < latest.send && sends.sends[latest.send].program == send.program,
+            false => index < latest.send && latest.program == send.program,
         };
         if !is_late {
             *latest = this;
@@ -98,7 +102,7 @@ impl Rule for KeyOrder {
             {
                 Clause::PositionReset.into()
             }
-            _ => after_record_loss(model, partition, latest.offset, Some(sends.sends[latest.send].uid)),
+            _ => after_record_loss(model, partition, latest.offset, Some(latest.uid)),
         };
         let (nodes, shape) = (scene.nodes, "records of one key were processed out of order");
         scene.rule_counting(
@@ -108,12 +112,12 @@ impl Rule for KeyOrder {
             &group.notes,
             Count::record(original),
             || {
-                let [this_record, later] = [&this, &*latest].map(|of| {
+                let [this_record, later] = [&this, &*latest].map(|record| {
                     format!(
                         "uid {} at offset {} of {}",
-                        sends.sends[of.send].uid.0,
-                        of.offset,
-                        model.label(of.partition)
+                        record.uid.0,
+                        record.offset,
+                        model.label(record.partition)
                     )
                 });
                 let (node, other) = (nodes.named(this.by), nodes.named(latest.by));

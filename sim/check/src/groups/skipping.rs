@@ -138,7 +138,6 @@ impl Rule for SkippedProcessing {
             let mut never: BTreeSet<Option<Uid>> = open.map(|(_, uid)| *uid).collect();
             for mark in progress
                 .marks()
-                .iter()
                 .filter(|mark| mark.flags.is_finished() && mark.uid.is_some())
             {
                 never.remove(&mark.uid);

@@ -70,9 +70,8 @@ impl Flow {
 fn batches(partition: &Partition) -> impl Iterator<Item = (At, u64)> + '_ {
     let ledger = &partition.ledger;
     let batches = ledger.batches.iter().zip(&ledger.commits).map(|(batch, commit)| {
-        let records = &ledger.records[batch.base.0 as usize..batch.next.0 as usize];
+        let records = ledger.records.between(batch.base, batch.next);
         let count = records
-            .iter()
             .filter(|record| record.visible && !record.is_probe && record.status.is_effective())
             .count() as u64;
         (commit.at, count)

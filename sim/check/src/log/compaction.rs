@@ -156,7 +156,9 @@ impl Rule for CleanedMarkers {
                 .flat_map(|span| &span.batches)
                 .map(|index| &ledger.batches[*index]);
             let mut offsets = batches.flat_map(|batch| batch.base.max(start).0..batch.next.0);
-            if let Some(left) = offsets.find(|offset| !ledger.records[*offset as usize].is_removed) {
+            if let Some(left) =
+                offsets.find(|offset| ledger.at(Offset(*offset)).is_some_and(|record| !record.is_removed))
+            {
                 violation!(scene, replica, Check::C4 => "compaction removed a marker before the records of its transaction",
                     "removed the marker at offset {}, but kept the record at offset {left}", gone.base);
             } else if is_young(scene, replica.partition, ledger.count_below(gone.base)) {

@@ -10,6 +10,7 @@ use reports::numbers::counted;
 use crate::contract::Contract;
 use crate::history::PolledRecord;
 use crate::model::reads::Poll;
+use crate::model::records::Stage;
 use crate::model::{CLOCKS, Listed, Model, Nodes, Partition, Scene, grown};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
@@ -60,14 +61,18 @@ fn group_of(contract: &Contract, node: NodeId) -> Option<&str> {
 
 /// Reports the deleted records from offset `from` on, which the scene's consumer skips to continue at `to`.
 fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset, isolation: IsolationLevel) {
-    let (records, start) = (&partition.ledger.records, partition.deleted_below);
-    let deleted = records.get(from.0 as usize..(start.0 as usize).min(records.len()));
-    let deleted = (from.0..).zip(deleted.unwrap_or(&[]));
+    let start = partition.deleted_below;
+    let deleted = (from.0..).zip(partition.ledger.records.between(from, start));
     let unread = deleted.filter(|(_, record)| record.is_for_programs(isolation));
     let Some((first, _)) = unread.clone().next() else {
         return;
     };
-    let count = Count::records(unread.clone().filter_map(|(_, record)| record.uid));
+    // A forgotten record cannot be told from others, so it counts for each consumer that missed it.
+    let count = if unread.clone().any(|(_, record)| record.stage == Stage::Forgotten) {
+        Count::Plus(unread.clone().count() as u64)
+    } else {
+        Count::records(unread.clone().filter_map(|(_, record)| record.uid))
+    };
     let (node, label, ruling) = (scene.name(), &partition.label, Clause::DeletionIgnoresConsumers.into());
     let (nodes, shape) = (scene.nodes, "records were deleted before a consumer had read them");
     scene.rule_counting(Check::DeletedUnread, ruling, shape, &partition.notes, count, || {

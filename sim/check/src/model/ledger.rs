@@ -4,17 +4,14 @@
 //! leader begins without it, the batch moves to a [`Version`] together with the ruling on that loss, and what is
 //! committed from then on is compared with what is true then.
 
-use std::collections::BTreeMap;
-
-use broker_core::config::IsolationLevel;
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use codecs::CODECS;
 
-use crate::history::{At, SimTime, Uid, fingerprint};
-use crate::mark;
+use crate::history::{At, SimTime};
 use crate::model::keys::Keys;
 use crate::model::mirror::{Batch, Kind, Mirror, count_below};
+use crate::model::records::{Committed, Records, Stage, Uids, decode};
 use crate::model::replica_set::ReplicaSet;
 use crate::model::transaction_index::{Marker, Status, TransactionIndex};
 use crate::model::witness::Note;
@@ -27,8 +24,9 @@ pub(crate) struct Ledger {
     pub batches: Vec<Batch>,
     /// How each of them was committed.
     pub commits: Vec<Commit>,
-    /// The committed records; the index is the offset.
-    pub records: Vec<Committed>,
+    pub records: Records,
+    /// How many of the batches have been matched with their sends.
+    pub placed: usize,
     /// What was committed once and is not any more.
     pub versions: Vec<Version>,
     /// The largest end that it ever had.
@@ -53,9 +51,6 @@ pub(super) struct LostBatch {
     pub cut: (Offset, SimTime),
 }
 
-/// By leader epoch and base offset.
-pub(crate) type Uids = BTreeMap<(LeaderEpoch, Offset), Uid>;
-
 /// How a batch was committed.
 #[derive(Clone, Copy)]
 pub(crate) struct Commit {
@@ -63,26 +58,6 @@ pub(crate) struct Commit {
     pub at: At,
     /// The maximal ISR then: all of them had it.
     pub isr: ReplicaSet,
-}
-
-/// A committed record.
-#[derive(Clone, Copy)]
-pub(crate) struct Committed {
-    /// The record's name, if its value has one.
-    pub uid: Option<Uid>,
-    /// CRC-32C of key, value and headers.
-    pub fingerprint: u32,
-    /// The epoch of its batch.
-    pub epoch: LeaderEpoch,
-    /// Consumers may see it: it is no control record and no gap.
-    pub visible: bool,
-    /// Consumers get it and keep it from their programs.
-    pub is_probe: bool,
-    /// Compaction has removed it from some log: who has not got it need not.
-    pub is_removed: bool,
-    /// It was reported at this offset: to a consumer that read it, or to a producer in its ack.
-    pub observed: bool,
-    pub status: Status,
 }
 
 /// Batches that were committed and then lost.
@@ -95,8 +70,7 @@ pub(crate) struct Version {
     pub batches: Vec<Batch>,
     /// Whether each may be lost.
     pub rulings: Vec<Ruling>,
-    /// Its records; the index is the offset less `base`.
-    pub records: Vec<Committed>,
+    pub records: Records,
     /// How the first of them were committed; later ones only by a leader that was deposed already.
     pub commits: Vec<Commit>,
     /// When it was lost: a leader began without it.
@@ -144,29 +118,37 @@ impl Ledger {
 
     /// The committed record at `offset`.
     pub fn at(&self, offset: Offset) -> Option<&Committed> {
-        self.records.get(usize::try_from(offset.0).ok()?)
+        self.records.at(offset)
     }
 
     /// The committed record at `offset`, to mark it as observed.
     pub fn at_mut(&mut self, offset: Offset) -> Option<&mut Committed> {
-        self.records.get_mut(usize::try_from(offset.0).ok()?)
+        self.records.at_mut(offset)
     }
 
     /// Whether compaction has left all records of a committed batch.
     pub fn is_whole(&self, batch: &Batch) -> bool {
-        let records = self.records.get(batch.base.0 as usize..batch.next.0 as usize);
-        records.is_none_or(|records| !records.iter().any(|record| record.is_removed))
+        !self
+            .records
+            .between(batch.base, batch.next)
+            .any(|record| record.is_removed)
+    }
+
+    /// Whether a record that is or was committed at `offset` has been forgotten.
+    pub fn has_forgotten(&self, offset: Offset) -> bool {
+        self.ever_at(offset).any(|(record, _)| record.stage == Stage::Forgotten)
     }
 
     /// Freezes the next batch. `content` is the batch with its records; without it an earlier version may know them.
     pub fn freeze(&mut self, batch: Batch, commit: Commit, content: Option<&RecordBatch>) {
         let mut records = core::mem::take(&mut self.records);
-        records.resize(batch.base.0 as usize, Committed::gap(batch.epoch));
-        match (self.of_version(self.batches.len(), &batch), content) {
-            ([], Some(content)) => decode(content, self.uids.as_ref(), &mut records),
-            (once_committed, _) => records.extend_from_slice(once_committed),
-        }
-        records.resize(batch.next.0 as usize, Committed::gap(batch.epoch));
+        records.append(&batch, |records| {
+            match (self.version_with(self.batches.len(), &batch), content) {
+                (Some(version), _) => records.extend(version.records.between(batch.base, batch.next)),
+                (None, Some(content)) => decode(content, self.uids.as_ref(), records),
+                (None, None) => {}
+            }
+        });
         self.records = records;
         if let Some(keys) = &mut self.keys {
             keys.read(batch.chain, content);
@@ -184,8 +166,12 @@ impl Ledger {
         let batch = &self.batches[index];
         let mut settle = |batch: &Batch, status: Status| {
             if status != Status::Plain {
-                let records = &mut self.records[batch.base.0 as usize..batch.next.0 as usize];
-                records.iter_mut().for_each(|record| record.status = status);
+                for offset in (batch.base.0..batch.next.0).map(Offset) {
+                    self.records
+                        .at_mut(offset)
+                        .expect("transactional records are kept")
+                        .status = status;
+                }
             }
             if let Some(keys) = self.keys.as_mut().filter(|_| status.is_effective()) {
                 keys.publish(batch);
@@ -245,7 +231,7 @@ impl Ledger {
             base,
             batches: self.batches.split_off(first),
             rulings,
-            records: self.records.split_off(base.0 as usize),
+            records: self.records.split_off(base),
             commits: self.commits.split_off(first),
             at,
             epoch,
@@ -254,6 +240,7 @@ impl Ledger {
         if let Some(keys) = &mut self.keys {
             keys.lose(base);
         }
+        self.placed = self.placed.min(first);
         self.transactions = TransactionIndex::default();
         (0..first).for_each(|index| self.index(index));
         self.floor = self.floor.max(epoch);
@@ -266,7 +253,7 @@ impl Ledger {
             base: self.end(),
             batches: Vec::new(),
             rulings: Vec::new(),
-            records: Vec::new(),
+            records: Records::starting_at(self.end()),
             commits: Vec::new(),
             at,
             epoch,
@@ -305,15 +292,11 @@ impl Ledger {
         let Some(ruling) = ruling.or_else(|| version.rulings.last().cloned()) else {
             return;
         };
-        version
-            .records
-            .resize((batch.base.0 - version.base.0) as usize, Committed::gap(batch.epoch));
-        if let Some(content) = content {
-            decode(content, self.uids.as_ref(), &mut version.records);
-        }
-        version
-            .records
-            .resize((batch.next.0 - version.base.0) as usize, Committed::gap(batch.epoch));
+        version.records.append(&batch, |records| {
+            if let Some(content) = content {
+                decode(content, self.uids.as_ref(), records);
+            }
+        });
         if let Some(keys) = &mut self.keys {
             keys.read(batch.chain, content);
         }
@@ -342,7 +325,7 @@ impl Ledger {
     pub fn cleaned_by_stale(&mut self, batch: &RecordBatch) {
         for offset in gaps(batch) {
             let lost = self.versions.iter_mut().filter_map(|version| version.at_mut(offset));
-            for record in lost.chain(self.records.get_mut(offset.0 as usize)) {
+            for record in lost.chain(self.records.at_mut(offset)) {
                 record.is_removed |= record.epoch == batch.leader_epoch();
             }
         }
@@ -350,36 +333,26 @@ impl Ledger {
 
     /// Whether the batch at `index` was committed once, with all that came before it.
     pub fn was_committed(&self, index: usize, batch: &Batch) -> bool {
-        self.versions.iter().any(|version| {
+        self.version_with(index, batch).is_some()
+    }
+
+    fn version_with(&self, index: usize, batch: &Batch) -> Option<&Version> {
+        self.versions.iter().rfind(|version| {
             let of_version = index.checked_sub(version.first).and_then(|at| version.batches.get(at));
             of_version.is_some_and(|lost| lost.chain == batch.chain)
         })
-    }
-
-    fn of_version(&self, index: usize, batch: &Batch) -> &[Committed] {
-        for version in self.versions.iter().rev() {
-            let at = index.checked_sub(version.first);
-            if at
-                .and_then(|at| version.batches.get(at))
-                .is_some_and(|lost| lost.chain == batch.chain)
-            {
-                let from = (batch.base.0 - version.base.0) as usize;
-                return &version.records[from..from + (batch.next.0 - batch.base.0) as usize];
-            }
-        }
-        &[]
     }
 }
 
 impl Version {
     /// The record that it had at `offset`.
     pub fn at(&self, offset: Offset) -> Option<&Committed> {
-        self.records.get(usize::try_from(offset.0 - self.base.0).ok()?)
+        self.records.at(offset)
     }
 
     /// The record that it had at `offset`, to mark it as observed.
     pub fn at_mut(&mut self, offset: Offset) -> Option<&mut Committed> {
-        self.records.get_mut(usize::try_from(offset.0 - self.base.0).ok()?)
+        self.records.at_mut(offset)
     }
 
     /// How the record that it had at `offset` was committed.
@@ -391,42 +364,6 @@ impl Version {
     pub fn ruling(&self, offset: Offset) -> &Ruling {
         &self.rulings[count_below(&self.batches, offset).min(self.rulings.len() - 1)]
     }
-}
-
-impl Committed {
-    /// Whether a consumer with this isolation level must get it before any later record.
-    pub fn is_due(&self, isolation: IsolationLevel) -> bool {
-        let is_hidden = self.status == Status::ABORTED && isolation == IsolationLevel::ReadCommitted;
-        self.visible && !self.is_removed && !is_hidden
-    }
-
-    /// Whether programs must get it.
-    pub fn is_for_programs(&self, isolation: IsolationLevel) -> bool {
-        self.is_due(isolation) && !self.is_probe
-    }
-
-    /// An offset that no record has.
-    fn gap(epoch: LeaderEpoch) -> Committed {
-        Committed {
-            uid: None,
-            fingerprint: 0,
-            epoch,
-            visible: false,
-            is_probe: false,
-            is_removed: false,
-            observed: false,
-            status: Status::Plain,
-        }
-    }
-}
-
-/// The uid of the record at `offset` in a batch.
-pub(crate) fn uid_at(batch: &RecordBatch, uids: Option<&Uids>, offset: Offset) -> Option<Uid> {
-    let mut records = Vec::new();
-    decode(batch, uids, &mut records);
-    records
-        .get(usize::try_from(offset.0 - batch.base_offset().0).ok()?)?
-        .uid
 }
 
 /// The offsets of a cleaned batch at which it has no record.
@@ -441,30 +378,4 @@ fn gaps(batch: &RecordBatch) -> Vec<Offset> {
     offsets
         .filter(|offset| left.next_if(|record| record.offset == *offset).is_none())
         .collect()
-}
-
-/// Appends the records of `batch` as far as they can be read.
-fn decode(batch: &RecordBatch, uids: Option<&Uids>, records: &mut Vec<Committed>) {
-    let (epoch, visible) = (batch.leader_epoch(), !batch.is_control());
-    let Ok(batch) = batch.decompressed(CODECS) else { return };
-    let before = records.len() as i64 - batch.base_offset().0;
-    let base = batch.base_offset();
-    let first = uids.map(|uids| uids.get(&(epoch, base)));
-    for record in batch.views() {
-        let Ok(record) = record else { return };
-        records.resize((record.offset.0 + before) as usize, Committed::gap(epoch));
-        records.push(Committed {
-            uid: match first {
-                None => mark::uid_of(record.value, &record.headers),
-                Some(first) => first.map(|first| Uid(first.0 + (record.offset.0 - base.0) as u64)),
-            },
-            fingerprint: fingerprint(record.key, record.value, &record.headers),
-            epoch,
-            visible,
-            is_probe: first.is_none() && mark::is_probe(&record.headers),
-            is_removed: false,
-            observed: false,
-            status: Status::Plain,
-        });
-    }
 }

@@ -15,6 +15,7 @@ mod damage;
 pub(crate) mod disks;
 pub(crate) mod disturbances;
 pub(crate) mod external;
+mod forgetting;
 pub(crate) mod format;
 pub(crate) mod groups;
 pub(crate) mod keys;
@@ -34,6 +35,7 @@ pub(crate) mod promise;
 mod quorum;
 pub(crate) mod reads;
 mod reassignments;
+pub(crate) mod records;
 mod recovery;
 mod replica;
 pub(crate) mod replica_set;
@@ -64,8 +66,9 @@ use clients::Clients;
 use configs::Configs;
 pub(crate) use damage::{Extent, Harm, NO_END};
 use external::External;
+use forgetting::Forgetting;
 use groups::Groups;
-pub(crate) use ledger::{Commit, Ledger, uid_at};
+pub(crate) use ledger::{Commit, Ledger};
 use limits::Limits;
 pub(crate) use mirror::{Batch, Found, Mirror, bytes, chain, count_below, originals, span};
 pub(crate) use nodes::{DiskLoss, Named, Nodes};
@@ -73,6 +76,7 @@ pub(crate) use partition::*;
 use promise::Promise;
 pub(crate) use quorum::{Quorum, Voter};
 use reads::Reads;
+pub(crate) use records::uid_at;
 pub(crate) use recovery::Recovered;
 pub(crate) use replica::*;
 pub(crate) use replica_set::ReplicaSet;
@@ -126,6 +130,7 @@ pub(crate) struct Model {
     /// What was sent over the network.
     pub wire: Wire,
     pub sends: Sends,
+    pub forgetting: Forgetting,
     pub reads: Reads,
     pub clients: Clients,
     pub groups: Groups,
@@ -187,6 +192,7 @@ impl Model {
             quorum: Quorum::new(contract),
             wire: Wire::default(),
             sends: Sends::new(contract),
+            forgetting: Forgetting::default(),
             reads: Reads::default(),
             clients: Clients::default(),
             groups: Groups::new(contract),

@@ -1,10 +1,11 @@
-//! Where each send ended up. This is worked out at the end of a trial, when every unknown outcome has shown itself.
+//! Where each send ended up. This is worked out when every unknown outcome has shown itself: at the end of a trial, or
+//! before a record is [forgotten](super::forgetting).
 
 use broker_core::types::Offset;
 use reports::record::Totals;
 
-use crate::model::Model;
-use crate::model::ledger::Committed;
+use crate::model::records::{Committed, Stage};
+use crate::model::{Model, Partition};
 
 /// A committed batch whose records have been matched with their sends.
 #[derive(Default)]
@@ -27,16 +28,19 @@ pub(crate) struct Placed {
 }
 
 impl Model {
-    /// The partition and batch index of every committed batch that a producer sent, in commit order. That is nearly
-    /// the order of the sends in memory.
-    pub(crate) fn batches_by_commit(&self) -> Vec<(u64, usize, usize)> {
+    /// The partition and batch index of the producers' batches that are not placed yet, up to each partition's `end`.
+    /// They are in commit order, which is nearly the order of the sends in memory.
+    pub(crate) fn batches_by_commit(&self, end: impl Fn(&Partition) -> usize) -> Vec<(u64, usize, usize)> {
         let partitions = self
             .partitions
             .iter()
             .enumerate()
             .filter(|(_, partition)| !partition.is_internal);
         let batches = partitions.flat_map(|(index, partition)| {
-            let commits = partition.ledger.commits.iter().enumerate();
+            let commits = partition.ledger.commits[..end(partition)]
+                .iter()
+                .enumerate()
+                .skip(partition.ledger.placed);
             commits.map(move |(batch, commit)| (commit.at.step, index, batch))
         });
         let mut batches: Vec<_> = batches.collect();
@@ -56,16 +60,37 @@ impl Model {
 
     /// Gives the sends of `placed.batch` their places, and fills in its records.
     pub(crate) fn place_batch(&mut self, placed: &mut PlacedBatch) {
-        let (partition, sends) = (&self.partitions[placed.partition], &mut self.sends);
-        let batch = &partition.ledger.batches[placed.batch];
-        let records = &partition.ledger.records[batch.base.0 as usize..batch.next.0 as usize];
+        let ledger = &mut self.partitions[placed.partition].ledger;
+        let batch = ledger.batches[placed.batch];
+        ledger.placed = placed.batch + 1;
         placed.records.clear();
-        for (offset, &record) in (batch.base.0..)
-            .map(Offset)
-            .zip(records)
-            .filter(|(_, record)| record.visible)
-        {
+        for offset in (batch.base.0..batch.next.0).map(Offset) {
+            // A batch that was placed, lost and committed again is not its own duplicate.
+            let record = self.partitions[placed.partition].ledger.at_mut(offset);
+            let Some(record) = record.filter(|record| record.visible && record.stage == Stage::Committed) else {
+                continue;
+            };
+            record.stage = Stage::Placed;
+            let record = *record;
+            let partition = &self.partitions[placed.partition];
+            let sends = &mut self.sends;
             let send = record.uid.and_then(|uid| sends.place_of(uid));
+            // The earlier copy may have been forgotten, or lost after it was placed.
+            let is_gone = |(index, first): (usize, Offset)| {
+                (index, first) == (placed.partition, offset)
+                    || self.partitions[index]
+                        .ledger
+                        .at(first)
+                        .is_none_or(|copy| copy.uid != record.uid)
+            };
+            let lacks_earlier_copy = match send {
+                Some(send) => sends.sends[send].location().is_some_and(is_gone),
+                None => record.uid.is_some_and(|uid| sends.has_forgotten(uid)),
+            };
+            if lacks_earlier_copy {
+                self.forgetting.miss(partition, offset);
+                continue;
+            }
             let mut earlier = None;
             if let Some(send) = send.map(|send| &mut sends.sends[send]) {
                 // If the ack was lost with a deleted topic, the producer sent the record again to its successor.
@@ -90,7 +115,7 @@ impl Model {
     pub(crate) fn place_lost(&mut self) {
         for (index, partition) in self.partitions.iter().enumerate().filter(|(_, of)| !of.is_internal) {
             for (number, version) in partition.ledger.versions.iter().enumerate() {
-                for (offset, record) in (version.base.0..).map(Offset).zip(&version.records) {
+                for (offset, record) in version.records.kept() {
                     if let Some(uid) = record.uid {
                         self.sends.lost.insert(uid, (index, number, offset));
                     }

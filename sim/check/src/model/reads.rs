@@ -7,7 +7,8 @@ use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Entry, PolledRecord};
-use crate::model::ledger::{Committed, Ledger};
+use crate::model::ledger::Ledger;
+use crate::model::records::Committed;
 use crate::model::transactions::Status;
 use crate::model::{Harm, Model, Partition, Scene};
 use crate::verdict::Ruling;
@@ -52,6 +53,8 @@ pub(crate) struct Cursor {
     /// The committed offset from which it resumed, with its leader epoch, until the first record arrives.
     pub resumed: Option<(Offset, LeaderEpoch)>,
     has_records: bool,
+    /// The first offset of the last poll, whose records the application may still be processing.
+    last_poll: Option<Offset>,
 }
 
 /// What the model made of a run of polled records from one partition.
@@ -73,6 +76,16 @@ impl Stream {
     /// The offset of the next record that it wants.
     pub fn next(&self) -> Option<Offset> {
         self.resets.last().copied().or(self.cursor.position)
+    }
+
+    /// The lowest offset that the application may still receive or process without fetching it again.
+    pub fn oldest_in_use(&self) -> Option<Offset> {
+        self.resets
+            .iter()
+            .copied()
+            .chain(self.cursor.position)
+            .chain(self.cursor.last_poll)
+            .min()
     }
 
     /// Whether the application has received nothing but probes since it got the partition.
@@ -218,7 +231,12 @@ impl Model {
             if let Some(due) = stream.advance(partition, record.offset) {
                 jumps.push((due, record.offset));
             }
-            if !observe(&mut partition.ledger, record) {
+            if observe(&mut partition.ledger, record) {
+                continue;
+            }
+            if partition.ledger.has_forgotten(record.offset) {
+                self.forgetting.miss(partition, record.offset);
+            } else {
                 uncommitted.push(*record);
             }
         }
@@ -227,6 +245,7 @@ impl Model {
             position: stream.cursor.position,
             epoch: records.last().map(|last| last.leader_epoch),
             has_records: before.has_records || count > 0,
+            last_poll: Some(records[0].offset),
             ..Cursor::default()
         };
         Poll {
@@ -288,7 +307,6 @@ impl Partition {
     pub fn next_due(&self, position: Offset, isolation: IsolationLevel) -> Option<Offset> {
         let index = self
             .rest(position, isolation)
-            .iter()
             .position(|record| record.is_due(isolation))?;
         Some(position.max(self.deleted_below).plus(index as i64))
     }
@@ -297,12 +315,11 @@ impl Partition {
     pub fn is_worked_off(&self, position: Offset, isolation: IsolationLevel) -> bool {
         !self
             .rest(position, isolation)
-            .iter()
             .any(|record| record.is_for_programs(isolation))
     }
 
     /// What a consumer at this position has still to get, and can get now.
-    fn rest(&self, position: Offset, isolation: IsolationLevel) -> &[Committed] {
+    fn rest(&self, position: Offset, isolation: IsolationLevel) -> impl Iterator<Item = &Committed> {
         let (ledger, next) = (&self.ledger, position.max(self.deleted_below));
         let end = match isolation {
             IsolationLevel::ReadUncommitted => ledger.end(),
@@ -311,6 +328,8 @@ impl Partition {
                 self.least_stable_offset(leader.map(|slot| self.replicas[slot].node), ledger.end())
             }
         };
-        ledger.records.get(next.0 as usize..end.0 as usize).unwrap_or(&[])
+        ledger
+            .records
+            .between(next, if end <= ledger.end() { end } else { next })
     }
 }

@@ -1,4 +1,4 @@
-//! Every send and how it ended. Where it is in the logs is worked out at the end ([`super::placement`]).
+//! Every send and how it ended. Where it is in the logs is worked out later ([`super::placement`]).
 
 use core::num::NonZeroU32;
 use core::time::Duration;
@@ -8,6 +8,7 @@ use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicName};
 use reports::record::Totals;
+use sim_history::sparse::SparseVec;
 
 use crate::contract::Contract;
 use crate::history::{At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, TransactionNumber, Uid};
@@ -21,9 +22,11 @@ use crate::words;
 /// Every send.
 pub(crate) struct Sends {
     /// By uid: one more than the place in [`Sends::sends`], or 0.
-    by_uid: Vec<u32>,
+    by_uid: SparseVec<u32>,
     /// In the order of invocation.
-    pub sends: Vec<Send>,
+    pub sends: SparseVec<Send>,
+    /// The highest uid that was forgotten.
+    pub last_forgotten: Option<Uid>,
     /// An ack for each batch that took effect, with the offset of its first record.
     acks: Vec<Ack>,
     /// The counts of records other than probes. `consumed` is not counted here.
@@ -145,9 +148,12 @@ impl Sends {
             partitions: topic.partitions as usize,
             is_recreated: false,
         });
+        let mut sends = SparseVec::default();
+        sends.tail_mut().reserve(expected(contract));
         Sends {
-            by_uid: Vec::new(),
-            sends: Vec::with_capacity(expected(contract)),
+            by_uid: SparseVec::default(),
+            sends,
+            last_forgotten: None,
             acks: Vec::new(),
             totals: Totals::default(),
             promised: 0,
@@ -190,14 +196,11 @@ impl Sends {
 
     /// A program sent a record.
     pub fn invoked(&mut self, entry: &Entry, record: &SentRecord) {
-        let uid = record.uid.0 as usize;
-        if uid >= self.by_uid.len() {
-            self.by_uid.resize(uid + 1, 0);
-        }
-        if self.by_uid[uid] != 0 {
+        let number = self.by_uid.get_or_fill(record.uid.0 as usize, 0);
+        if *number != 0 {
             return;
         }
-        self.by_uid[uid] = self.sends.len() as u32 + 1;
+        *number = u32::try_from(self.sends.end() + 1).expect("a trial has fewer than 2^32 sends");
         let program = self.program(entry);
         let topic = topic_place(&mut self.topics, &record.topic) as u32;
         self.keys.push(record.key.as_deref().unwrap_or_default());
@@ -208,7 +211,7 @@ impl Sends {
             .extend(record.transaction.map(|number| (record.uid, number)));
         self.pending += 1;
         self.totals.sent += u64::from(!record.is_probe);
-        self.open[program as usize].push_back(self.sends.len() as u32);
+        self.open[program as usize].push_back(self.sends.end() as u32);
         self.sends.push(Send {
             uid: record.uid,
             program,
@@ -228,7 +231,7 @@ impl Sends {
         const KEPT: usize = 100_000;
         match self.is_from_wire {
             false => beginning(value.get(8..)?),
-            true if self.sends.len() < KEPT => beginning(value),
+            true if self.sends.end() < KEPT => beginning(value),
             true => None,
         }
     }
@@ -332,10 +335,11 @@ impl Sends {
             }
         }
         let open = &mut self.open[send.program as usize];
-        while open
-            .front()
-            .is_some_and(|oldest| self.sends[*oldest as usize].outcome != Outcome::Pending)
-        {
+        while open.front().is_some_and(|oldest| {
+            self.sends
+                .get(*oldest as usize)
+                .is_none_or(|send| send.outcome != Outcome::Pending)
+        }) {
             open.pop_front();
         }
         if is_healed {
@@ -379,11 +383,48 @@ impl Sends {
         Some(&self.sends[self.place_of(uid)?])
     }
 
+    /// Forgets the sends with these indexes.
+    pub(super) fn forget(&mut self, mut indexes: Vec<usize>) {
+        // A stable sort merges the runs of the partitions.
+        indexes.sort();
+        let Some(last) = indexes.last() else { return };
+        let others = || {
+            let mut forgotten = indexes.iter().copied().peekable();
+            move |index| forgotten.next_if_eq(&index).is_none()
+        };
+        self.keys.retain_below(last + 1, others());
+        let mut is_other = others();
+        self.sends.retain_below(last + 1, |index, send| {
+            let is_kept = is_other(index);
+            if !is_kept {
+                self.by_uid[send.uid.0 as usize] = u32::MAX;
+                self.last_forgotten = self.last_forgotten.max(Some(send.uid));
+            }
+            is_kept
+        });
+        let end = self.last_forgotten.map_or(0, |uid| uid.0 as usize + 1);
+        self.by_uid.retain_below(end, |_, number| *number != u32::MAX);
+        self.texts.retain(|uid, _| !self.by_uid.is_gap(uid.0 as usize));
+    }
+
+    pub fn has_forgotten(&self, uid: Uid) -> bool {
+        self.by_uid.is_gap(uid.0 as usize)
+    }
+
+    /// About how many bytes all this takes.
+    pub fn bytes(&self) -> usize {
+        let maps = 80 * self.texts.len() + 32 * self.transactions.len();
+        self.sends.bytes() + self.by_uid.bytes() + self.keys.bytes() + size_of_val(&self.acks[..]) + maps
+    }
+
     /// Every send to these topics.
     pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = &Send> {
         let wanted: Vec<u32> = topics.iter().filter_map(|topic| self.topic_index(topic)).collect();
-        let sends = if wanted.is_empty() { &[] } else { &self.sends[..] };
-        sends.iter().filter(move |send| wanted.contains(&send.topic))
+        let sends = (!wanted.is_empty()).then(|| self.sends.values());
+        sends
+            .into_iter()
+            .flatten()
+            .filter(move |send| wanted.contains(&send.topic))
     }
 
     /// The [`Send::topic`] of a topic.

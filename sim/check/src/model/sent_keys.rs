@@ -1,33 +1,43 @@
 //! The key of every send.
 
-use crate::model::places::Places;
+use core::ops::Range;
 
-/// Keys side by side, by the numbers of their sends; a send without one has no bytes. Equal keys are recognised only at the
-/// end: a table of them would have left the processor's cache between one send and the next.
+use sim_history::sparse::SparseVec;
+
+/// Keys side by side, by the indexes of their sends; a send without one has no bytes. Equal keys are not shared: a
+/// table of them would have left the processor's cache between one send and the next.
 #[derive(Default)]
 pub(crate) struct SentKeys {
     bytes: Vec<u8>,
-    ends: Vec<usize>,
+    ranges: SparseVec<Range<usize>>,
 }
 
 impl SentKeys {
     /// Adds the key of the next send.
     pub fn push(&mut self, key: &[u8]) {
+        self.ranges.push(self.bytes.len()..self.bytes.len() + key.len());
         self.bytes.extend_from_slice(key);
-        self.ends.push(self.bytes.len());
     }
 
-    /// The key of the send with this number.
+    /// The key of the send with this index.
     pub fn get(&self, send: usize) -> &[u8] {
-        let from = send.checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.bytes[from..self.ends[send]]
+        &self.bytes[self.ranges[send].clone()]
     }
 
-    /// For each send the place of its key among all different ones, and how many these are.
-    pub fn places(&self) -> (Vec<u32>, usize) {
-        let mut places = Places::default();
-        let of_sends = (0..self.ends.len()).map(|send| places.place(&self.get(send)) as u32);
-        (of_sends.collect(), places.len())
+    pub fn bytes(&self) -> usize {
+        self.bytes.len() + self.ranges.bytes()
+    }
+
+    /// Drops the keys of the sends below `end` for which `keep` returns false.
+    pub fn retain_below(&mut self, end: usize, mut keep: impl FnMut(usize) -> bool) {
+        self.ranges.retain_below(end, |send, _| keep(send));
+        let mut used = 0;
+        for range in self.ranges.values_mut() {
+            self.bytes.copy_within(range.clone(), used);
+            *range = used..used + range.len();
+            used = range.end;
+        }
+        self.bytes.truncate(used);
     }
 }
 
@@ -36,15 +46,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_keys_have_one_place() {
+    fn dropping_keys_frees_their_bytes_and_leaves_the_others() {
         let mut keys = SentKeys::default();
-        for key in ["ab", "", "a", "ab", "b"] {
+        for key in ["ab", "", "c", "de", "f"] {
             keys.push(key.as_bytes());
         }
-        assert_eq!(
-            (keys.get(0), keys.get(1), keys.get(4)),
-            (&b"ab"[..], &b""[..], &b"b"[..])
-        );
-        assert_eq!(keys.places(), (vec![0, 1, 2, 0, 3], 4));
+        keys.retain_below(4, |send| send % 2 == 1);
+        assert_eq!([1, 3, 4].map(|send| keys.get(send)), ["", "de", "f"].map(str::as_bytes));
+        assert_eq!(keys.bytes, b"def");
     }
 }

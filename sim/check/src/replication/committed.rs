@@ -109,7 +109,7 @@ impl Rule for LeaderCompleteness {
             &partition.notes,
             || {
                 let (label, epoch) = (&partition.label, leader.epoch);
-                let offsets = words::offsets(lost.base, lost.base.plus(lost.records.len() as i64 - 1));
+                let offsets = words::offsets(lost.base, lost.records.end().plus(-1));
                 format!("{label}: {node} became leader in epoch {epoch} without the committed {offsets}")
             },
         );

@@ -119,8 +119,8 @@ impl ShareOutcomes {
         let settings = model.share_settings(id);
         let logs = group.topics().into_iter().flat_map(|topic| model.partitions_of(topic));
         let count = logs
-            .flat_map(|log| &log.ledger.records)
-            .filter(|record| record.is_for_programs(settings.isolation))
+            .flat_map(|log| log.ledger.records.kept())
+            .filter(|(_, record)| record.is_for_programs(settings.isolation))
             .count();
         if count == 0 {
             return self
@@ -142,7 +142,7 @@ impl ShareOutcomes {
 fn report_endings(scene: &mut Scene<'_>, model: &Model, group: &ShareGroup, share: &SharePartition) {
     let settings = model.share_settings(&share.group);
     let log = share.log(model);
-    for (offset, committed) in (0..).map(Offset).zip(&log.ledger.records) {
+    for (offset, committed) in log.ledger.records.kept() {
         let ending = share
             .ending(model, offset)
             .filter(|_| committed.is_for_programs(settings.isolation));

@@ -10,6 +10,7 @@ mod combinations;
 mod compaction;
 mod delays;
 mod eligible;
+mod forgetting;
 mod good;
 mod groups;
 mod idle;

@@ -143,12 +143,9 @@ fn flaw(leader: ReplicaRef<'_>, fact: &FetchServed, read: &StableRead) -> Option
     let mut listed = read.aborted.clone();
     listed.sort_unstable();
     for batch in batches {
-        let records = &ledger.records[batch.base.0 as usize..batch.next.0 as usize];
+        let mut records = ledger.records.between(batch.base, batch.next);
         let Some(producer) = batch.producer() else { continue };
-        if !records
-            .iter()
-            .any(|record| record.status == Status::ABORTED && !record.is_removed)
-        {
+        if !records.any(|record| record.status == Status::ABORTED && !record.is_removed) {
             continue;
         }
         let first = ledger.transactions.span_at(producer, batch.base)?.first;

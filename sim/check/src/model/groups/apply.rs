@@ -249,6 +249,9 @@ impl Model {
     pub(crate) fn process_ended(&mut self, scene: &Scene<'_>, index: usize, ended: &ProcessEnded) {
         let ProcessEnded { processing, outcome } = ended;
         let log = self.place_of(processing.partition).map(|log| &self.partitions[log]);
+        if let Some(log) = log.filter(|_| processing.uid.is_some_and(|uid| self.sends.has_forgotten(uid))) {
+            self.forgetting.miss(log, processing.offset);
+        }
         let (group, totals) = (&mut self.groups.list[index], &mut self.groups.totals);
         match outcome {
             ProcessOutcome::WillRetry => {}

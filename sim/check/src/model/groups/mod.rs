@@ -154,6 +154,17 @@ impl Groups {
         }
     }
 
+    /// Drops the marks of the records below `end` that the partition's ledger has forgotten.
+    pub(super) fn forget_work(&mut self, log: &Partition, end: Offset) {
+        for progress in self
+            .list
+            .iter_mut()
+            .filter_map(|group| group.work.partitions.get_mut(&log.id))
+        {
+            progress.forget(&log.ledger, end);
+        }
+    }
+
     pub fn totals(&self) -> GroupTotals {
         GroupTotals {
             rebalances: self.list.iter().map(|group| group.members.rebalances).sum(),

@@ -5,10 +5,12 @@ use core::ops::Range;
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_history::sparse::SparseVec;
 
 use crate::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
 use crate::model::Partition;
 use crate::model::ledger::Ledger;
+use crate::model::records::Stage;
 
 pub(crate) struct Work {
     pub(super) partitions: SortedMap<TopicPartition, Progress>,
@@ -27,7 +29,8 @@ pub(crate) struct Progress {
     isolation: IsolationLevel,
     /// The offset of the first mark.
     base: Offset,
-    marks: Vec<Mark>,
+    /// By offset.
+    marks: SparseVec<Mark>,
     /// Every record below is finished, committed, or not meant for this group.
     frontier: Offset,
     /// Counts changes of owner and position. Between two of them a consumer receives each record once.
@@ -94,7 +97,7 @@ impl Progress {
 
     /// The offset after the last record that the group has dealt with.
     pub fn reach(&self) -> Offset {
-        self.frontier.max(self.base.plus(self.marks.len() as i64))
+        self.frontier.max(Offset(self.marks.end() as i64))
     }
 
     /// Whether the group legitimately jumped over an offset.
@@ -102,13 +105,31 @@ impl Progress {
         self.jumps.iter().any(|jump| jump.contains(&offset))
     }
 
-    pub fn marks(&self) -> &[Mark] {
-        &self.marks
+    pub fn marks(&self) -> impl Iterator<Item = &Mark> {
+        self.marks.values()
+    }
+
+    pub fn frontier(&self) -> Offset {
+        self.frontier
+    }
+
+    /// Whether the group has either left a record alone, or finished it before it committed its offset.
+    pub fn is_settled(&self, offset: Offset) -> bool {
+        let mark = self.mark(offset).filter(|mark| mark.uid.is_some());
+        mark.is_none_or(|mark| mark.flags.is_finished() && !mark.flags.has(Flags::COMMITTED_EARLY))
+    }
+
+    pub(super) fn forget(&mut self, ledger: &Ledger, end: Offset) {
+        self.marks
+            .retain_below(end.min(self.frontier).0 as usize, |offset, mark| {
+                let record = ledger.at(Offset(offset as i64));
+                mark.flags.has(Flags::COMMITTED_EARLY) || record.is_none_or(|record| record.stage != Stage::Forgotten)
+            });
     }
 
     /// The mark at an offset, whichever record it is of.
     pub fn mark(&self, offset: Offset) -> Option<&Mark> {
-        self.marks.get(usize::try_from(offset.0 - self.base.0).ok()?)
+        self.marks.get(usize::try_from(offset.0).ok()?)
     }
 
     /// Whether an owner has moved to `offset` or below it after that stint.
@@ -157,19 +178,12 @@ impl Progress {
     }
 
     fn mark_mut(&mut self, offset: Offset) -> &mut Mark {
-        if self.marks.is_empty() {
+        if self.marks.end() == 0 {
             self.base = offset;
+            self.marks = SparseVec::starting_at(offset.0 as usize);
         }
-        if offset < self.base {
-            let missing = (self.base.0 - offset.0) as usize;
-            self.marks.splice(..0, core::iter::repeat_n(Mark::default(), missing));
-            self.base = offset;
-        }
-        let index = (offset.0 - self.base.0) as usize;
-        if index >= self.marks.len() {
-            self.marks.resize(index + 1, Mark::default());
-        }
-        &mut self.marks[index]
+        self.base = self.base.min(offset);
+        self.marks.get_or_fill(offset.0 as usize, Mark::default())
     }
 
     fn mark_of_mut(&mut self, offset: Offset, uid: Option<Uid>) -> &mut Mark {
@@ -189,6 +203,10 @@ impl Work {
             has_polled: false,
             isolation: IsolationLevel::ReadUncommitted,
         }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.partitions.values().map(|progress| progress.marks.bytes()).sum()
     }
 
     pub fn of(&self, partition: TopicPartition) -> Option<&Progress> {

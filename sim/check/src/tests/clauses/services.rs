@@ -76,7 +76,7 @@ fn show_pipelines(checks: &mut Checks, outputs: &BTreeMap<Uid, Transformed>) {
     let registry = &model.contract.registry;
     let mut counts: BTreeMap<Uid, u32> = BTreeMap::new();
     for partition in model.partitions.iter().filter(|partition| !partition.is_internal) {
-        for (stored, offset) in partition.ledger.records.iter().zip(0..) {
+        for (Offset(offset), stored) in partition.ledger.records.kept() {
             let Some(uid) = stored.uid else { continue };
             let (topic, input) = match outputs.get(&uid).and_then(|transformed| transformed.input) {
                 Some(input) => ("out", input),

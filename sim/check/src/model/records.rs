@@ -1,0 +1,195 @@
+//! The committed records of one partition, by offset.
+
+use broker_core::config::IsolationLevel;
+use broker_core::protocol::RecordBatch;
+use broker_core::types::{LeaderEpoch, Offset};
+use codecs::CODECS;
+use sim_history::sparse::SparseVec;
+use std::collections::BTreeMap;
+
+use crate::history::{Uid, fingerprint};
+use crate::mark;
+use crate::model::mirror::Batch;
+use crate::model::transaction_index::Status;
+
+/// The records at a range of offsets. Each one that was [forgotten](super::forgetting) reads as [`FORGOTTEN`].
+#[derive(Default)]
+pub(crate) struct Records {
+    start: Offset,
+    kept: SparseVec<Committed>,
+}
+
+/// Only plain, visible records are forgotten, so this differs from them in nothing but their identity.
+const FORGOTTEN: Committed = Committed {
+    visible: true,
+    stage: Stage::Forgotten,
+    ..Committed::gap(LeaderEpoch::NONE)
+};
+
+/// By leader epoch and base offset.
+pub(crate) type Uids = BTreeMap<(LeaderEpoch, Offset), Uid>;
+
+/// A committed record.
+#[derive(Clone, Copy)]
+pub(crate) struct Committed {
+    /// The record's name, if its value has one.
+    pub uid: Option<Uid>,
+    /// CRC-32C of key, value and headers.
+    pub fingerprint: u32,
+    /// The epoch of its batch.
+    pub epoch: LeaderEpoch,
+    /// Consumers may see it: it is no control record and no gap.
+    pub visible: bool,
+    /// Consumers get it and keep it from their programs.
+    pub is_probe: bool,
+    /// Compaction has removed it from some log: who has not got it need not.
+    pub is_removed: bool,
+    /// It was reported at this offset: to a consumer that read it, or to a producer in its ack.
+    pub observed: bool,
+    pub status: Status,
+    pub stage: Stage,
+}
+
+/// How far the checks have got with a record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    Committed,
+    /// It was matched with its send, and the rules have seen the result.
+    Placed,
+    Forgotten,
+}
+
+impl Records {
+    pub fn starting_at(start: Offset) -> Records {
+        Records {
+            start,
+            kept: SparseVec::starting_at(start.0 as usize),
+        }
+    }
+
+    /// The offset after the last record.
+    pub fn end(&self) -> Offset {
+        Offset(self.kept.end() as i64)
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.kept.bytes()
+    }
+
+    #[inline]
+    pub fn at(&self, offset: Offset) -> Option<&Committed> {
+        let is_within = self.start <= offset && offset < self.end();
+        is_within.then(|| self.kept.get(offset.0 as usize).unwrap_or(&FORGOTTEN))
+    }
+
+    /// The record at `offset`, unless it was forgotten.
+    #[inline]
+    pub fn at_mut(&mut self, offset: Offset) -> Option<&mut Committed> {
+        self.kept.get_mut(usize::try_from(offset.0).ok()?)
+    }
+
+    /// The records from the offset `from` up to `to`.
+    pub fn between(&self, from: Offset, to: Offset) -> impl Iterator<Item = &Committed> + Clone {
+        (from.0..to.0).map_while(|offset| self.at(Offset(offset)))
+    }
+
+    /// The records that were not forgotten, with their offsets.
+    pub fn kept(&self) -> impl Iterator<Item = (Offset, &Committed)> {
+        self.kept.iter().map(|(offset, record)| (Offset(offset as i64), record))
+    }
+
+    /// Adds a batch, whose records `read` appends to its argument. Offsets without a record become gaps.
+    pub(super) fn append(&mut self, batch: &Batch, read: impl FnOnce(&mut Vec<Committed>)) {
+        self.resize(batch.base, batch.epoch);
+        read(self.kept.tail_mut());
+        self.resize(batch.next, batch.epoch);
+    }
+
+    pub(super) fn split_off(&mut self, start: Offset) -> Records {
+        Records {
+            start,
+            kept: self.kept.split_off(start.0 as usize),
+        }
+    }
+
+    /// Forgets the plain records below `end` that `is_settled` selects.
+    pub(super) fn forget(&mut self, end: Offset, mut is_settled: impl FnMut(Offset, Uid) -> bool) {
+        self.kept.retain_below(end.0 as usize, |offset, record| {
+            let is_plain = record.status == Status::Plain && record.is_for_programs(IsolationLevel::ReadUncommitted);
+            !(is_plain && record.uid.is_some_and(|uid| is_settled(Offset(offset as i64), uid)))
+        });
+    }
+
+    #[inline]
+    fn resize(&mut self, end: Offset, epoch: LeaderEpoch) {
+        if end < self.end() {
+            _ = self.kept.split_off(end.0 as usize);
+        } else if end > self.end() {
+            self.kept.get_or_fill(end.0 as usize - 1, Committed::gap(epoch));
+        }
+    }
+}
+
+impl Committed {
+    /// Whether a consumer with this isolation level must get it before any later record.
+    pub fn is_due(&self, isolation: IsolationLevel) -> bool {
+        let is_hidden = self.status == Status::ABORTED && isolation == IsolationLevel::ReadCommitted;
+        self.visible && !self.is_removed && !is_hidden
+    }
+
+    /// Whether programs must get it.
+    pub fn is_for_programs(&self, isolation: IsolationLevel) -> bool {
+        self.is_due(isolation) && !self.is_probe
+    }
+
+    /// An offset that no record has.
+    const fn gap(epoch: LeaderEpoch) -> Committed {
+        Committed {
+            uid: None,
+            fingerprint: 0,
+            epoch,
+            visible: false,
+            is_probe: false,
+            is_removed: false,
+            observed: false,
+            status: Status::Plain,
+            stage: Stage::Committed,
+        }
+    }
+}
+
+/// The uid of the record at `offset` in a batch.
+pub(crate) fn uid_at(batch: &RecordBatch, uids: Option<&Uids>, offset: Offset) -> Option<Uid> {
+    let mut records = Vec::new();
+    decode(batch, uids, &mut records);
+    records
+        .get(usize::try_from(offset.0 - batch.base_offset().0).ok()?)?
+        .uid
+}
+
+/// Appends the records of `batch` as far as they can be read.
+pub(super) fn decode(batch: &RecordBatch, uids: Option<&Uids>, records: &mut Vec<Committed>) {
+    let (epoch, visible) = (batch.leader_epoch(), !batch.is_control());
+    let Ok(batch) = batch.decompressed(CODECS) else { return };
+    let before = records.len() as i64 - batch.base_offset().0;
+    let base = batch.base_offset();
+    let first = uids.map(|uids| uids.get(&(epoch, base)));
+    for record in batch.views() {
+        let Ok(record) = record else { return };
+        records.resize((record.offset.0 + before) as usize, Committed::gap(epoch));
+        records.push(Committed {
+            uid: match first {
+                None => mark::uid_of(record.value, &record.headers),
+                Some(first) => first.map(|first| Uid(first.0 + (record.offset.0 - base.0) as u64)),
+            },
+            fingerprint: fingerprint(record.key, record.value, &record.headers),
+            epoch,
+            visible,
+            is_probe: first.is_none() && mark::is_probe(&record.headers),
+            is_removed: false,
+            observed: false,
+            status: Status::Plain,
+            stage: Stage::Committed,
+        });
+    }
+}
