@@ -72,6 +72,13 @@ impl Distribution {
         self.0 += nanos.div_ceil(1_000);
     }
 
+    /// Adds `count` records that each took this long.
+    pub fn record_many(&mut self, nanos: u64, count: u64) {
+        self.0
+            .record_n(nanos.div_ceil(1_000), count)
+            .expect("the histogram resizes itself");
+    }
+
     /// Adds the records of another distribution.
     pub fn add(&mut self, other: &Distribution) {
         self.0 += &other.0;

@@ -79,6 +79,7 @@ impl Observer for FanOut {
             journey,
             timeline,
         } = self;
+        timer.follow(checks);
         let converted = entry.as_consumer_entry();
         let common = converted.as_ref().unwrap_or(entry);
         forward!(@each entry (common): Some(timer), send_times, Some(causes), own, reached, journey, timeline);
@@ -109,6 +110,10 @@ impl Observer for FanOut {
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
         Observer::settled(&self.checks, now)
+    }
+
+    fn memory(&self) -> Option<u64> {
+        self.checks.memory()
     }
 
     fn awaits_outputs(&self, now: At) -> bool {

@@ -1,5 +1,4 @@
-//! How long records take, and how long partitions take none. For plots and measures each time is kept by itself, so that
-//! any part of a trial has exact figures; a record then costs 40 bytes.
+//! How long records take, and how long partitions take none.
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event};
@@ -7,7 +6,11 @@ use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 use reports::latency::{Distribution, Latencies, Span};
 use reports::record::{LatencyPart, LatencySeries};
 
+use sim_check::Checks;
+use sim_history::sparse::SparseVec;
+
 use super::Buckets;
+use super::samples::{Samples, Time, rank};
 use crate::history::{
     Entry, PolledRecord, ProcessEnded, ProcessOutcome, SendFailed, SendUnknown, SendsOk, SimTime, Uid, What,
 };
@@ -29,9 +32,13 @@ pub struct Timer {
     first_of_name: SortedMap<NodeId, NodeId>,
 }
 
-/// When each record was sent, by its number from 1; [`Sent::UNTIMED`] for one that is not timed.
 #[derive(Default)]
-struct Sent(Vec<SimTime>);
+struct Sent {
+    /// When each record was sent, by its uid; [`Sent::UNTIMED`] for one that is not timed.
+    times: SparseVec<SimTime>,
+    /// The last value of [`Checks::forgotten`].
+    forgotten: (usize, Option<Uid>),
+}
 
 /// The times so far.
 #[derive(Default)]
@@ -39,16 +46,7 @@ struct Taken {
     latencies: Latencies,
     /// Whether `each` is kept.
     keeps_each: bool,
-    each: SortedMap<(Quantity, Option<NodeId>, TopicId), Vec<Time>>,
-}
-
-/// How long something took, and when it was done.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Time {
-    /// When it was done.
-    pub at: SimTime,
-    /// Nanoseconds.
-    pub nanos: u64,
+    each: SortedMap<(Quantity, Option<NodeId>, TopicId), Samples>,
 }
 
 /// Since when records of a partition wait and none is served.
@@ -76,7 +74,7 @@ struct Part {
     topic: String,
     /// Whether the times begin with the Produce request, and so leave out the wait in the producer.
     is_from_request: bool,
-    /// Those of each process, in the order in which they were done.
+    /// Those of each topic id, in the order in which they were done.
     times: Vec<Vec<Time>>,
 }
 
@@ -125,19 +123,33 @@ impl Timer {
 
     /// A line was added to the history.
     pub fn entry(&mut self, entry: &Entry) {
-        let (now, process) = (entry.at.time, entry.process);
+        let now = entry.at.time;
         match &entry.what {
             What::SendInvoked(record) if !record.is_probe => self.sent(record.uid, now),
-            What::SendsOk(ok) => self.acknowledged(now, process, ok),
+            What::SendsOk(ok) => self.acknowledged(now, self.program(entry), ok),
             What::SendFailed(SendFailed { uid, partition, .. })
             | What::SendUnknown(SendUnknown { uid, partition, .. }) => {
                 if let (Some(partition), Some(sent)) = (partition, self.sent.at(*uid)) {
                     self.waits.entry(*partition).or_default().fail(sent, now);
                 }
             }
-            What::Polled(records) => self.polled(now, process, records),
-            What::ProcessEnded(ended) => self.processed(now, process, ended),
+            What::Polled(records) => self.polled(now, self.program(entry), records),
+            What::ProcessEnded(ended) => self.processed(now, self.program(entry), ended),
             _ => {}
+        }
+    }
+
+    /// Forgets the records that the checks have forgotten, since nobody will receive them again.
+    #[inline]
+    pub(crate) fn follow(&mut self, checks: &Checks) {
+        let forgotten = checks.forgotten();
+        if forgotten != self.sent.forgotten
+            && let (_, Some(last)) = forgotten
+        {
+            self.sent.forgotten = forgotten;
+            self.sent
+                .times
+                .retain_below(last.0 as usize + 1, |uid, _| !checks.has_forgotten(Uid(uid as u64)));
         }
     }
 
@@ -146,6 +158,11 @@ impl Timer {
         if time >= self.warm_up {
             self.sent.note(uid, time);
         }
+    }
+
+    /// The node that stands for all instances of the entry's program.
+    fn program(&self, entry: &Entry) -> NodeId {
+        self.first_of_name.get(&entry.process).copied().unwrap_or(entry.process)
     }
 
     fn acknowledged(&mut self, now: SimTime, process: NodeId, ok: &SendsOk) {
@@ -178,8 +195,11 @@ impl Timer {
                 .add(Quantity::ProcessedLatency, Some(process), partition, now, [sent]);
         }
         if self.taken.keeps_each && ended.outcome != ProcessOutcome::WillRetry {
-            let team = self.first_of_name.get(&process).copied().unwrap_or(process);
-            let since = self.unprocessed.entry((team, partition)).or_default().serve(sent, now);
+            let since = self
+                .unprocessed
+                .entry((process, partition))
+                .or_default()
+                .serve(sent, now);
             self.taken.add(Quantity::Pause, Some(process), partition, now, [since]);
         }
     }
@@ -197,7 +217,7 @@ impl Timer {
             parts
                 .entry((quantity, program.unwrap_or_default(), topic))
                 .or_default()
-                .push(times);
+                .push(times.into_times());
         }
         let parts = parts
             .into_iter()
@@ -220,19 +240,15 @@ impl Sent {
     const UNTIMED: SimTime = SimTime(u64::MAX);
 
     fn note(&mut self, uid: Uid, now: SimTime) {
-        let place = uid.0 as usize - 1;
-        if place < self.0.len() {
-            self.0[place] = now;
-        } else {
-            self.0.resize(place, Sent::UNTIMED);
-            self.0.push(now);
-        }
+        *self.times.get_or_fill(uid.0 as usize, Sent::UNTIMED) = now;
     }
 
     /// When a record was sent, if it is timed. Records of a user may look as if they had a name.
     fn at(&self, uid: Uid) -> Option<SimTime> {
-        let place = usize::try_from(uid.0).ok()?.checked_sub(1)?;
-        self.0.get(place).copied().filter(|sent| *sent != Sent::UNTIMED)
+        self.times
+            .get(usize::try_from(uid.0).ok()?)
+            .copied()
+            .filter(|sent| *sent != Sent::UNTIMED)
     }
 }
 
@@ -253,7 +269,7 @@ impl Taken {
         }
         if self.keeps_each {
             let each = self.each.entry((quantity, process, partition.topic)).or_default();
-            each.extend(nanos.map(|nanos| Time { at: now, nanos }));
+            each.extend(now, nanos);
         }
     }
 }
@@ -336,7 +352,7 @@ impl Times {
             for in_bucket in in_order(parts())?.chunk_by_mut(|a, b| clock.of(a.at) == clock.of(b.at)) {
                 let bucket = clock.of(in_bucket[0].at);
                 in_bucket.sort_unstable_by_key(|time| time.nanos);
-                let figure = |share| Some(rank(in_bucket, share).millis());
+                let figure = |share| Some(rank(in_bucket, share, |time| time.count).millis());
                 series.p50[bucket] = figure(0.5);
                 series.p99[bucket] = figure(0.99);
                 series.max[bucket] = figure(1.0);
@@ -374,7 +390,7 @@ impl Part {
         self.times
             .iter()
             .flatten()
-            .for_each(|time| distribution.record(time.nanos));
+            .for_each(|time| distribution.record_many(time.nanos, time.count));
         distribution
     }
 
@@ -385,27 +401,6 @@ impl Part {
             distribution: self.distribution(),
         }
     }
-}
-
-impl Time {
-    /// The time between two moments, in seconds; none if there is none.
-    pub(super) fn between(from: f64, to: f64) -> Option<Time> {
-        (to > from).then(|| Time {
-            at: SimTime((to * 1e9).round() as u64),
-            nanos: ((to - from) * 1e9).round() as u64,
-        })
-    }
-
-    /// In milliseconds, to a thousandth.
-    pub(super) fn millis(self) -> f64 {
-        (self.nanos as f64 / 1e3).round() / 1e3
-    }
-}
-
-/// Of sorted values the least that is not below this share of them, which is above 0.
-pub(super) fn rank<T: Copy>(sorted: &[T], share: f64) -> T {
-    let place = (share * sorted.len() as f64).ceil() as usize;
-    sorted[place.clamp(1, sorted.len()) - 1]
 }
 
 #[cfg(test)]
