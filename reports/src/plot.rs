@@ -142,6 +142,24 @@ pub fn bands(name: &str, title: &str, sets: &[(&str, &[Curves])], dir: &Path) ->
     write(vec![(name.to_owned(), bands::scene(title, sets))], dir)
 }
 
+/// Draws each trial on Kafka `version` over the band of the model's trials, into `kafka.svg` and `.png` in the folder
+/// `dir`. The curves must be [valid](Curves::is_valid).
+///
+/// # Errors
+/// What the file system says.
+pub fn kafka(
+    scenario: &str,
+    version: &str,
+    kafka: &[Curves],
+    model: &[Curves],
+    dir: &Path,
+) -> Result<Vec<PathBuf>, PlotError> {
+    write(
+        vec![("kafka".to_owned(), bands::kafka_scene(scenario, version, kafka, model))],
+        dir,
+    )
+}
+
 /// Draws each figure over the settings of each grid into `grid-<scenario>.svg` and `.png` in the folder `dir`.
 ///
 /// # Errors
@@ -164,12 +182,12 @@ fn write(scenes: Vec<(String, scene::Scene)>, dir: &Path) -> Result<Vec<PathBuf>
         path: dir.to_owned(),
         source,
     })?;
-    let (mut written, mut canvas) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
     for (name, scene) in scenes {
         let scene = scene.fitted();
         let files = [
             ("svg", svg::draw(&scene).map(String::into_bytes)),
-            ("png", raster::draw(&scene, &mut canvas)),
+            ("png", raster::draw(&scene)),
         ];
         for (ending, drawn) in files {
             let path = dir.join(format!("{}.{ending}", escape::file_name(&name)));

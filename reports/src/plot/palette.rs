@@ -86,6 +86,10 @@ fn nearest(palette: &[Rgb], colour: Rgb) -> u8 {
     let mut nearest = 0;
     let mut least = u8::MAX;
     for (index, entry) in palette.iter().enumerate() {
+        // One channel rules out most entries.
+        if entry[1].abs_diff(colour[1]) >= least {
+            continue;
+        }
         let distance = distance(*entry, colour);
         if distance < least {
             nearest = index;

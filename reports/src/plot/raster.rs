@@ -1,8 +1,10 @@
 //! A scene as PNG.
 //!
 //! plotters paints shapes without smooth edges, so the sheet is painted larger and every square of
-//! [`SAMPLES`] by [`SAMPLES`] pixels becomes one. Texts are painted here: plotters sets each glyph to a whole pixel
-//! and without the space to its left.
+//! [`SAMPLES`] by [`SAMPLES`] pixels becomes one. Texts are painted here: plotters sets each glyph without the
+//! space to its left.
+
+use std::cell::Cell;
 
 use plotters::backend::BitMapBackend;
 use plotters::element::Rectangle;
@@ -12,7 +14,7 @@ use plotters::style::Color;
 use super::paint::{Painted, Sheet, rgba};
 use super::palette::Runs;
 use super::scene::{Colour, Mark, Point, Scene, Text};
-use super::text;
+use super::text::Glyphs;
 
 /// Pixels of the image for one of the sheet: sharp on dense screens too.
 const DENSITY: usize = 2;
@@ -20,18 +22,33 @@ const DENSITY: usize = 2;
 const SAMPLES: usize = 2;
 const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 
-/// The scene as the bytes of a PNG file. Reuse `pixels`: fresh memory of this size costs more than painting it.
-/// They must be white or empty, and a call that succeeds leaves them white.
-pub fn draw(scene: &Scene, pixels: &mut Vec<u8>) -> Result<Vec<u8>, String> {
-    let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
-    pixels.resize(width * height * 3, u8::MAX);
-    for mark in &scene.marks {
-        paint(pixels, (width, height), mark).map_err(|error| error.to_string())?;
-    }
-    encode(reduce(pixels, width), width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
+/// What a thread keeps from one plot to the next: fresh memory of this size costs more than painting it.
+#[derive(Default)]
+struct Canvas {
+    /// White between plots.
+    pixels: Vec<u8>,
+    glyphs: Glyphs,
 }
 
-fn paint<'a>(pixels: &'a mut [u8], (width, height): (usize, usize), mark: &Mark) -> Painted<BitMapBackend<'a>> {
+thread_local! {
+    static CANVAS: Cell<Canvas> = Cell::default();
+}
+
+/// The scene as the bytes of a PNG file.
+pub fn draw(scene: &Scene) -> Result<Vec<u8>, String> {
+    let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
+    let mut canvas = CANVAS.take();
+    canvas.pixels.resize(width * height * 3, u8::MAX);
+    for mark in &scene.marks {
+        paint(&mut canvas, (width, height), mark).map_err(|error| error.to_string())?;
+    }
+    let runs = reduce(&mut canvas.pixels, width);
+    CANVAS.set(canvas);
+    encode(runs, width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
+}
+
+fn paint<'a>(canvas: &'a mut Canvas, (width, height): (usize, usize), mark: &Mark) -> Painted<BitMapBackend<'a>> {
+    let Canvas { pixels, glyphs } = canvas;
     let sheet = |pixels: &'a mut [u8]| Sheet {
         area: BitMapBackend::with_buffer(pixels, (width as u32, height as u32)).into_drawing_area(),
         scale: SCALE,
@@ -41,7 +58,7 @@ fn paint<'a>(pixels: &'a mut [u8], (width, height): (usize, usize), mark: &Mark)
         Mark::Area { points, colour } => paint_area(&sheet(pixels), points, *colour),
         Mark::Disc { at, radius, colour } => sheet(pixels).disc(*at, *radius, *colour),
         Mark::Text(text) => {
-            paint_text(pixels.as_chunks_mut().0, (width, height), text);
+            paint_text(pixels.as_chunks_mut().0, (width, height), glyphs, text);
             Ok(())
         }
     }
@@ -86,17 +103,28 @@ fn paint_line<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: C
     bends.iter().try_for_each(|bend| sheet.disc(*bend, half, colour))
 }
 
-fn paint_text(pixels: &mut [[u8; 3]], (width, height): (usize, usize), text: &Text) {
+fn paint_text(pixels: &mut [[u8; 3]], (width, height): (usize, usize), glyphs: &mut Glyphs, text: &Text) {
     let (red, green, blue) = text.colour.rgb;
-    let at = (text.left() * SCALE, text.at.1 * SCALE);
-    text::pixels(&text.text, text.size * SCALE, text.bold, at, |x, y, coverage| {
-        let alpha = (coverage * text.colour.alpha * 256.0 + 0.5) as u32;
-        if alpha > 0 && x >= 0 && y >= 0 && (x as usize) < width && (y as usize) < height {
-            let blend = |old: u8, new: u8| ((u32::from(old) * (256 - alpha) + u32::from(new) * alpha) / 256) as u8;
-            let pixel = &mut pixels[y as usize * width + x as usize];
-            *pixel = [blend(pixel[0], red), blend(pixel[1], green), blend(pixel[2], blue)];
+    let opacity = (text.colour.alpha * 256.0).round() as u32;
+    // On whole pixels of the image, a glyph looks the same everywhere, which also compresses well.
+    let snapped = |position: f64| (position / SAMPLES as f64).round() as i32 * SAMPLES as i32;
+    let baseline = snapped(text.at.1 * SCALE);
+    let mut pen = text.left() * SCALE;
+    for character in text.text.chars() {
+        let (covered, advance) = glyphs.get(character, text.size * SCALE, text.bold);
+        let left = snapped(pen);
+        for &(right, down, coverage) in covered {
+            let x = left + i32::from(right);
+            let y = baseline + i32::from(down);
+            if x >= 0 && y >= 0 && (x as usize) < width && (y as usize) < height {
+                let alpha = u32::from(coverage) * opacity / 256;
+                let blend = |old: u8, new: u8| ((u32::from(old) * (256 - alpha) + u32::from(new) * alpha) / 256) as u8;
+                let pixel = &mut pixels[y as usize * width + x as usize];
+                *pixel = [blend(pixel[0], red), blend(pixel[1], green), blend(pixel[2], blue)];
+            }
         }
-    });
+        pen += advance;
+    }
 }
 
 /// The mean of every square of two by two pixels. It whitens each row while that is still in the cache.

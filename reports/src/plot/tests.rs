@@ -702,7 +702,7 @@ fn values_become_points_and_points_become_pixels() {
         .expect("has points");
     assert!(peak.0 > 850.0 && peak.0 < 900.0, "at 60 of 65 seconds: {peak:?}");
 
-    let png = raster::draw(&scene, &mut Vec::new()).expect("draws");
+    let png = raster::draw(&scene).expect("draws");
     let mut decoder = png::Decoder::new(std::io::Cursor::new(&png));
     decoder.set_transformations(png::Transformations::EXPAND);
     let mut reader = decoder.read_info().expect("is PNG");

@@ -3,6 +3,7 @@
 //! Inter (SIL Open Font License, see `fonts/`), cut down to Latin letters, digits and signs. It is part of the
 //! program, so that a plot is laid out alike on a machine without any fonts.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use ab_glyph::{Font, FontRef, PxScale, ScaleFont};
@@ -37,22 +38,31 @@ pub fn width(text: &str, size: f64, bold: bool) -> f64 {
     text.chars().map(|c| f64::from(font.h_advance(font.glyph_id(c)))).sum()
 }
 
-/// Calls `paint` with each pixel that a text covers, and how much of it. `x` is the text's left end and `y` its
-/// baseline.
-pub fn pixels(text: &str, size: f64, bold: bool, (x, y): (f64, f64), mut paint: impl FnMut(i32, i32, f64)) {
-    let scale = scale(size, bold);
-    let font = font(bold);
-    let scaled = font.as_scaled(scale);
-    let mut pen = x as f32;
-    for c in text.chars() {
-        let id = font.glyph_id(c);
-        let glyph = id.with_scale_and_position(scale, ab_glyph::point(pen, y as f32));
-        if let Some(outline) = font.outline_glyph(glyph) {
-            let corner = outline.px_bounds().min;
-            let (left, top) = (corner.x as i32, corner.y as i32);
-            outline.draw(|x, y, coverage| paint(left + x as i32, top + y as i32, f64::from(coverage.clamp(0.0, 1.0))));
-        }
-        pen += scaled.h_advance(id);
+/// A pixel that a glyph covers: its offsets from the pen, and the covered part in 256ths.
+pub type Covered = (i16, i16, u16);
+
+/// The glyphs that have been rasterized, by character, size and weight.
+#[derive(Default)]
+pub struct Glyphs(BTreeMap<(char, u64, bool), Vec<Covered>>);
+
+impl Glyphs {
+    /// The pixels of a character whose em is `size`, and how far it advances the pen.
+    pub fn get(&mut self, character: char, size: f64, bold: bool) -> (&[Covered], f64) {
+        let font = font(bold).as_scaled(scale(size, bold));
+        let pixels = self.0.entry((character, size.to_bits(), bold)).or_insert_with(|| {
+            let mut pixels = Vec::new();
+            if let Some(outline) = font.outline_glyph(font.scaled_glyph(character)) {
+                let corner = outline.px_bounds().min;
+                outline.draw(|x, y, coverage| {
+                    let coverage = (coverage.clamp(0.0, 1.0) * 256.0).round() as u16;
+                    if coverage > 0 {
+                        pixels.push((corner.x as i16 + x as i16, corner.y as i16 + y as i16, coverage));
+                    }
+                });
+            }
+            pixels
+        });
+        (pixels, f64::from(font.h_advance(font.glyph_id(character))))
     }
 }
 
@@ -113,15 +123,22 @@ mod tests {
 
     #[test]
     fn painted_pixels_lie_within_the_measured_width() {
+        let mut glyphs = Glyphs::default();
         for bold in [false, true] {
             let text = "kill broker 1 — 1,234 × …";
             let mut right = 0;
             let mut sum = 0.0;
-            pixels(text, 40.0, bold, (10.0, 50.0), |x, y, coverage| {
-                assert!(x >= 10 && (10..62).contains(&y), "{x} {y}");
-                right = right.max(x);
-                sum += coverage;
-            });
+            let mut pen = 10.0;
+            for character in text.chars() {
+                let (pixels, advance) = glyphs.get(character, 40.0, bold);
+                for &(x, y, coverage) in pixels {
+                    let x = pen as i16 + x;
+                    assert!(x >= 10 && (-40..12).contains(&y), "{x} {y}");
+                    right = right.max(x);
+                    sum += f64::from(coverage) / 256.0;
+                }
+                pen += advance;
+            }
             let end = 10.0 + width(text, 40.0, bold);
             assert!(
                 f64::from(right) <= end && f64::from(right) > end - 10.0,
