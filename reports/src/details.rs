@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checked::Checked;
 use crate::figures::SeedFigures;
+use crate::latency::{self, Latencies};
 use crate::numbers::{counted, decimal, short, size, thousands};
 use crate::permissions::Permissions;
 
@@ -48,6 +49,9 @@ pub struct Details {
     /// Throughput, peak lag and recovery times of each trial.
     #[serde(skip_serializing_if = "SeedFigures::is_empty")]
     pub figures: SeedFigures,
+    /// The latencies that end in a consumer, without the records that were sent during start-up.
+    #[serde(skip_serializing_if = "Latencies::is_empty")]
+    pub steady_latencies: Latencies,
 }
 
 /// How often a known weakness of Kafka showed.
@@ -127,6 +131,7 @@ impl Details {
         add_errors(&mut self.unknown_sends, other.unknown_sends);
         add_errors(&mut self.failed_commits, other.failed_commits);
         self.figures.merge(other.figures);
+        latency::add(&mut self.steady_latencies, &other.steady_latencies);
         self.permissions.merge(other.permissions);
         if let Some(checked) = other.checked {
             self.checked.get_or_insert_default().merge(checked);

@@ -3,8 +3,11 @@
 //! [`Figures`] are those of one trial. [`SeedFigures`] keeps them by seed in [`Details`](crate::details::Details), and
 //! so in outcomes, records and summaries.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
+use crate::latency::Span;
 use crate::numbers::{counted, decimal, thousands};
 
 /// The figures of one trial. Times are simulated seconds.
@@ -26,6 +29,24 @@ pub struct Figures {
     pub peak_lag_at: Option<f64>,
     /// One for each fault, in the order in which they began.
     pub recoveries: Vec<Recovery>,
+    /// How often groups rebalanced after they had formed.
+    pub rebalances: u64,
+    /// The 99th percentile of each latency. Those that end in a consumer leave out start-up.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub p99_ms: BTreeMap<Span, f64>,
+    /// The measures that have a value, by their names in the summary.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub measures: BTreeMap<String, MeasureValue>,
+}
+
+/// A measure in one trial, for the comparison with a baseline.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MeasureValue {
+    /// In the measure's unit.
+    pub value: f64,
+    /// Whether a higher value is the better one; absent if neither is.
+    pub is_higher_better: Option<bool>,
 }
 
 /// How long clients took to recover from a fault.

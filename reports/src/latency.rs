@@ -55,6 +55,14 @@ pub fn line(span: Span, latency: &Distribution) -> String {
     format!("{}: {}", span.name(), latency.percentiles())
 }
 
+/// A line for each latency. Those in `steady`, which leave out start-up, replace those of the whole trial.
+pub fn lines<'a>(whole: &'a Latencies, steady: &'a Latencies) -> impl Iterator<Item = String> + 'a {
+    whole.iter().map(|(span, latency)| match steady.get(span) {
+        Some(steady) if steady.count() < latency.count() => format!("{} (after start-up)", line(*span, steady)),
+        _ => line(*span, latency),
+    })
+}
+
 /// How many records took how long: microseconds, rounded up by less than 1 %. As JSON a list of pairs, time and count.
 #[derive(Clone)]
 pub struct Distribution(Histogram<u64>);
@@ -82,6 +90,14 @@ impl Distribution {
     /// Adds the records of another distribution.
     pub fn add(&mut self, other: &Distribution) {
         self.0 += &other.0;
+    }
+
+    /// Removes some of its records.
+    ///
+    /// # Panics
+    /// If `part` has a record that it does not have.
+    pub fn subtract(&mut self, part: &Distribution) {
+        self.0 -= &part.0;
     }
 
     /// How many records it has.
@@ -121,6 +137,8 @@ impl PartialEq for Distribution {
         self.counts().eq(other.counts())
     }
 }
+
+impl Eq for Distribution {}
 
 impl fmt::Debug for Distribution {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,10 +16,7 @@ pub fn of(record: &RunRecord) -> Vec<f64> {
     let mut times: Vec<f64> = record
         .groups
         .iter()
-        .flat_map(|group| {
-            let formed = group.owners.first().map_or(0.0, |band| band.from);
-            group.rebalances.iter().copied().filter(move |time| *time > formed)
-        })
+        .flat_map(|group| group.rebalances.iter().copied().skip(group.forming_epochs()))
         .collect();
     times.sort_by(f64::total_cmp);
     times

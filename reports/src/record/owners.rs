@@ -10,6 +10,13 @@ const MOST_BANDS: usize = 10_000;
 const FINEST: f64 = 0.125;
 
 impl GroupSeries {
+    /// How many of `rebalances` formed the group, before any member owned a partition.
+    #[must_use]
+    pub fn forming_epochs(&self) -> usize {
+        let formed = self.owners.first().map_or(0.0, |band| band.from);
+        self.rebalances.partition_point(|time| *time <= formed)
+    }
+
     /// The series with at most 10,000 bands in `owners`, or one per partition if there are more partitions than that.
     ///
     /// Bands are merged at ever coarser resolutions until they are few enough. A partition that had an owner at some

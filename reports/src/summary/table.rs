@@ -238,7 +238,7 @@ fn causes(row: &SummaryRow) -> Vec<String> {
 
 /// How many faults were idle, what groups did, how long records took, and the notes that are not warnings.
 fn background(row: &SummaryRow) -> Vec<String> {
-    let latencies = row.latencies.iter().map(|(span, times)| latency::line(*span, times));
+    let latencies = latency::lines(&row.latencies, &row.details.steady_latencies);
     let notes = row.details.notes.iter();
     let notes = notes.filter(|note| !row.important_notes.contains(note));
     let notes = notes.map(|note| format!("note: {note}"));
@@ -252,7 +252,7 @@ fn background(row: &SummaryRow) -> Vec<String> {
     });
     faults
         .into_iter()
-        .chain(work(&row.groups))
+        .chain(work(row))
         .chain(latencies)
         .chain(notes)
         .collect()
@@ -267,14 +267,14 @@ fn sends(row: &SummaryRow) -> Option<String> {
 }
 
 /// What groups did, if there were any.
-fn work(groups: &GroupTotals) -> Option<String> {
+fn work(row: &SummaryRow) -> Option<String> {
     let GroupTotals {
         processed,
         retried,
         dead_lettered,
         skipped,
         rebalances,
-    } = *groups;
+    } = row.groups;
     let mut parts = vec![format!("{} processed", numbers::short(processed))];
     let more = [
         (retried, "retried"),
@@ -283,8 +283,14 @@ fn work(groups: &GroupTotals) -> Option<String> {
     ];
     let more = more.iter().filter(|(count, _)| *count > 0);
     parts.extend(more.map(|(count, what)| format!("{} {what}", numbers::short(*count))));
-    parts.push(numbers::counted(rebalances, "rebalance"));
-    (*groups != GroupTotals::default()).then(|| format!("groups: {}", parts.join(" · ")))
+    let trials = row.details.figures.trials();
+    parts.push(if trials.len() as u64 == row.trials {
+        numbers::counted(trials.iter().map(|trial| trial.rebalances).sum(), "rebalance") + " after start-up"
+    } else {
+        // The total includes the epochs in which groups formed.
+        numbers::counted(rebalances, "group epoch")
+    });
+    (row.groups != GroupTotals::default()).then(|| format!("groups: {}", parts.join(" · ")))
 }
 
 /// A measure, its figures, and in how many trials it kept within its bounds.

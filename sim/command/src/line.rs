@@ -100,7 +100,7 @@ impl TrialLine {
             untested: ruled.untested.clone(),
             quirks: scenario.quirks.clone(),
             findings: ruled.findings.clone(),
-            details: ruled.details.clone(),
+            details: without_histograms(ruled.details.clone()),
         }
     }
 
@@ -133,7 +133,7 @@ impl TrialLine {
             untested: record.untested,
             quirks,
             findings: record.findings,
-            details: record.details,
+            details: without_histograms(record.details),
         };
         let mut line = serde_json::to_value(line).expect("numbers and texts are JSON");
         (line["faults_planned"], line["faults_fired"]) = (Value::Null, Value::Null);
@@ -151,4 +151,10 @@ impl TrialLine {
             ..self.clone()
         } == *other
     }
+}
+
+/// A line has only percentiles.
+fn without_histograms(mut details: Details) -> Details {
+    details.steady_latencies.clear();
+    details
 }

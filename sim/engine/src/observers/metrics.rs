@@ -33,6 +33,7 @@ mod recovery;
 mod samples;
 mod send_times;
 mod share;
+mod start_up;
 mod steps;
 mod times;
 mod transactions;
@@ -566,6 +567,9 @@ impl Metrics {
     }
 
     fn did(&mut self, time: SimTime, process: NodeId, what: Quantity, count: u64) {
+        if matches!(what, Quantity::ProduceErrors | Quantity::ProduceRetries) && self.only_probes(process) {
+            return;
+        }
         let bucket = self.bucket_at(time);
         let group = self.clients.get(&process).copied();
         self.work.add(what, group, bucket, count);
@@ -577,6 +581,11 @@ impl Metrics {
             }
             _ => {}
         }
+    }
+
+    /// Whether all that a producer can still be sending is probes.
+    fn only_probes(&self, process: NodeId) -> bool {
+        !self.probes.is_empty() && self.pending.of(process) == 0
     }
 
     fn acked(&mut self, time: SimTime, process: NodeId, ok: &SendsOk) {

@@ -30,6 +30,7 @@ use guard::Guard;
 pub(crate) mod account;
 mod checked;
 mod fan_out;
+mod figures;
 #[doc(hidden)]
 pub mod fresh;
 mod from_wire;
@@ -307,9 +308,6 @@ fn conclude(
         .map(|reached| reached.finish(judged.over_budget.is_some()));
     let mut details = observers.causes.details();
     details.checked = checked;
-    if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
-        details.figures = series.figures(seed).into();
-    }
     for weakness in judged.findings.weaknesses() {
         details.count_weakness(weakness.name(), weakness.link(), 1);
     }
@@ -348,6 +346,9 @@ fn conclude(
         fired: report.faults.iter().map(|fault| fault.fired).collect(),
         observation: None,
     };
+    if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
+        figures::add_figures(&mut outcome, series, &scenario.measures);
+    }
     if let Some(series) = series.filter(|_| wanted.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &report, series);
         outcome.timeline = observers

@@ -16,12 +16,7 @@ pub fn story(outcome: &Outcome) -> String {
     let mut lines = faults(outcome);
     lines.extend(findings(outcome));
     lines.extend(outcome.details.lines());
-    lines.extend(
-        outcome
-            .latencies
-            .iter()
-            .map(|(span, times)| latency::line(*span, times)),
-    );
+    lines.extend(latency::lines(&outcome.latencies, &outcome.details.steady_latencies));
     lines.extend(outcome.details.figures.headline());
     if let Some(record) = outcome.record.as_ref().filter(|record| !record.usage.is_empty()) {
         let (part, share) = busiest(&record.usage);

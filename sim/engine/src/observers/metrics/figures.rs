@@ -5,6 +5,7 @@ use core::ops::Range;
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use reports::figures::{Figures, Recovery};
+use reports::latency::Span;
 use reports::record::FaultBand;
 
 use super::Series;
@@ -65,6 +66,9 @@ impl Series {
         figures.from = self.start_of(lags.iter().map(|lag| lag.started).fold(self.loaded().start, usize::max));
         figures.throughput = self.mean_throughput().map(rounded);
         figures.recoveries = self.recoveries(lags);
+        for group in &self.groups {
+            figures.rebalances += group.totals.rebalances.saturating_sub(group.forming_epochs() as u64);
+        }
         figures
     }
 
@@ -187,7 +191,7 @@ impl Series {
 
     /// Lag stays low while nothing can be written. These show such an outage: sends that wait, sends that fail, and
     /// the buckets since the last commit, for producers that send one record at a time or whose buffer is not seen.
-    fn producer_backlogs(&self) -> [Backlog; 3] {
+    fn producer_backlogs(&self) -> [Backlog; 4] {
         let committed = &self.throughput.committed;
         let first = first_active(committed).unwrap_or(committed.len());
         let last = committed.iter().rposition(|rate| *rate > 0.0).unwrap_or(0);
@@ -213,8 +217,39 @@ impl Series {
                 calm.clone(),
                 0,
             ),
-            Backlog::new(silence.collect(), calm, 1),
+            Backlog::new(silence.collect(), calm.clone(), 1),
+            Backlog::new(self.buffered(), calm, 1),
         ]
+    }
+
+    /// For how many buckets the oldest send had waited. The wire shows that only in the timestamps of later requests,
+    /// and nothing else there shows the outage of one partition among many.
+    fn buffered(&self) -> Vec<u64> {
+        let mut ages = vec![0; self.pending.len()];
+        let publish = self
+            .latencies
+            .iter()
+            .filter(|series| self.conditions.is_from_wire && series.span == Span::Publish);
+        for (acked, millis) in publish.flat_map(|series| series.max.iter().enumerate()) {
+            let sent = acked.saturating_sub(self.bucket_of(millis.unwrap_or(0.0) / 1e3));
+            for (age, oldest) in (1..).zip(&mut ages[sent..acked]) {
+                *oldest = u64::max(*oldest, age);
+            }
+        }
+        ages
+    }
+
+    /// Why the wire may hide that producers were waiting after these faults, if it may.
+    pub(super) fn hidden_outage(&self, recoveries: &[Recovery]) -> Option<&'static str> {
+        let last_fault = recoveries.last().filter(|_| self.conditions.is_from_wire)?;
+        let mut later = self.throughput.committed.iter().skip(self.bucket_of(last_fault.at) + 1);
+        if later.all(|rate| *rate == 0.0) {
+            return Some(
+                "nothing was committed after the fault, and the wire does not show whether sends were waiting",
+            );
+        }
+        let is_untimed = self.times.is_from_request(Quantity::PublishLatency, None);
+        is_untimed.then_some("the records' timestamps do not show how long sends waited in their producer")
     }
 
     /// The first bucket that a fault may have affected.

@@ -61,13 +61,21 @@ impl Series {
         };
         // Counted from the request, a time is only a lower bound: it can exceed a limit, but not prove that one was kept.
         let is_from_request = self.times.is_from_request(measure.quantity, measure.of.as_deref());
-        let is_unrecovered = measure.quantity == Quantity::Recovery
-            && self
-                .recoveries_in(measure, until)
-                .iter()
-                .flatten()
-                .any(|recovery| !recovery.is_recovered);
-        let is_lower_bound = is_from_request || is_unrecovered;
+        let recoveries = match measure.quantity {
+            Quantity::Recovery => self.recoveries_in(measure, until).unwrap_or_default(),
+            _ => Vec::new(),
+        };
+        let lower_bound_cause = if is_from_request {
+            Some(
+                "that counts from the Produce request, \
+                 because the records' timestamps do not show when `send` was called",
+            )
+        } else if recoveries.iter().any(|recovery| !recovery.is_recovered) {
+            Some("the load ended first, so raise `duration` to see all of it")
+        } else {
+            self.hidden_outage(&recoveries)
+        };
+        let is_lower_bound = lower_bound_cause.is_some();
         let is_met = match figure {
             _ if !measure.is_bounded() => Some(true),
             Some(figure) if is_lower_bound && measure.below.is_none_or(|below| figure.value < below) => None,
@@ -83,18 +91,12 @@ impl Series {
             format!("{space}{window}")
         };
         let what = measure.to_string();
-        let evidence = match figure {
-            None => format!("{what} was never measured{wanted}"),
-            Some(Figure { value, .. }) if is_unrecovered => format!(
-                "{what} was at least {}{wanted}; the load ended first, so raise `duration` to see all of it",
-                time(value)
-            ),
-            Some(Figure { value, .. }) if is_lower_bound => format!(
-                "{what} was at least {}{wanted}; that counts from the Produce request, \
-                 because the records' timestamps do not show when `send` was called",
-                time(value)
-            ),
-            Some(Figure { value, at, .. }) => {
+        let evidence = match (figure, lower_bound_cause) {
+            (None, _) => format!("{what} was never measured{wanted}"),
+            (Some(Figure { value, .. }), Some(cause)) => {
+                format!("{what} was at least {}{wanted}; {cause}", time(value))
+            }
+            (Some(Figure { value, at, .. }), None) => {
                 let shown = |value: f64| match measure.quantity.reading() {
                     Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
                     Reading::Rate => format!("{}/s", decimal(value)),

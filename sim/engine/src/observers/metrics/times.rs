@@ -11,6 +11,7 @@ use sim_history::sparse::SparseVec;
 
 use super::Buckets;
 use super::samples::{Samples, Time, rank};
+use super::start_up::Early;
 use crate::history::{
     Entry, PolledRecord, ProcessEnded, ProcessOutcome, SendFailed, SendUnknown, SendsOk, SimTime, Uid, What,
 };
@@ -43,6 +44,7 @@ struct Sent {
 /// The times so far.
 #[derive(Default)]
 struct Taken {
+    early: Early,
     latencies: Latencies,
     /// Whether `each` is kept.
     keeps_each: bool,
@@ -61,6 +63,7 @@ struct Wait {
 /// All times of a trial.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Times {
+    early: Early,
     latencies: Latencies,
     parts: Vec<Part>,
 }
@@ -230,6 +233,7 @@ impl Timer {
             times,
         });
         Times {
+            early: self.taken.early,
             latencies: self.taken.latencies,
             parts: parts.collect(),
         }
@@ -266,6 +270,16 @@ impl Taken {
         if let Some(span) = span_of(quantity).filter(|_| nanos.clone().next().is_some()) {
             let distribution = self.latencies.entry(span).or_default();
             nanos.clone().for_each(|nanos| distribution.record(nanos));
+            nanos.clone().for_each(|nanos| {
+                self.early.record(
+                    span,
+                    Time {
+                        at: now,
+                        nanos,
+                        count: 1,
+                    },
+                )
+            });
         }
         if self.keeps_each {
             let each = self.each.entry((quantity, process, partition.topic)).or_default();
@@ -308,6 +322,11 @@ impl Times {
         self.latencies.clone()
     }
 
+    /// Those that end in a consumer, without the start-up that lasted until `from` seconds.
+    pub(crate) fn steady_latencies(&self, from: f64) -> Latencies {
+        self.early.steady(&self.latencies, from)
+    }
+
     /// Replaces the times of the topics that `is_untimed` selects with those in `from_requests`. Both keep each time.
     pub(super) fn fall_back(mut self, from_requests: Times, is_untimed: impl Fn(&str) -> bool) -> Times {
         self.parts.retain(|part| !is_untimed(&part.topic));
@@ -317,10 +336,18 @@ impl Times {
             ..part
         }));
         let mut latencies = Latencies::new();
+        let mut early = Early::default();
         for (span, part) in self.spans() {
+            for time in part.times.iter().flatten() {
+                early.record(span, *time);
+            }
             latencies.entry(span).or_default().add(&part.distribution());
         }
-        Times { latencies, ..self }
+        Times {
+            early,
+            latencies,
+            ..self
+        }
     }
 
     /// The times of a quantity, of one program or topic or of all; none if there never was any.

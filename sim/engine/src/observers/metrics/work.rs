@@ -51,6 +51,11 @@ pub(super) struct Pending {
 }
 
 impl Pending {
+    /// The count of one process.
+    pub fn of(&self, process: NodeId) -> u64 {
+        self.by_process.get(&process).copied().unwrap_or(0)
+    }
+
     /// Changes the count of one process.
     pub fn update(&mut self, bucket: usize, process: NodeId, change: impl FnOnce(u64) -> u64) {
         let count = self.by_process.entry(process).or_default();

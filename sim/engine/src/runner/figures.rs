@@ -1,0 +1,40 @@
+//! Adds to an outcome what is compared between seeds and between runs.
+
+use reports::figures::MeasureValue;
+use reports::summary::MeasuredRange;
+
+use super::outcome::Outcome;
+use crate::observers::metrics::Series;
+use crate::scenario::measures::{Measure, Quantity, Reading};
+
+/// `measures` are those of the scenario, in the order of the outcome's.
+pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, measures: &[Measure]) {
+    let mut figures = series.figures(outcome.seed);
+    outcome.details.steady_latencies = series.times.steady_latencies(figures.from);
+    for (span, whole) in &outcome.latencies {
+        let latency = outcome.details.steady_latencies.get(span).unwrap_or(whole);
+        figures.p99_ms.insert(*span, latency.quantile(0.99));
+    }
+    for (measure, measured) in measures.iter().zip(&outcome.measures) {
+        let Some(value) = measured.value else { continue };
+        let mut compared = MeasureValue::default();
+        compared.value = value;
+        compared.is_higher_better = is_higher_better(measure);
+        figures.measures.insert(MeasuredRange::of(measured).0, compared);
+    }
+    outcome.details.figures = figures.into();
+}
+
+/// A single bound says which direction is wanted. Without one, more is better only for rates of records.
+fn is_higher_better(measure: &Measure) -> Option<bool> {
+    match (measure.above, measure.below) {
+        (Some(_), Some(_)) => None,
+        (Some(_), None) => Some(true),
+        (None, Some(_)) => Some(false),
+        (None, None) => match measure.quantity {
+            Quantity::BytesIn | Quantity::BytesOut | Quantity::InFlight => None,
+            Quantity::CrossZone => Some(false),
+            quantity => Some(quantity.reading() == Reading::Rate),
+        },
+    }
+}
