@@ -224,18 +224,27 @@ impl RunSummary {
         total.weakness_lines().collect()
     }
 
+    /// `1 of 3 scenarios failed, and 2 worse than the baseline`
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let all = numbers::counted(self.scenarios.len() as u64, "scenario");
+        let compared = self.scenarios.iter().filter_map(|one| one.row.baseline.as_ref());
+        match (
+            self.failed().count(),
+            compared.filter(|verdict| verdict.is_worse()).count(),
+        ) {
+            (0, 0) => format!("{all} as expected"),
+            (failed, 0) => format!("{failed} of {all} failed"),
+            (0, worse) => format!("{worse} of {all} worse than the baseline"),
+            (failed, worse) => format!("{failed} of {all} failed, and {worse} worse than the baseline"),
+        }
+    }
+
     /// The summary as Markdown, for the page of a CI job.
     #[must_use]
     pub fn markdown(&self) -> String {
-        let (failed, all) = (self.failed().count(), self.scenarios.len());
         let trials: u64 = self.scenarios.iter().map(|scenario| scenario.row.trials).sum();
-        let mut text = match failed {
-            0 => format!("## trial: {} as expected\n\n", numbers::counted(all as u64, "scenario")),
-            _ => format!(
-                "## trial: {failed} of {} failed\n\n",
-                numbers::counted(all as u64, "scenario")
-            ),
-        };
+        let mut text = format!("## trial: {}\n\n", self.headline());
         let trials = numbers::counted(trials, "trial");
         let _ = writeln!(text, "{trials}, build {}\n", escape::markdown_code(&self.build));
         for missing in self.missing_shards_text() {
@@ -265,6 +274,14 @@ impl RunSummary {
             let _ = write!(text, "\n{}", grid.markdown());
         }
         text.push_str(&self.figures_table());
+        for ScenarioSummary { row, .. } in &self.scenarios {
+            let Some(verdict) = &row.baseline else { continue };
+            let name = escape::markdown(&row.scenario);
+            let _ = writeln!(text, "\n**{name} against the baseline:** {}", verdict.headline());
+            for line in verdict.lines() {
+                let _ = writeln!(text, "- {}", escape::markdown(line));
+            }
+        }
         for line in self.weakness_lines() {
             let _ = writeln!(text, "\n{}", escape::markdown(&line));
         }

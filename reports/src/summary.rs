@@ -1,5 +1,6 @@
 //! What came of each scenario's trials, and the table that shows it after a run.
 
+mod baseline;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use crate::latency::{self, Latencies};
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
 
+pub use baseline::BaselineVerdict;
 pub use table::{brief_table, table};
 
 /// One combination of settings.
@@ -192,6 +194,9 @@ pub struct SummaryRow {
     /// The settings that `--vary` gave it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cell: Option<Cell>,
+    /// How it compares with the run that `--baseline` named. `verdict` describes the trials alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline: Option<BaselineVerdict>,
     /// Notes on the scenario, why requests failed, and how records were compressed.
     #[serde(flatten)]
     pub details: Details,
@@ -222,6 +227,7 @@ impl SummaryRow {
             coverage: Coverage::default(),
             derived: None,
             cell: None,
+            baseline: None,
             details: Details::default(),
         }
     }

@@ -28,12 +28,7 @@ const LINKS: usize = 50;
 /// When the folder cannot be read or written.
 pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
     let scenarios = &summary.scenarios;
-    let failed = scenarios.iter().filter(|one| !one.row.verdict.is_as_expected()).count();
-    let all = counted(scenarios.len() as u64, "scenario");
-    let title = match failed {
-        0 => format!("{all} as expected"),
-        _ => format!("{failed} of {all} failed"),
-    };
+    let title = summary.headline();
     let trials = counted(scenarios.iter().map(|one| one.row.trials).sum(), "trial");
     let simulated = numbers::time(scenarios.iter().map(|one| one.row.sim_seconds * 1e3).sum());
     let errors = summary.not_deterministic.iter();
@@ -45,11 +40,15 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
         section("Over settings", &grids(folder, scenarios)?),
+        section("Kafka and the model", &bands(folder, scenarios, "kafka.svg")?),
         section("Failures", &failures(folder, scenarios)),
-        section("Against the baseline", &bands(folder, scenarios, "baseline.svg")?),
+        section(
+            "Against the baseline",
+            &(baseline(scenarios) + &bands(folder, scenarios, "baseline.svg")?)
+        ),
         section("Throughput and lag", &cards(folder, scenarios)),
         section("Scenarios", &verdicts(folder, scenarios)?),
         section("Over seeds", &bands(folder, scenarios, "seeds.svg")?),
@@ -141,6 +140,29 @@ fn failures(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
     });
     let head = "<th>Verdict</th><th>Signature</th><th class=\"number\">Trials</th><th>First in</th>";
     table(head, &rows.collect::<String>())
+}
+
+/// One row for each scenario that was compared with a baseline, worse ones first.
+fn baseline(scenarios: &[ScenarioSummary]) -> String {
+    let compared = scenarios
+        .iter()
+        .filter_map(|one| Some((&one.row.scenario, one.row.baseline.as_ref()?)));
+    let mut compared = Vec::from_iter(compared);
+    compared.sort_by_key(|(_, verdict)| !verdict.is_worse());
+    let rows = compared.iter().map(|(scenario, verdict)| {
+        let (tone, word) = match verdict.judged {
+            0 => (Word::Inconclusive, "not judged"),
+            _ if verdict.is_worse() => (Word::Missed, "worse"),
+            _ => (Word::Pass, "no worse"),
+        };
+        format!(
+            "<tr><td><span class=\"badge {tone}\">{word}</span></td><td><strong>{}</strong>: {}{}</td></tr>\n",
+            xml(scenario),
+            verdict.headline(),
+            verdict.lines().map(note).collect::<String>()
+        )
+    });
+    table("<th>Verdict</th><th>Scenario</th>", &rows.collect::<String>())
 }
 
 /// Small charts for each scenario that has a kept trial, failed ones first.

@@ -24,6 +24,7 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
             .unwrap_or(("scenarios", &scenario.row.scenario));
         let suite = suites.entry(suite).or_insert_with(|| TestSuite::new(printable(suite)));
         suite.add_test_case(case(name, scenario));
+        suite.add_test_cases(baseline_case(name, scenario));
     }
     for missing in run.missing_shards_text() {
         let mut status = TestCaseStatus::skipped();
@@ -73,4 +74,21 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
     }
     case.set_time(Duration::from_secs_f64(row.wall_seconds.max(0.0)));
     case
+}
+
+/// The comparison with a baseline is a case of its own, since it can fail although every trial passed.
+fn baseline_case(name: &str, scenario: &ScenarioSummary) -> Option<TestCase> {
+    let verdict = scenario.row.baseline.as_ref()?;
+    let mut status = match verdict.judged {
+        0 => TestCaseStatus::skipped(),
+        _ if verdict.is_worse() => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        _ => TestCaseStatus::success(),
+    };
+    let lines = Vec::from_iter(verdict.lines().map(printable));
+    status
+        .set_message(verdict.headline())
+        .set_description(terminal_lines(&lines.join("\n")));
+    let mut case = TestCase::new(printable(&format!("{name} against the baseline")), status);
+    case.set_classname(printable(&scenario.file));
+    Some(case)
 }

@@ -33,6 +33,10 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
             return voice.end(Exit::Usage);
         }
     };
+    // A shard's comparison says nothing about the whole run.
+    for scenario in &mut parts.whole.scenarios {
+        scenario.row.baseline = None;
+    }
     let whole = &parts.whole;
     let mut exit = summary::exit(whole);
     if args.shards.is_some() && !whole.missing_shards.is_empty() {

@@ -48,7 +48,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     }
     let mut exit = Exit::AsExpected;
     let summary = has_summary.then(|| RunSummary::load(folder)).transpose();
-    let summary = summary.unwrap_or_else(|error| {
+    let mut summary = summary.unwrap_or_else(|error| {
         voice.report(format!(
             "error: {error}\n  hint: the index lists only the trials that were kept"
         ));
@@ -108,7 +108,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             counted(without_events, "trial")
         ));
     }
-    match &summary {
+    match &mut summary {
         Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),
         None if args.baseline.is_given() => {
             voice.report(format!(
@@ -144,11 +144,18 @@ fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
 }
 
 /// Draws the plots over seeds and settings, and compares the run with its baseline.
-fn over_seeds(summary: &RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exit {
+fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exit {
     let mut exit = Exit::AsExpected;
-    if let Some(comparison) = args.baseline.compare(summary) {
+    if let Some(comparison) = args.baseline.judge(summary) {
         voice.say(comparison.text());
         exit = comparison.exit();
+        if let Err(error) = summary.save(&args.folder) {
+            voice.report(terminal(&format!(
+                "error: failed to write to {}: {error}",
+                args.folder.display()
+            )));
+            exit = exit.or_worse(Exit::Internal);
+        }
     }
     let drawn = Bands::load(&[&args.folder]).and_then(|bands| {
         bands.draw(summary, &args.folder)?;

@@ -1,17 +1,18 @@
 //! Matches the scenarios of two runs by name, and judges each figure.
 
-use reports::figures::{Figure, Figures};
 use reports::numbers::counted;
 use reports::run::{RunSummary, ScenarioSummary};
+use reports::summary::SummaryRow;
 
 use super::difference::{Difference, MIN_SEEDS, Verdict};
+use super::quantity::Quantity;
 use crate::exit::Exit;
 
 /// A run against its baseline.
 pub struct Comparison {
     pub(super) rows: Vec<Row>,
-    /// What was not compared, and what else the reader must know.
-    pub(super) notes: Vec<String>,
+    /// What was not compared, and what else the reader must know, with the scenario if it concerns only one.
+    pub(super) notes: Vec<(Option<String>, String)>,
     /// As a share of the baseline's mean.
     pub(super) tolerance: f64,
     /// Of each interval.
@@ -25,27 +26,20 @@ pub(super) struct Row {
     pub verdict: Verdict,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Quantity {
-    Figure(Figure),
-    /// The share of seeds that never recovered. Their recovery times end with the trial, and so can look harmless.
-    NotRecovered,
-}
-
 impl Comparison {
     pub(super) fn of(baseline: &RunSummary, run: &RunSummary, tolerance: f64) -> Comparison {
         // Bonferroni's correction, so that a large suite does not fail by chance.
-        let intervals = run.scenarios.len() * Quantity::all().count();
+        let intervals: usize = run.scenarios.iter().map(|one| Quantity::of(&one.row).len()).sum();
         let mut comparison = Comparison {
             rows: Vec::new(),
-            notes: run_notes(baseline, run),
+            notes: run_notes(baseline, run).into_iter().map(|note| (None, note)).collect(),
             tolerance,
             confidence: 1.0 - (0.04 / intervals as f64).min(0.01),
         };
         for ScenarioSummary { row, .. } in &run.scenarios {
             let name = &row.scenario;
             match find(baseline, name) {
-                Some(stored) => comparison.add(name, stored.row.details.figures.trials(), row.details.figures.trials()),
+                Some(stored) => comparison.add(&stored.row, row),
                 None => comparison.note(name, "added: the baseline has no scenario of this name"),
             }
         }
@@ -58,22 +52,21 @@ impl Comparison {
     }
 
     pub fn exit(&self) -> Exit {
-        if self.count(Verdict::Worse) > 0 {
+        if self.rows.iter().any(|row| row.verdict == Verdict::Worse) {
             Exit::Violation
         } else {
             Exit::AsExpected
         }
     }
 
-    pub(super) fn count(&self, verdict: Verdict) -> usize {
-        self.rows.iter().filter(|row| row.verdict == verdict).count()
-    }
-
     fn note(&mut self, scenario: &str, text: &str) {
-        self.notes.push(format!("{scenario}: {text}"));
+        self.notes.push((Some(scenario.to_owned()), text.to_owned()));
     }
 
-    fn add(&mut self, scenario: &str, stored: &[Figures], current: &[Figures]) {
+    fn add(&mut self, baseline: &SummaryRow, row: &SummaryRow) {
+        let scenario = &row.scenario;
+        let stored = baseline.details.figures.trials();
+        let current = row.details.figures.trials();
         if stored.is_empty() || current.is_empty() {
             let side = if stored.is_empty() { "the baseline" } else { "this run" };
             self.note(
@@ -83,24 +76,29 @@ impl Comparison {
             return;
         }
         let mut fewest = MIN_SEEDS;
-        let is_recovered = stored.iter().chain(current).all(Figures::is_recovered);
-        for quantity in Quantity::all().filter(|quantity| *quantity != Quantity::NotRecovered || !is_recovered) {
+        let quantities = &Quantity::of(baseline) | &Quantity::of(row);
+        let is_recovered = !quantities.contains(&Quantity::NotRecovered);
+        for quantity in quantities {
             let before = quantity.values(stored);
             let after = quantity.values(current);
-            if before.is_empty() != after.is_empty() {
+            if before.is_empty() || after.is_empty() {
                 let side = if after.is_empty() { "the baseline" } else { "this run" };
                 self.note(
                     scenario,
                     &format!("{} is not compared: only {side} has it", quantity.name()),
                 );
-            }
-            if before.is_empty() || after.is_empty() {
                 continue;
             }
+            let Some(is_higher_better) = quantity.is_higher_better(current) else {
+                self.note(
+                    scenario,
+                    &format!("{} is not compared: neither direction is better", quantity.name()),
+                );
+                continue;
+            };
             fewest = fewest.min(before.len()).min(after.len());
             let difference = Difference::of(&before, &after, self.confidence);
             let tolerated = (self.tolerance * difference.before).max(quantity.resolution());
-            let is_higher_better = matches!(quantity, Quantity::Figure(figure) if figure.is_higher_better());
             self.rows.push(Row {
                 scenario: scenario.to_owned(),
                 quantity,
@@ -120,41 +118,6 @@ impl Comparison {
                 scenario,
                 "some seeds did not recover, so the recovery time is a lower bound",
             );
-        }
-    }
-}
-
-impl Quantity {
-    fn all() -> impl Iterator<Item = Quantity> {
-        Figure::ALL
-            .into_iter()
-            .map(Quantity::Figure)
-            .chain([Quantity::NotRecovered])
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Quantity::Figure(figure) => figure.name(),
-            Quantity::NotRecovered => "not recovered",
-        }
-    }
-
-    fn values(self, trials: &[Figures]) -> Vec<f64> {
-        let value = |trial: &Figures| match self {
-            // A trial that committed nothing must lower the mean.
-            Quantity::Figure(Figure::Throughput) => Some(trial.throughput.unwrap_or(0.0)),
-            Quantity::Figure(figure) => trial.get(figure),
-            Quantity::NotRecovered => Some(f64::from(!trial.is_recovered())),
-        };
-        trials.iter().filter_map(value).collect()
-    }
-
-    /// A change this small is always tolerated, because any change is a large share of a baseline near zero.
-    fn resolution(self) -> f64 {
-        match self {
-            Quantity::Figure(Figure::PeakLag) => 1.0,
-            Quantity::Figure(Figure::Recovery) => 0.25,
-            _ => 1e-6,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod comparison;
 mod difference;
+mod quantity;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -9,17 +10,17 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use reports::escape::{relative_path, terminal};
-use reports::figures::Figure;
 use reports::run::{self, RunSummary, ScenarioSummary};
 use reports::{plot, whole};
 
 use crate::bands::{Bands, BandsError};
 pub use comparison::Comparison;
+use quantity::Quantity;
 
 /// The flags of a comparison. Parsing loads the baseline, so a damaged one is refused before anything runs.
 #[derive(Args, Debug, Default)]
 pub struct BaselineArgs {
-    /// Compare throughput, peak lag and recovery time with the run in this folder, and exit with 1 if one is worse
+    /// Compare throughput, lag, recovery, latencies and measures with the run in this folder, and exit with 1 if one is worse
     #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().try_map(Baseline::load))]
     baseline: Option<Box<Baseline>>,
     /// How much worse than the baseline a figure may be. A difference within the seeds' noise never fails
@@ -38,8 +39,16 @@ impl BaselineArgs {
         self.baseline.is_some()
     }
 
-    /// Compares a run with the baseline, if there is one.
-    pub fn compare(&self, summary: &RunSummary) -> Option<Comparison> {
+    /// Compares a run with the baseline, if there is one, and adds each scenario's verdict to its summary.
+    pub fn judge(&self, summary: &mut RunSummary) -> Option<Comparison> {
+        let comparison = self.compare(summary)?;
+        for ScenarioSummary { row, .. } in &mut summary.scenarios {
+            row.baseline = Some(comparison.verdict(|name| name == row.scenario));
+        }
+        Some(comparison)
+    }
+
+    fn compare(&self, summary: &RunSummary) -> Option<Comparison> {
         Some(Comparison::of(
             &self.baseline.as_ref()?.summary,
             summary,
@@ -95,9 +104,10 @@ impl Baseline {
 
 fn has_valid_figures(scenario: &ScenarioSummary) -> bool {
     let figures = &scenario.row.details.figures;
-    let mut values = Figure::ALL.into_iter().flat_map(|figure| figures.values(figure));
-    figures.trials().is_sorted_by(|one, next| one.seed < next.seed)
-        && values.all(|(_, value)| (0.0..1e20).contains(&value))
+    let mut values = Quantity::of(&scenario.row)
+        .into_iter()
+        .flat_map(|quantity| quantity.values(figures.trials()));
+    figures.trials().is_sorted_by(|one, next| one.seed < next.seed) && values.all(|value| (0.0..1e20).contains(&value))
 }
 
 /// `10%` as 0.1. The sign is required, because a bare `0.1` could mean either.

@@ -4,10 +4,12 @@ use core::fmt::Write as _;
 
 use console::{Alignment, measure_text_width, pad_str};
 use reports::escape;
-use reports::numbers::{counted, decimal};
+use reports::numbers::decimal;
+use reports::summary::BaselineVerdict;
 
-use super::comparison::{Comparison, Quantity, Row};
+use super::comparison::{Comparison, Row};
 use super::difference::Verdict;
+use super::quantity::Quantity;
 
 const HEAD: [&str; 7] = [
     "scenario", "figure", "baseline", "this run", "change", "interval", "verdict",
@@ -36,8 +38,8 @@ impl Comparison {
             }
             let _ = writeln!(text, "{}", self.method());
         }
-        for note in &self.notes {
-            let _ = writeln!(text, "note: {}", escape::terminal(note));
+        for note in self.note_lines() {
+            let _ = writeln!(text, "note: {}", escape::terminal(&note));
         }
         text
     }
@@ -55,8 +57,8 @@ impl Comparison {
             }
             let _ = writeln!(text, "\n{}", self.method());
         }
-        for note in &self.notes {
-            let _ = writeln!(text, "\n**Note:** {}", escape::markdown(note));
+        for note in self.note_lines() {
+            let _ = writeln!(text, "\n**Note:** {}", escape::markdown(&note));
         }
         text
     }
@@ -64,21 +66,38 @@ impl Comparison {
     /// A line of GitHub's workflow commands for each figure that is worse.
     pub fn annotations(&self) -> impl Iterator<Item = String> {
         self.rows.iter().filter(|row| row.verdict == Verdict::Worse).map(|row| {
-            let [scenario, figure, before, after, ..] = row.cells(escape::github_property);
-            let message = escape::github_data(&format!("{figure} is {after}, against {before} in the baseline"));
+            let scenario = escape::github_property(&row.scenario);
+            let message = escape::github_data(&row.sentence());
             format!("::error title={scenario}::{message}\n")
         })
     }
 
-    fn headline(&self) -> String {
-        match self.rows.len() - self.count(Verdict::TooFewSeeds) {
-            0 => "against the baseline: no figure could be judged".to_owned(),
-            judged => format!(
-                "against the baseline: {} of {} worse",
-                self.count(Verdict::Worse),
-                counted(judged as u64, "figure")
-            ),
+    /// The verdict on the scenarios that `is_meant` selects by name.
+    pub(super) fn verdict(&self, is_meant: impl Fn(&str) -> bool) -> BaselineVerdict {
+        let mut verdict = BaselineVerdict::default();
+        for row in self.rows.iter().filter(|row| is_meant(&row.scenario)) {
+            verdict.judged += u64::from(row.verdict != Verdict::TooFewSeeds);
+            verdict
+                .worse
+                .extend((row.verdict == Verdict::Worse).then(|| row.sentence()));
         }
+        let notes = self
+            .notes
+            .iter()
+            .filter(|(scenario, _)| scenario.as_deref().is_none_or(&is_meant));
+        verdict.notes = notes.map(|(_, text)| text.clone()).collect();
+        verdict
+    }
+
+    fn headline(&self) -> String {
+        format!("against the baseline: {}", self.verdict(|_| true).headline())
+    }
+
+    fn note_lines(&self) -> impl Iterator<Item = String> {
+        self.notes.iter().map(|(scenario, text)| match scenario {
+            Some(scenario) => format!("{scenario}: {text}"),
+            None => text.clone(),
+        })
     }
 
     fn method(&self) -> String {
@@ -103,20 +122,18 @@ impl Row {
         };
         [
             escaped(&self.scenario),
-            self.quantity.name().to_owned(),
-            self.value(self.difference.before),
-            self.value(self.difference.after),
+            escaped(&self.quantity.name()),
+            self.quantity.show(self.difference.before),
+            self.quantity.show(self.difference.after),
             self.change(change),
             self.difference.noise.map_or_else(|| "-".to_owned(), interval),
             verdict.to_owned(),
         ]
     }
 
-    fn value(&self, value: f64) -> String {
-        match self.quantity {
-            Quantity::Figure(figure) => figure.show(value),
-            Quantity::NotRecovered => format!("{:.0} %", value * 100.0),
-        }
+    fn sentence(&self) -> String {
+        let [_, figure, before, after, _, interval, _] = self.cells(str::to_owned);
+        format!("{figure} is {after}, against {before} in the baseline ({interval})")
     }
 
     /// As a share of the baseline, unless that is zero or a share itself.
@@ -125,6 +142,6 @@ impl Row {
             return format!("{:+.1} %", change / self.difference.before * 100.0);
         }
         let sign = if change < 0.0 { '-' } else { '+' };
-        format!("{sign}{}", self.value(change.abs()))
+        format!("{sign}{}", self.quantity.show(change.abs()))
     }
 }

@@ -37,7 +37,7 @@ impl Run<'_> {
         voice: &mut Voice,
     ) -> Exit {
         self.draw_comparisons(collected, &mut swept.troubles);
-        let summary = self.summary(&swept);
+        let mut summary = self.summary(&swept);
         if let Some(folder) = publish.folder.as_ref().filter(|_| self.plan.plots)
             && let Err(error) = reports::plot::grids(&summary, folder)
         {
@@ -49,7 +49,7 @@ impl Run<'_> {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }
         let mut exit = exit(&summary);
-        publish.comparison = baseline.compare(&summary);
+        publish.comparison = baseline.judge(&mut summary);
         if let Some(comparison) = &publish.comparison {
             exit = exit.or_worse(comparison.exit());
         }
@@ -267,6 +267,9 @@ impl Run<'_> {
                 "process"
             };
             lines.push(format!("{verified} compared with the same in a second {other}"));
+        }
+        if plan.mode == Mode::Sweep && plan.plots && plan.out.is_none() && collected.curves.is_empty() {
+            lines.push("add `--out DIR` to plot throughput and lag over these seeds".to_owned());
         }
         if plan.reached {
             lines.push(format!("\n{}\n", collected.reach));
