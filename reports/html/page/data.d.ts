@@ -50,6 +50,8 @@ interface ReportData {
   /** Which program owned which partition. */
   owners: { group: string; partition: string; owner: string; from: number; to: number }[];
   diagnosis: Diagnosis | null;
+  /** For a trial on Kafka, the SVG of its curves over the model's band. */
+  kafka_plot?: string;
   /** Null for a trial of a release that did not record one. */
   timeline: Timeline | null;
 }

@@ -92,5 +92,7 @@ function verdictView() {
   const side = html("div", {}, commandsFor("replay"), trialFacts(), linksTo("index", "shrunk", "original"),
     foldedList("Notes", report.notes), foldedList("Not in this report", report.missing),
     report.links.some((link) => link.kind === "file") && folded("Files", linksTo("file")));
-  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), measures), side);
+  const overlay = report.kafka_plot &&
+    html("img", { alt: "Throughput and lag on Kafka, over the model's band", src: `data:image/svg+xml,${encodeURIComponent(report.kafka_plot)}` });
+  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), measures, overlay), side);
 }

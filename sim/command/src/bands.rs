@@ -33,6 +33,15 @@ struct Band {
     compare: Option<String>,
     /// By ascending seed.
     trials: Vec<Curves>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kafka: Option<KafkaCurves>,
+}
+
+/// The trials of `trial confirm`, which are drawn over the band.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct KafkaCurves {
+    pub version: String,
+    pub trials: Vec<Curves>,
 }
 
 /// Reads on after "failed to".
@@ -77,6 +86,9 @@ impl Bands {
             };
             let part = part.map_err(|why| BandsError::Read(path.display().to_string(), why))?;
             for (key, band) in part.scenarios {
+                if let Some(kafka) = band.kafka {
+                    bands.add_kafka(&key, kafka);
+                }
                 for trial in band.trials {
                     bands.add(&key, band.compare.as_deref(), trial);
                 }
@@ -90,7 +102,10 @@ impl Bands {
         if bands.schema_version > SCHEMA_VERSION {
             return Err(format!("its version, {}, needs a newer Trial", bands.schema_version));
         }
-        let mut trials = bands.scenarios.values().flat_map(|band| &band.trials);
+        let mut trials = bands.scenarios.values().flat_map(|band| {
+            let on_kafka = band.kafka.iter().flat_map(|kafka| &kafka.trials);
+            band.trials.iter().chain(on_kafka)
+        });
         match trials.find(|trial| !trial.is_valid()) {
             Some(trial) => Err(format!("seed {} has a number that is out of range", trial.seed)),
             None => Ok(bands),
@@ -107,9 +122,19 @@ impl Bands {
         }
     }
 
-    /// The curves of a scenario.
+    /// Adds trials on Kafka of the scenario with this key.
+    pub fn add_kafka(&mut self, key: &str, kafka: KafkaCurves) {
+        match &mut self.scenarios.entry(key.to_owned()).or_default().kafka {
+            Some(known) => known.trials.extend(kafka.trials),
+            unknown => *unknown = Some(kafka),
+        }
+    }
+
+    /// The curves of the trials that a scenario's summary counts.
     pub fn of(&self, scenario: &ScenarioSummary) -> &[Curves] {
-        self.scenarios.get(&scenario.key).map_or(&[], |band| &band.trials)
+        self.scenarios.get(&scenario.key).map_or(&[], |band| {
+            band.kafka.as_ref().map_or(&band.trials, |kafka| &kafka.trials)
+        })
     }
 
     /// Writes the file, and removes the curves and the plots of an earlier run in this folder.
@@ -117,7 +142,9 @@ impl Bands {
         let mut stale = vec![folder.join(FILE), folder.join("baseline.md")];
         for scenario in &summary.scenarios {
             let folder = folder.join(relative_path(&scenario.row.scenario));
-            stale.extend(["seeds.svg", "seeds.png", "baseline.svg", "baseline.png"].map(|file| folder.join(file)));
+            for plot in ["seeds", "baseline", "kafka"] {
+                stale.extend(["svg", "png"].map(|ending| folder.join(plot).with_extension(ending)));
+            }
         }
         for path in stale.iter().filter(|path| path.is_file()) {
             fs::remove_file(path).map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
@@ -138,6 +165,11 @@ impl Bands {
             let Some(band) = self.scenarios.get(key).filter(|band| band.trials.len() > 1) else {
                 continue;
             };
+            if let Some(kafka) = &band.kafka {
+                let folder = folder.join(relative_path(&row.scenario));
+                plot::kafka(&row.scenario, &kafka.version, &kafka.trials, &band.trials, &folder)?;
+                continue;
+            }
             let set = (row.scenario.as_str(), &band.trials[..]);
             let title = match band.trials.len() as u64 {
                 drawn if drawn < row.trials => format!("{} — over {drawn} of {} seeds", row.scenario, row.trials),
@@ -162,7 +194,8 @@ mod tests {
 
     const VERSION_1: &str = r#"{"schema_version":1,"scenarios":{"5d1c":{"compare":"sizes","trials":[{"seed":3,
         "replay":"trial replay a.toml --seed 3","step_seconds":0.5,"throughput":[0.0,30.0],"lag":[0.0,7.0],
-        "peak_lag":7,"faults":[0.5]}]}}}"#;
+        "peak_lag":7,"faults":[0.5]}],"kafka":{"version":"4.4.0","trials":[{"seed":4,"replay":"","step_seconds":1.0,
+        "throughput":[28.0],"lag":[],"peak_lag":null,"faults":[]}]}}}}"#;
 
     #[test]
     fn version_1_opens_whole() {
@@ -177,6 +210,7 @@ mod tests {
             (":1,", ":2,", "newer"),
             (":0.5", ":0", "seed 3"),
             ("30.0", "-1", "seed 3"),
+            ("28.0", "-1", "seed 4"),
         ] {
             let error = Bands::parse(VERSION_1.replace(from, to).as_bytes()).unwrap_err();
             assert!(error.contains(why), "{error}");

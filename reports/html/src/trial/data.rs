@@ -46,6 +46,8 @@ pub(crate) struct Data<'a> {
     faults: Vec<Fault<'a>>,
     owners: Vec<Owner<'a>>,
     diagnosis: Option<Diagnosis>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kafka_plot: Option<String>,
     timeline: Option<&'a Timeline>,
 }
 
@@ -163,10 +165,21 @@ impl<'a> Data<'a> {
                 .collect(),
             faults: faults.collect(),
             owners: owners.collect(),
+            kafka_plot: kafka_plot(trial)?,
             scenario_text,
             diagnosis,
             timeline,
         })
+    }
+}
+
+/// The plot that `trial confirm` draws beside its trials. Trials of the model may share that folder.
+fn kafka_plot(trial: &Trial<'_>) -> Result<Option<String>, Error> {
+    let ran_on_kafka = list(trial.folder)?.iter().any(|name| name.starts_with("kafka.broker-"));
+    if ran_on_kafka {
+        read(&trial.folder.join("../kafka.svg"))
+    } else {
+        Ok(None)
     }
 }
 

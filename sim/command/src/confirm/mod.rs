@@ -2,22 +2,24 @@
 
 mod executor;
 mod obstacles;
+mod overlay;
 mod sought;
 mod unjudged;
 
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
-use std::sync::atomic::Ordering;
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
+use reports::curves::Curves;
 use reports::escape::{shell_word, terminal};
 use reports::numbers::counted;
 use reports_html::timeline::{Command, Purpose};
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::Wanted;
 use sim_engine::sweep::engine::{Engine, Execute, Job};
-use sim_engine::sweep::executor::Finished;
+use sim_engine::sweep::executor::{Finished, Trouble};
 use sim_engine::sweep::keep::{Store, report_line};
 use sim_engine::sweep::story;
 use sim_engine::sweep::tally::Tally;
@@ -33,7 +35,7 @@ use crate::progress::Progress;
 use crate::virtual_time::VirtualTime;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
-use crate::{Host, identity, programs, signals, wall};
+use crate::{Host, bands, identity, programs, signals, wall};
 use executor::{OnKafka, case_on_kafka, drawing_seed};
 use sought::Sought;
 use unjudged::{NEEDS_MODEL, unjudged};
@@ -63,6 +65,8 @@ struct Confirmation<'a> {
     not_checked: Vec<String>,
     executor: OnKafka,
     store: Store,
+    /// Set by a signal alone. `--fail-fast` also sets the executor's flag.
+    interrupted: Arc<AtomicBool>,
 }
 
 /// The line of `--json`.
@@ -84,6 +88,8 @@ struct Results {
     /// The trial to show, with its rank: the first that confirms, or else the first that fails, or else the first.
     example: Option<((bool, bool), Finished)>,
     exit: Option<Exit>,
+    /// Empty without plots.
+    curves: Vec<Curves>,
 }
 
 fn refusal(text: impl ToString) -> PlanError {
@@ -157,6 +163,7 @@ impl<'a> Confirmation<'a> {
             not_checked,
             executor,
             store: store.with_plots(!args.no_plots),
+            interrupted: signals::set_by_signals(Arc::default()),
         })
     }
 
@@ -185,10 +192,7 @@ impl<'a> Confirmation<'a> {
             executor: &self.executor,
             around: &around,
             evidence: story::evidence,
-            threads: self
-                .args
-                .jobs
-                .map_or_else(|| threads(None).min(MAX_DEFAULT_JOBS), usize::from),
+            threads: self.threads(),
             store: &self.store,
             per_signature: 0,
             at_most: 0,
@@ -207,10 +211,11 @@ impl<'a> Confirmation<'a> {
         let jobs = self.seeds.iter().map(|&seed| Job {
             seed,
             keep: true,
+            returns_record: !self.args.no_plots,
             ..Job::default()
         });
         let mut results = Results::default();
-        let swept = watchdog.patrolled(&progress, || {
+        let mut swept = watchdog.patrolled(&progress, || {
             engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
                 let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
                 progress.trial(&scenario.name, &finished.outcome, finished.wall);
@@ -220,6 +225,9 @@ impl<'a> Confirmation<'a> {
         progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
         if let Some(error) = swept.error {
             return Err(PlanError::Host(error));
+        }
+        if let Err(error) = self.write_pages(&swept, &results, voice) {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }
         let mut exit = self.conclude(&results, &swept.tallies[0], voice);
         for trouble in swept.troubles {
@@ -258,7 +266,14 @@ impl<'a> Confirmation<'a> {
         ));
     }
 
-    fn count(&self, finished: Finished, results: &mut Results, voice: &mut Voice) {
+    fn count(&self, mut finished: Finished, results: &mut Results, voice: &mut Voice) {
+        if let Some(record) = finished.outcome.record.take()
+            && results.curves.len() < bands::SEEDS
+        {
+            let mut curves = Curves::of(&record);
+            curves.replay = self.repeat_command(record.seed);
+            results.curves.push(curves);
+        }
         let outcome = &finished.outcome;
         let shown = self.sought.shown_by(outcome);
         let confirmed = shown.is_some();
@@ -323,6 +338,19 @@ impl<'a> Confirmation<'a> {
         for line in self.not_checked.iter().chain(&tally.details.checked_line()) {
             voice.say(terminal(line));
         }
+        voice.say(self.conclusion(results));
+        if exit != Exit::AsExpected {
+            voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
+        }
+        // A failure that cannot be seen must not look like a pass.
+        if self.sought.is_hidden {
+            exit.or_worse(Exit::Inconclusive)
+        } else {
+            exit
+        }
+    }
+
+    fn conclusion(&self, results: &Results) -> String {
         let version = self.executor.kafka.version();
         let mut text = match (results.confirmed, results.tried - results.undecided) {
             (_, 0) => format!("no verdict on Kafka {version}"),
@@ -341,16 +369,13 @@ impl<'a> Confirmation<'a> {
         ] {
             text.extend((count > 0).then(|| format!("; {} {how}", counted(count, "seed"))));
         }
-        voice.say(text);
-        if exit != Exit::AsExpected {
-            voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
-        }
-        // A failure that cannot be seen must not look like a pass.
-        if self.sought.is_hidden {
-            exit.or_worse(Exit::Inconclusive)
-        } else {
-            exit
-        }
+        text
+    }
+
+    fn threads(&self) -> usize {
+        self.args
+            .jobs
+            .map_or_else(|| threads(None).min(MAX_DEFAULT_JOBS), usize::from)
     }
 
     fn repeat_command(&self, seed: u64) -> String {

@@ -44,10 +44,8 @@ pub(super) fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'s
         Q::Lag | Q::Acked | Q::Committed | Q::Consumed | Q::PublishLatency | Q::Gap | Q::Unowned | Q::Reassigning => {
             None
         }
-        Q::TimeLag | Q::OffsetLag | Q::UnderReplicated | Q::Offline | Q::ProduceErrors => None,
-        Q::Recovery | Q::Sent | Q::Failed | Q::Unknown | Q::EndToEndLatency => {
-            (!case.is_judged_from_wire()).then_some(NEEDS_CLIENTS)
-        }
+        Q::TimeLag | Q::Recovery | Q::OffsetLag | Q::UnderReplicated | Q::Offline | Q::ProduceErrors => None,
+        Q::Sent | Q::Failed | Q::Unknown | Q::EndToEndLatency => (!case.is_judged_from_wire()).then_some(NEEDS_CLIENTS),
         Q::Processed | Q::Retried | Q::DeadLettered | Q::ProcessedLatency | Q::Pause | Q::ProduceRetries => {
             Some(NEEDS_CLIENTS)
         }
