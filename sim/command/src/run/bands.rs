@@ -19,12 +19,17 @@ impl Run<'_> {
         let (loaded, seeds) = &plan.scenarios[scenario];
         let own_seeds = &loaded.scenario.seeds;
         let is_compared = loaded.scenario.compare.is_some() && plan.scenarios.len() > 1 || !plan.cells.is_empty();
+        // Such a trial gathers its series anyway.
+        let has_measures = !loaded.scenario.measures.is_empty();
         let is_wanted = match plan.mode {
             Mode::One => false,
             Mode::Own => own_seeds.end - own_seeds.start >= MIN_OWN_SEEDS && !plan.no_keep,
             // Any other sweep leaves no files if it passes.
             Mode::Sweep | Mode::For(_) => {
-                plan.out.is_some() || plan.keep || self.executor.runs_programs() || is_compared && !plan.no_keep
+                plan.out.is_some()
+                    || plan.keep
+                    || self.executor.runs_programs()
+                    || (is_compared || has_measures) && !plan.no_keep
             }
         };
         plan.plots && (is_wanted || baseline.is_given()) && seed - seeds.start < SEEDS as u64
