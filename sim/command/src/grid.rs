@@ -26,6 +26,8 @@ pub enum GridError {
     TooLarge(usize),
     #[error("`{}` is varied, and also given to another --vary or to --set", printable(.0))]
     RepeatedKey(String),
+    #[error("`time` cannot be varied, because all trials of a run use the same kind of clock")]
+    Time,
 }
 
 impl GridError {
@@ -33,6 +35,7 @@ impl GridError {
         match self {
             GridError::TooLarge(_) => "begin with a few values that are far apart, then vary around the best",
             GridError::RepeatedKey(_) => "list all of its values in one --vary",
+            GridError::Time => "run once with `--set time=virtual`, and once with `--set time=real`",
         }
     }
 }
@@ -79,6 +82,9 @@ fn combinations(axes: &[Axis], fixed: &[Assignment]) -> Result<Vec<Vec<Assignmen
     let mut combinations = vec![Vec::new()];
     for Axis(values) in axes {
         let key = values[0].key();
+        if key == "time" {
+            return Err(GridError::Time);
+        }
         if fixed.iter().chain(&combinations[0]).any(|other| other.key() == key) {
             return Err(GridError::RepeatedKey(key.to_owned()));
         }
