@@ -6,6 +6,7 @@ use broker_core::types::{LeaderEpoch, Offset};
 use crate::history::PolledRecord;
 use crate::model::names::record_name;
 use crate::model::reads::Poll;
+use crate::model::records::tally;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Count, Ruling, Unit};
@@ -39,17 +40,9 @@ impl Rule for Polls {
                 scene.violation(Check::NonmonotonicPoll, "a consumer went backwards", notes, text);
                 continue;
             }
-            let uids: Vec<_> = partition
-                .due(due, offset, poll.isolation)
-                .filter(|of| !of.is_probe)
-                .filter_map(|of| of.uid)
-                .collect();
-            let skipped = Unit::Records.show(uids.len().max(1) as u64);
-            let count = if uids.is_empty() {
-                Count::ONE
-            } else {
-                Count::records(uids)
-            };
+            let (total, count) = tally(partition.due(due, offset, poll.isolation));
+            let skipped = Unit::Records.show(total.max(1));
+            let count = if total == 0 { Count::ONE } else { count };
             scene.rule_counting(
                 Check::PollSkip,
                 Ruling::Violation,

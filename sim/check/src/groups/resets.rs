@@ -12,10 +12,11 @@ use crate::history::PolledRecord;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::reads::{Poll, Stream};
+use crate::model::records::tally;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Harm, Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Unit};
+use crate::verdict::{Check, Clause, Unit};
 
 #[derive(Default)]
 pub(crate) struct PositionResets {
@@ -48,13 +49,10 @@ impl Rule for PositionResets {
             return;
         }
         let (partition, first) = (&model.partitions[poll.partition], records[0].offset);
-        let skipped = partition
-            .due(Offset::ZERO, first, poll.isolation)
-            .filter(|record| !record.is_probe);
-        let uids: Vec<_> = skipped.filter_map(|record| record.uid).collect();
-        let (node, records) = (scene.name(), Unit::Records.show(uids.len() as u64));
+        let (skipped, count) = tally(partition.due(Offset::ZERO, first, poll.isolation));
+        let (node, records) = (scene.name(), Unit::Records.show(skipped));
         let shape = "a consumer skipped the first records of a recreated topic";
-        let (ruling, count) = (Clause::RecreatedTopic.into(), Count::records(uids));
+        let ruling = Clause::RecreatedTopic.into();
         scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
             format!(
                 "{node} continued at offset {first} of the new {}, skipping {records}",
@@ -171,13 +169,10 @@ fn report_skipped(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &Po
         .of(fact.partition)
         .map_or(Offset::ZERO, |progress| progress.reach());
     let from = first_new.map_or(fact.to, |batch| batch.base.max(reach));
-    let skipped = partition
-        .due(from, fact.to, group.work.isolation)
-        .filter(|record| !record.is_probe);
-    let uids: Vec<_> = skipped.filter_map(|record| record.uid).collect();
-    let (node, records) = (scene.name(), Unit::Records.show(uids.len() as u64));
+    let (skipped, count) = tally(partition.due(from, fact.to, group.work.isolation));
+    let (node, records) = (scene.name(), Unit::Records.show(skipped));
     let shape = "a group without a committed offset skipped records";
-    let (ruling, count) = (Clause::ResetToLatest.into(), Count::records(uids));
+    let ruling = Clause::ResetToLatest.into();
     scene.rule_counting(Check::PollSkip, ruling, shape, &group.notes, count, || {
         let (id, to, label) = (&group.id, fact.to, &partition.label);
         let text = format!("{node} of group {id} started at offset {to} of {label}, skipping {records} written after the group had started");

@@ -10,11 +10,11 @@ use reports::numbers::counted;
 use crate::contract::Contract;
 use crate::history::PolledRecord;
 use crate::model::reads::Poll;
-use crate::model::records::Stage;
+use crate::model::records::tally;
 use crate::model::{CLOCKS, Listed, Model, Nodes, Partition, Scene, grown};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
-use crate::verdict::{Check, Clause, Count};
+use crate::verdict::{Check, Clause};
 
 /// deleted-unread: a consumer's position was deleted, or it starts at the earliest offset and that is no longer 0.
 #[derive(Default)]
@@ -67,12 +67,7 @@ fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset
     let Some((first, _)) = unread.clone().next() else {
         return;
     };
-    // A forgotten record cannot be told from others, so it counts for each consumer that missed it.
-    let count = if unread.clone().any(|(_, record)| record.stage == Stage::Forgotten) {
-        Count::Plus(unread.clone().count() as u64)
-    } else {
-        Count::records(unread.clone().filter_map(|(_, record)| record.uid))
-    };
+    let (_, count) = tally(unread.clone().map(|(_, record)| record));
     let (node, label, ruling) = (scene.name(), &partition.label, Clause::DeletionIgnoresConsumers.into());
     let (nodes, shape) = (scene.nodes, "records were deleted before a consumer had read them");
     scene.rule_counting(Check::DeletedUnread, ruling, shape, &partition.notes, count, || {

@@ -173,6 +173,11 @@ impl Model {
             pins.offsets
                 .extend(named.filter(|(partition, offset)| *offset < placed_ends[*partition]));
         }
+        for stream in self.reads.streams() {
+            let offsets = stream.last_poll.start.0..stream.last_poll.end.min(placed_ends[stream.partition]).0;
+            pins.offsets
+                .extend(offsets.map(|offset| (stream.partition, Offset(offset))));
+        }
         pins.uids.extend(latest.into_iter().flatten());
         for partition in self.partitions.iter().filter(|partition| !partition.is_internal) {
             for (offset, record) in partition

@@ -1,5 +1,7 @@
 //! Every consumer's position in every partition.
 
+use core::ops::Range;
+
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::OffsetSpec;
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -34,6 +36,8 @@ pub(crate) struct Stream {
     pub isolation: IsolationLevel,
     pub is_paused: bool,
     pub cursor: Cursor,
+    /// The offsets of the last poll. The application may process them even after it has lost the partition.
+    pub last_poll: Range<Offset>,
     incarnation: Option<u32>,
     /// Where the consumer has moved since its last record, oldest first. Records fetched before may still be returned.
     resets: Vec<Offset>,
@@ -53,8 +57,6 @@ pub(crate) struct Cursor {
     /// The committed offset from which it resumed, with its leader epoch, until the first record arrives.
     pub resumed: Option<(Offset, LeaderEpoch)>,
     has_records: bool,
-    /// The first offset of the last poll, whose records the application may still be processing.
-    last_poll: Option<Offset>,
 }
 
 /// What the model made of a run of polled records from one partition.
@@ -78,14 +80,9 @@ impl Stream {
         self.resets.last().copied().or(self.cursor.position)
     }
 
-    /// The lowest offset that the application may still receive or process without fetching it again.
+    /// The lowest offset that the application may still receive without fetching it again.
     pub fn oldest_in_use(&self) -> Option<Offset> {
-        self.resets
-            .iter()
-            .copied()
-            .chain(self.cursor.position)
-            .chain(self.cursor.last_poll)
-            .min()
+        self.resets.iter().copied().chain(self.cursor.position).min()
     }
 
     /// Whether the application has received nothing but probes since it got the partition.
@@ -240,12 +237,12 @@ impl Model {
                 uncommitted.push(*record);
             }
         }
+        stream.last_poll = records[0].offset..records[records.len() - 1].offset.next();
         stream.sought.clear();
         stream.cursor = Cursor {
             position: stream.cursor.position,
             epoch: records.last().map(|last| last.leader_epoch),
             has_records: before.has_records || count > 0,
-            last_poll: Some(records[0].offset),
             ..Cursor::default()
         };
         Poll {

@@ -1,16 +1,18 @@
 //! The committed records of one partition, by offset.
 
+use std::collections::BTreeMap;
+
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
 use sim_history::sparse::SparseVec;
-use std::collections::BTreeMap;
 
 use crate::history::{Uid, fingerprint};
 use crate::mark;
 use crate::model::mirror::Batch;
 use crate::model::transaction_index::Status;
+use crate::verdict::Count;
 
 /// The records at a range of offsets. Each one that was [forgotten](super::forgetting) reads as [`FORGOTTEN`].
 #[derive(Default)]
@@ -156,6 +158,26 @@ impl Committed {
             stage: Stage::Committed,
         }
     }
+}
+
+/// The number of these records, without probes, and how a finding counts them. Forgotten records cannot be told apart,
+/// so they count again in each finding.
+pub(crate) fn tally<'a>(records: impl Iterator<Item = &'a Committed>) -> (u64, Count) {
+    let mut uids = Vec::new();
+    let mut forgotten = 0;
+    for record in records.filter(|record| !record.is_probe) {
+        uids.extend(record.uid);
+        forgotten += u64::from(record.stage == Stage::Forgotten);
+    }
+    let total = uids.len() as u64 + forgotten;
+    (
+        total,
+        if forgotten > 0 {
+            Count::Plus(total)
+        } else {
+            Count::records(uids)
+        },
+    )
 }
 
 /// The uid of the record at `offset` in a batch.
