@@ -620,9 +620,13 @@ impl Metrics {
     fn position(&mut self, time: SimTime, process: NodeId, partition: TopicPartition, from: Offset, to: Offset) {
         let bucket = self.bucket_at(time);
         if let Some(group) = self.clients.get(&process) {
-            let begin = || Position {
-                begin: from.0,
-                steps: Steps::default(),
+            let begin = || {
+                // The wire shows no reset of a position.
+                self.consumer_groups.began(process, partition, from);
+                Position {
+                    begin: from.0,
+                    steps: Steps::default(),
+                }
             };
             self.positions
                 .entry((*group, partition))

@@ -119,8 +119,14 @@ impl Series {
             .clone()
             .zip(draining.clone().skip(1))
             .find(|((_, before), (_, after))| after < before);
+        let mut trough = ceiling;
         let lowest = draining
             .skip(first_fall.map_or(0, |(_, (index, _))| index))
+            // A second rise comes from the load, even if lag later falls lower than before.
+            .take_while(|(_, lag)| {
+                trough = trough.min(**lag);
+                **lag <= with_margin(trough + stride)
+            })
             .min_by_key(|(_, lag)| stride.max(**lag))
             .map_or(0, |(index, _)| index);
         let remainder = records.windows(2).take(first_fault).skip(joined + lowest);

@@ -2,7 +2,7 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event};
-use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicPartition};
+use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand, PartitionLag};
 
 use super::progress::{Position, Progress, Reader, lag};
@@ -95,10 +95,7 @@ impl Groups {
                 position.steps.set(bucket, offset.0);
             }
             Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
-                let Some(id) = self.of_node.get(&node) else { return };
-                if let Some(group) = self.groups.get_mut(id) {
-                    group.begins.entry(*partition).or_insert(to.0);
-                }
+                self.began(node, *partition, *to);
             }
             Event::PartitionsAssigned(trace::PartitionsAssigned { group, partitions, .. }) => {
                 self.of_node.insert(node, group.clone());
@@ -115,6 +112,13 @@ impl Groups {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// A client began to read a partition. Until its group commits, lag counts from the first such offset.
+    pub fn began(&mut self, node: NodeId, partition: TopicPartition, offset: Offset) {
+        if let Some(group) = self.of_node.get(&node).and_then(|id| self.groups.get_mut(id)) {
+            group.begins.entry(partition).or_insert(offset.0);
         }
     }
 
