@@ -62,6 +62,7 @@ interface Measure {
   unit: string;
   text: string;
   is_met: boolean | null;
+  is_unbounded: boolean;
   at: number | null;
   miss: Miss | null;
 }

@@ -86,8 +86,9 @@ function verdictView() {
   watch(["finding", "event"], () => {
     for (const line of details.querySelectorAll("li")) line.classList.toggle("selected", line.dataset.event === String(state.event));
   });
-  const measures = report.measures.map(({ text, is_met, at }) =>
-    html("p", {}, is_met === null ? badge("undecided", "warn") : is_met ? badge("met", "good") : badge("missed"), ` ${text} `, at !== null && timeLink(at)));
+  const measures = report.measures.map(({ text, is_met, is_unbounded, at }) =>
+    html("p", {}, is_unbounded ? badge("no bound", "plain") : is_met === null ? badge("undecided", "warn") : is_met ? badge("met", "good") : badge("missed"),
+      ` ${text} `, at !== null && timeLink(at)));
   const checked = report.checked !== null && html("p", { id: "checked" }, report.checked);
   const side = html("div", {}, commandsFor("replay"), trialFacts(), linksTo("index", "shrunk", "original"),
     foldedList("Notes", report.notes), foldedList("Not in this report", report.missing),

@@ -69,6 +69,7 @@ struct Finding<'a> {
 struct Measure<'a> {
     text: &'a str,
     is_met: Option<bool>,
+    is_unbounded: bool,
     at: Option<f64>,
     what: &'a str,
     unit: &'a str,
@@ -126,6 +127,7 @@ impl<'a> Data<'a> {
             miss: record.operations.misses.iter().find(|miss| miss.measure == index),
             text: &measured.evidence,
             is_met: measured.is_met,
+            is_unbounded: measured.bounds.is_empty(),
             at: measured.at.map(rounded),
         });
         let owners = record.groups.iter().flat_map(|group| {
