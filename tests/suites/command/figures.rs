@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use reports::figures::Figures;
+use reports::latency::Span;
 use serde_json::Value;
 
 use crate::Test;
@@ -11,8 +12,14 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     figures_are_in_every_output_and_the_same_for_kept_trials,
     figures_leave_out_start_up_but_not_overload,
+    figures_include_the_lag_that_added_workers_drain,
+    figures_include_a_peak_that_begins_before_start_up_has_drained,
+    figures_from_the_wire_have_lag_before_the_first_commit,
     figures_begin_after_the_first_automatic_commit,
+    figures_of_latency_and_rebalances_leave_out_start_up,
     figures_of_recovery_follow_each_outage,
+    figures_from_the_wire_show_the_outage_of_one_partition,
+    figures_of_producers_leave_out_probes,
     figures_of_an_unfinished_recovery_meet_no_bound,
     figures_of_partitions_and_producers_show_a_crash,
     figures_are_exported_and_skipped_plots_drawn,
@@ -70,6 +77,56 @@ fn figures_leave_out_start_up_but_not_overload(place: &Place) {
     assert_eq!(figures(&calm).recoveries, []);
     let overloaded = run(place, &scenario.replace("5ms", "65ms"), 0);
     assert!(figures(&overloaded).peak_lag.expect("a lag") as f64 >= measure(&overloaded, 0));
+}
+
+fn figures_of_latency_and_rebalances_leave_out_start_up(place: &Place) {
+    let calm = run(place, SHOP, 0);
+    assert!(
+        calm["latencies"]["end_to_end"]["p99_ms"].as_f64() > Some(2_000.0),
+        "{calm}"
+    );
+    assert!(figures(&calm).p99_ms[&Span::EndToEnd] < 1_000.0, "{calm}");
+    let said = place.real("run shop.toml --seed 0 --no-keep").ended(0);
+    said.prints("· 0 rebalances after start-up");
+    said.prints("ms (after start-up)");
+
+    let restarted = figures(&run(place, &format!("{SHOP}{}", PAUSE.replace("pause", "stop")), 0));
+    assert!(
+        restarted.p99_ms[&Span::EndToEnd] > 5_000.0 && restarted.rebalances > 0,
+        "{restarted:?}"
+    );
+}
+
+fn figures_from_the_wire_show_the_outage_of_one_partition(place: &Place) {
+    let scenario = r#"
+        duration = "35s"
+        evidence = "wire"
+        cluster = { dedicated_controllers = 1 }
+        topics = [{ name = "orders", partitions = 3, replication_factor = 1 }]
+        producers = [{ name = "shop", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 100 } }]
+        consumers = [{ name = "audit", topic = "orders" }]
+        faults = [{ at = "12s", for = "10s", stop = "leader of orders/0" }]
+        measures = [{ that = "recovery(audit)", below = "5s" }]"#;
+    let line = run(place, scenario, 1);
+    assert!((10_000.0..15_000.0).contains(&measure(&line, 0)), "{line}");
+    run(place, &scenario.replace("factor = 1", "factor = 3"), 0);
+    // On the wire, a producer that has finished looks like one that cannot send.
+    run(place, &scenario.replace("rate = 20", "rate = 20, stop = '10s'"), 2);
+}
+
+fn figures_of_producers_leave_out_probes(place: &Place) {
+    // The probes begin while the ISR is still too small.
+    let scenario = r#"
+        duration = "12s"
+        topics = [{ name = "orders", config = { "min.insync.replicas" = 3 } }]
+        producers = [{ name = "shop", topic = "orders", rate = 20, stop = "4s" }]
+        faults = [{ at = "6s", stop = "leader of orders/0" }]
+        measures = [
+          { that = "produce_errors()", below = 1, from = "5s" },
+          { that = "produce_retries()", below = 1, from = "5s" },
+        ]"#;
+    run(place, scenario, 0);
+    run(place, &scenario.replace("4s", "11s"), 1);
 }
 
 fn figures_of_recovery_follow_each_outage(place: &Place) {
@@ -161,4 +218,40 @@ fn figures_begin_after_the_first_automatic_commit(place: &Place) {
     let commits = r#"commit = "auto", consumer = { "auto.commit.interval.ms" = 10000 }"#;
     let line = run(place, &SHOP.replace(r#"processing = "5ms""#, commits), 0);
     assert!(figures(&line).from >= 10.0, "{line}");
+}
+
+fn figures_include_a_peak_that_begins_before_start_up_has_drained(place: &Place) {
+    let scenario = r#"
+        duration = "80s"
+        cluster = { config = { "group.initial.rebalance.delay.ms" = 10000 } }
+        topics = [{ name = "orders" }]
+        producers = [
+          { name = "shop", topic = "orders", rate = 20 },
+          { name = "sale", topic = "orders", rate = 50, start = "17s", stop = "23s" },
+        ]
+        workers = [{ name = "billing", topics = ["orders"], processing = "25ms", consumer = { "max.poll.records" = 5 } }]
+        measures = [{ that = "lag(billing)", from = "18s" }]"#;
+    let line = run(place, scenario, 0);
+    assert_eq!(figures(&line).peak_lag, Some(measure(&line, 0) as u64), "{line}");
+}
+
+fn figures_include_the_lag_that_added_workers_drain(place: &Place) {
+    let scenario = r#"
+        duration = "60s"
+        topics = [{ name = "orders", partitions = 4 }]
+        producers = [{ name = "shop", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 100 } }]
+        workers = [
+          { name = "billing", topics = ["orders"], processing = "60ms", consumer = { "max.poll.records" = 5 } },
+          { name = "extra", group = "billing", count = 3, start = "16s", topics = ["orders"], processing = "60ms" },
+        ]
+        measures = [{ that = "lag(billing)", at = "17s", above = 100 }]"#;
+    let line = run(place, scenario, 0);
+    assert!(figures(&line).peak_lag >= Some(measure(&line, 0) as u64), "{line}");
+}
+
+fn figures_from_the_wire_have_lag_before_the_first_commit(place: &Place) {
+    let commits = r#"commit = "auto", consumer = { "auto.commit.interval.ms" = 25000 }"#;
+    let prompt = format!("{SHOP}evidence = 'wire'\nmeasures = [{{ that = 'time_lag(billing)', below = '20s' }}]");
+    run(place, &prompt, 0);
+    run(place, &prompt.replace(r#"processing = "5ms""#, commits), 1);
 }

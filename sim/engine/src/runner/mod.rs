@@ -371,6 +371,12 @@ fn conditions(scenario: &Scenario, report: &Report) -> Conditions {
     Conditions {
         warm_up: scenario.warm_up.as_secs_f64(),
         faults,
+        worker_starts: Vec::from_iter(
+            scenario
+                .workers
+                .iter()
+                .map(|workers| (workers.group.clone(), workers.start.as_secs_f64())),
+        ),
         is_from_wire: scenario.is_judged_from_wire(),
     }
 }

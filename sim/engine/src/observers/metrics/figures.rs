@@ -30,6 +30,8 @@ pub struct Conditions {
     pub warm_up: f64,
     /// The faults that took effect, in the order in which they began.
     pub faults: Vec<FaultBand>,
+    /// The group and the `start` of each `[[workers]]` entry.
+    pub worker_starts: Vec<(String, f64)>,
     /// Whether sends are seen only once they reach the wire.
     pub is_from_wire: bool,
 }
@@ -107,12 +109,12 @@ impl Series {
     fn total_lag<'a>(&self, name: &'a str) -> Option<Lag<'a>> {
         let records: Vec<u64> = self.lag_of(name)?.into_iter().map(|lag| lag as u64).collect();
         let stride = self.strides.get(name).copied().unwrap_or(0).max(1);
-        let first_fault = self.first_fault();
-        let joined = self.joined(name).unwrap_or(0).min(first_fault);
+        let first_change = self.first_fault().min(self.scaled_out(name).unwrap_or(usize::MAX));
+        let joined = self.joined(name).unwrap_or(0).min(first_change);
         // Lag that keeps growing after the group has formed comes from the load, and must not pass as start-up.
         let initial = records.iter().take(joined + 1).copied().max().unwrap_or(0);
         let ceiling = with_margin(2 * initial + stride);
-        let calm = records.iter().take(first_fault).skip(joined);
+        let calm = records.iter().take(first_change).skip(joined);
         let draining = calm.take_while(|lag| **lag <= ceiling).enumerate();
         // However small it is, the backlog of the start lasts until the group's first commit.
         let first_fall = draining
@@ -129,7 +131,7 @@ impl Series {
             })
             .min_by_key(|(_, lag)| stride.max(**lag))
             .map_or(0, |(index, _)| index);
-        let remainder = records.windows(2).take(first_fault).skip(joined + lowest);
+        let remainder = records.windows(2).take(first_change).skip(joined + lowest);
         let falling = remainder.take_while(|pair| pair[1] < pair[0]).count();
         let started = (joined + lowest + falling).max(self.bucket_of(self.conditions.warm_up));
         Some(Lag {
@@ -138,6 +140,20 @@ impl Series {
             stride,
             started,
         })
+    }
+
+    /// The bucket in which more workers were first started for a group that had formed.
+    fn scaled_out(&self, name: &str) -> Option<usize> {
+        let formed = self
+            .groups
+            .iter()
+            .find(|group| group.group == name)?
+            .owners
+            .first()?
+            .from;
+        let starts = self.conditions.worker_starts.iter();
+        let later = starts.filter(|(group, start)| group == name && *start > formed);
+        later.map(|(_, start)| self.bucket_of(*start)).min()
     }
 
     /// The bucket in which the first members of a group all had partitions, or consumers got their first record.
