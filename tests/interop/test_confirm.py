@@ -15,8 +15,8 @@ POISON = HERE / "confirm/poison.toml"
 ENVIRONMENT = {**os.environ, "XDG_CACHE_HOME": str(INSTALLED / "cache"), "KAFKA_HOME": str(KAFKA)}
 
 
-def trial(out, code, *arguments, **variables):
-    command = [TRIAL, *arguments, "--json", "--no-plots", "--out", out]
+def trial(out, code, *arguments, plots: bool = False, **variables):
+    command = [TRIAL, *arguments, "--json", *([] if plots else ["--no-plots"]), "--out", out]
     done = subprocess.run(command, cwd=ROOT, env=ENVIRONMENT | variables, capture_output=True, text=True)
     assert done.returncode == code, done.stderr
     return json.loads(done.stdout.splitlines()[-1]), done.stderr
@@ -56,10 +56,21 @@ def test_a_loss_at_acks_1_is_confirmed_and_repeats(tmp_path):
 def test_acks_all_loses_nothing(tmp_path):
     safe = tmp_path / "safe.toml"
     safe.write_text(CUT_OFF.read_text().replace('acks = "1"', 'acks = "all"'))
-    cured, text = trial(tmp_path / "safe", 0, "confirm", safe, "--seed=0")
+    cured, text = trial(tmp_path / "safe", 0, "confirm", safe, "--seed=0", plots=True)
     assert cured["faults_fired"] == 2
     assert cured["records_consumed"] == cured["records_acked"] > 50
     assert "not seen in 1 seed" in text
+
+    out = tmp_path / "safe"
+    plot = out / "safe/kafka.svg"
+    drawn = plot.read_text()
+    assert "Kafka 4.4.0: 1 seed" in drawn
+    assert "model: 20 seeds" in drawn
+    assert "Kafka and the model" in (out / "index.html").read_text()
+    assert "model: 20 seeds" in (out / "safe/0/report.html").read_text()
+    plot.unlink()
+    subprocess.run([TRIAL, "report", out], check=True, capture_output=True)
+    assert plot.read_text() == drawn
 
 
 def test_measures_are_judged_or_named(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ use crate::place::Place;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_longer_session_timeout_is_worse_than_the_baseline,
+    latencies_and_measures_are_compared_with_the_baseline,
     what_a_baseline_cannot_judge_is_stated,
     a_damaged_baseline_is_refused_before_any_trial,
     bands_of_merged_shards_equal_those_of_one_run,
@@ -49,10 +50,11 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
     dead_worker(place, "a", 6_000);
     place.real("run scenarios --seeds 0..6 --out main").ended(0);
     let unchanged = place.real("run scenarios --seeds 6..12 --baseline main --out same --no-plots");
-    unchanged.ended(0).prints("0 of 3 figures worse");
+    unchanged.ended(0).prints("0 of 6 figures worse");
 
     dead_worker(place, "a", 12_000);
-    let worse = place.real("run scenarios --seeds 6..12 --baseline main --out new --markdown page.md --annotations");
+    let worse = place
+        .real("run scenarios --seeds 6..12 --baseline main --out new --markdown page.md --annotations --junit j.xml");
     worse.ended(1).prints("::error title=a::recovery is");
     let markdown = place.text("new/baseline.md");
     assert!(markdown.contains("| **a** | **recovery** |"), "{markdown}");
@@ -60,12 +62,23 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
     assert!(place.text("page.md").starts_with(&markdown));
     assert!(place.text("new/a/baseline.svg").contains("baseline: 6 seeds"));
     assert!(place.text("new/index.html").contains("Against the baseline"));
+    let headline = "1 of 1 scenario worse than the baseline";
+    for (file, verdict) in [
+        ("j.xml", "<failure"),
+        ("new/summary.json", "\"worse\""),
+        ("new/summary.md", headline),
+        ("new/index.html", headline),
+    ] {
+        let text = place.text(file);
+        assert!(text.contains(verdict) && text.contains("recovery is"), "{file}");
+    }
 
     place.real("report new --baseline main").ended(1);
     place
         .real("report new --baseline main --tolerance 300%")
         .ended(0)
         .prints("within tolerance");
+    assert!(!place.text("new/summary.md").contains(headline));
     place.real("report same --baseline new").ended(0).prints("better");
 
     // The same recovery times, but as lower bounds.
@@ -78,6 +91,46 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
         .real("report same --baseline main")
         .ended(1)
         .prints("not recovered 0 % 100 %");
+}
+
+fn latencies_and_measures_are_compared_with_the_baseline(place: &Place) {
+    let scenario = r#"
+        duration = "10s"
+        topics = [{ name = "orders" }]
+        producers = [{ name = "shop", topic = "orders", rate = 20 }]
+        measures = [
+          { that = "publish_latency(orders).p50" },
+          { that = "acked(shop)" },
+          { that = "sent(shop).mean", above = 1, below = 1000 },
+        ]"#;
+    place.write("a.toml", scenario);
+    place.real("run a.toml --seeds 0..5 --out main").ended(0);
+    let settings = "--set producers.shop.rate=60 --set producers.shop.config.linger.ms=2000";
+    place
+        .real(&format!("run a.toml --seeds 0..5 {settings} --baseline main --out new"))
+        .ended(1);
+    let table = place.text("new/baseline.md");
+    for (figure, verdict) in [
+        ("publish p99", "worse"),
+        ("p50 of", "worse"),
+        ("acked", "better"),
+        ("sent", "not compared"),
+    ] {
+        assert!(
+            table
+                .lines()
+                .any(|line| line.contains(figure) && line.contains(verdict)),
+            "{figure}: {table}"
+        );
+    }
+
+    place.draw_plots();
+    place
+        .real("run a.toml --seeds 0..2 --set measures=[]")
+        .ended(0)
+        .prints("add `--out DIR`");
+    place.real("run a.toml --seeds 0..2").ended(0);
+    assert!(place.text("trial-runs/latest/a/seeds.svg").contains("over 2 seeds"));
 }
 
 fn what_a_baseline_cannot_judge_is_stated(place: &Place) {

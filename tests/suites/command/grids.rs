@@ -128,6 +128,7 @@ fn a_bad_grid_is_refused_before_any_trial(place: &Place) {
         ("--vary producers.app.config.lingr.ms=1,2", "unknown setting `lingr.ms`"),
         ("--vary cluster.brokers=1,0", "`brokers` cannot be 0"),
         ("--vary cluster.brokers=3..2", "the range 3..2 is empty"),
+        ("--vary time=real,virtual", "`time` cannot be varied"),
         ("--vary cluster.brokers=", "a value is missing"),
         ("--vary cluster.brokers=1..3,2", "`2` is listed twice"),
         ("--vary duration=1s..5s", "a range takes two whole numbers"),
