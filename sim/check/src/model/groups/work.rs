@@ -271,6 +271,9 @@ impl Work {
 
     pub(super) fn begun(&mut self, node: NodeId, processing: &Processing) {
         self.is_reported = true;
+        if processing.offset < Offset::ZERO {
+            return;
+        }
         let progress = self.progress(processing.partition, processing.offset);
         let stint = progress.stint;
         let mark = progress.mark_of_mut(processing.offset, processing.uid);
@@ -289,6 +292,7 @@ impl Work {
         outcome: ProcessOutcome,
     ) -> Option<Flags> {
         let flag = match outcome {
+            _ if processing.offset < Offset::ZERO => return None,
             ProcessOutcome::WillRetry => return None,
             ProcessOutcome::Processed => Flags::PROCESSED,
             ProcessOutcome::Retried(_) => Flags::RETRIED,
@@ -310,7 +314,7 @@ impl Work {
             return;
         };
         let unfinished: Vec<_> = progress.unfinished(log, end).collect();
-        for (offset, uid) in unfinished {
+        for (offset, uid) in unfinished.into_iter().filter(|(offset, _)| *offset >= Offset::ZERO) {
             progress.mark_of_mut(offset, uid).flags.add(Flags::COMMITTED_EARLY);
         }
         progress.frontier = progress.frontier.max(end);
