@@ -241,7 +241,7 @@ fn figures_include_the_lag_that_added_workers_drain(place: &Place) {
         topics = [{ name = "orders", partitions = 4 }]
         producers = [{ name = "shop", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 100 } }]
         workers = [
-          { name = "billing", topics = ["orders"], processing = "60ms", consumer = { "max.poll.records" = 5 } },
+          { name = "billing", topics = ["orders"], processing = "80ms", consumer = { "max.poll.records" = 5 } },
           { name = "extra", group = "billing", count = 3, start = "16s", topics = ["orders"], processing = "60ms" },
         ]
         measures = [{ that = "lag(billing)", at = "17s", above = 100 }]"#;
