@@ -31,7 +31,7 @@ pub enum Refusal {
     #[error("a request is malformed or has too many fields")]
     Malformed,
     /// ApiVersions does not offer it.
-    #[error("version {version} of API {key} is not supported")]
+    #[error("{}", unsupported(*key, *version))]
     Unsupported {
         /// Its API key.
         key: i16,
@@ -47,6 +47,21 @@ pub enum Refusal {
     /// Its strings are too long for the version.
     #[error("a response cannot be encoded")]
     Unencodable,
+}
+
+fn unsupported(key: i16, version: i16) -> String {
+    let Some(api) = core::ApiKey::ALL.iter().find(|api| api.version().api_key == key) else {
+        return format!("version {version} of API {key} is not supported");
+    };
+    let oldest = api.version().min_version;
+    if (0..oldest).contains(&version) {
+        format!(
+            "Trial follows Kafka 4, which removed version {version} of {api:?}; \
+             upgrade or configure the client to use version {oldest} or later"
+        )
+    } else {
+        format!("version {version} of {api:?} (API {key}) is not supported")
+    }
 }
 
 /// What is known of a request besides its body.

@@ -267,6 +267,13 @@ fn any_other_unknown_version_or_api_closes_the_connection() {
 }
 
 #[test]
+fn only_an_old_version_is_called_removed() {
+    let reason = |version| Refusal::Unsupported { key: 19, version }.to_string();
+    assert!(reason(1).contains("Kafka 4, which removed version 1 of CreateTopics"));
+    assert_eq!(reason(99), "version 99 of CreateTopics (API 19) is not supported");
+}
+
+#[test]
 fn the_core_offers_the_same_versions() {
     for api in core::ApiVersionsResponse::of(broker_core::types::Listener::Broker).api_keys {
         assert!(
