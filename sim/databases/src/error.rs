@@ -37,6 +37,17 @@ pub enum Error {
         /// The last lines that it printed.
         output: String,
     },
+    /// A script failed that may have been written for the other server of `mysql`.
+    #[error(
+        "{step} failed:\n{output}\n  hint: MariaDB stands in for MySQL here. If the script needs MySQL, as the \
+         `utf8mb4_0900` collations do, put MySQL's folder first on PATH"
+    )]
+    MariaDb {
+        /// The script.
+        step: String,
+        /// The last lines that the client printed.
+        output: String,
+    },
     /// The template cannot be stored.
     #[error("cannot write to the cache: {0}\n  hint: set XDG_CACHE_HOME to a folder that you can write to")]
     Cache(io::Error),

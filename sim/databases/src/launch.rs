@@ -62,8 +62,12 @@ pub fn prepare(
     let mut argv = Vec::from(["sh", "-c", LAUNCHER, database.kind.word()].map(OsString::from));
     argv.push(template.clone().into());
     argv.extend((server.command)(&recipe)?);
-    argv.extend(database.args.iter().map(OsString::from));
-    let scripts = recipe.scripts.into_iter().map(|script| script.path).collect();
+    argv.extend(recipe.args());
+    let scripts = recipe
+        .scripts
+        .into_iter()
+        .flat_map(|script| [vec![script.path], script.included].concat())
+        .collect();
     Ok(Prepared {
         argv,
         template,
@@ -86,4 +90,22 @@ pub fn check_installed(kind: DatabaseKind) -> Result<(), Error> {
 /// Why it cannot be used.
 pub fn check_scripts(kind: DatabaseKind, path: &str) -> Result<(), Error> {
     scripts::read(&[path.to_owned()], Path::new(""), servers::of(kind).extension).map(drop)
+}
+
+/// The entries of `init` for those scripts at `path` that can run, and the reason for each that cannot.
+#[must_use]
+pub fn usable_scripts(kind: DatabaseKind, path: &str) -> (Vec<String>, Vec<Error>) {
+    let files = scripts::files(Path::new(path), servers::of(kind).extension).unwrap_or_else(|_| vec![path.into()]);
+    let mut usable = Vec::from_iter(files.iter().map(|file| file.display().to_string()));
+    let mut errors = Vec::new();
+    usable.retain(|file| check_scripts(kind, file).map_err(|error| errors.push(error)).is_ok());
+    // The folder itself also covers scripts that are added later.
+    (
+        if errors.is_empty() {
+            vec![path.to_owned()]
+        } else {
+            usable
+        },
+        errors,
+    )
 }

@@ -24,6 +24,7 @@ use tempfile::{NamedTempFile, TempDir};
 use crate::error::{Error, shown};
 use crate::installation::Installation;
 use crate::scripts::Script;
+use crate::servers;
 
 /// How long one step may take.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
@@ -66,8 +67,16 @@ impl Recipe<'_> {
             .collect()
     }
 
+    /// The user's arguments, followed by those that keep the server's ready line in its output.
     pub fn args(&self) -> Vec<OsString> {
-        self.database.args.iter().map(OsString::from).collect()
+        let given = &self.database.args;
+        let mut args = Vec::from_iter(given.iter().map(OsString::from));
+        for (option, correction) in servers::of(self.database.kind).log_options {
+            if given.iter().any(|argument| argument.replace('-', "_").contains(option)) {
+                args.extend(correction.iter().map(OsString::from));
+            }
+        }
+        args
     }
 }
 

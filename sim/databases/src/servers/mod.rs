@@ -20,6 +20,8 @@ pub(crate) struct Server {
     pub package: &'static str,
     /// The extension of init scripts.
     pub extension: &'static str,
+    /// Options that can hide the ready line, with `_` for `-`, and the arguments that undo each.
+    pub log_options: &'static [(&'static str, &'static [&'static str])],
     /// Fills the data folder of a template.
     pub set_up: fn(&Recipe<'_>, &Setup) -> Result<(), Error>,
     /// The command that serves the data of the current folder on loopback. The user's arguments follow it.

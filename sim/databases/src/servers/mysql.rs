@@ -14,6 +14,7 @@ pub(super) const SERVER: Server = Server {
     executables: &["mariadbd", "mysqld"],
     package: "MariaDB or MySQL (`apt install mariadb-server`)",
     extension: "sql",
+    log_options: &[("log_error", &["--skip-log-error"])],
     set_up,
     command,
 };
@@ -93,7 +94,14 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
     let mut steps = vec![Step::new("creating the users", &client, accounts.as_bytes())];
     client.extend(variable("DATABASE").map(|name| format!("--database={name}").into()));
     steps.extend(recipe.steps(&client));
-    setup.run_steps(&server, SERVER.kind.ready_line(), &steps)
+    setup
+        .run_steps(&server, SERVER.kind.ready_line(), &steps)
+        .map_err(|error| match error {
+            Error::Step { step, output } if is_mariadb(recipe) && output.contains(" at line ") => {
+                Error::MariaDb { step, output }
+            }
+            error => error,
+        })
 }
 
 /// The statements that create the users and the database. `root@localhost` stays, and matches only the Unix socket.

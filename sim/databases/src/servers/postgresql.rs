@@ -18,6 +18,10 @@ pub(super) const SERVER: Server = Server {
     executables: &["postgres"],
     package: "PostgreSQL (`apt install postgresql`)",
     extension: "sql",
+    log_options: &[
+        ("logging_collector", &["--logging_collector=off"]),
+        ("log_destination", &["--log_destination=stderr"]),
+    ],
     set_up,
     command,
 };

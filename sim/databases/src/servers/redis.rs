@@ -13,6 +13,7 @@ pub(super) const SERVER: Server = Server {
     executables: &["redis-server", "valkey-server"],
     package: "Redis or Valkey (`apt install redis-server`)",
     extension: "redis",
+    log_options: &[("loglevel", &["--loglevel", "notice"]), ("logfile", &["--logfile", ""])],
     set_up,
     command,
 };
