@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -43,6 +44,13 @@ def test_instances_share_a_port_and_take_turns_behind_their_name(tmp_path):
     run = Run(tmp_path, api('count = 2\naliases = ["payments.internal"]') + app("names", *hosts))
     assert run.log("app-1") == "api-1 api-2 api-2 api-1 api-1 unknown"
     assert "app/1 looked up the host name `apj`" in run.messages
+
+
+def test_a_published_port_leads_to_its_program(tmp_path: Path) -> None:
+    other = program("other", "serve", keys='ready = { port = 8080 }\nports = ["8080:8080"]')
+    hosts = ["localhost", "host.docker.internal", "api"]
+    run = Run(tmp_path, api('ports = ["8081:8080"]\ndepends_on = ["other"]') + other + app("names", *hosts))
+    assert run.log("app-1") == "other-1 other-1 api-1"
 
 
 def test_a_name_reaches_an_instance_that_is_up(tmp_path):

@@ -16,6 +16,10 @@ pub(super) fn in_real_time(scenario: &Scenario, seed: u64) -> Vec<String> {
     if scenario.cluster.has_custom_aliases() || scenario.programs.iter().any(|group| !group.aliases.is_empty()) {
         problems.push("`aliases` have no effect: programs have this machine's names and ports".to_owned());
     }
+    let mut ports = scenario.programs.iter().flat_map(|group| &group.ports);
+    if ports.any(|(published, target)| published != target) {
+        problems.push("`ports` has no effect".to_owned());
+    }
     if scenario.programs.iter().any(|group| group.capture) {
         problems.push("`capture` has no effect".to_owned());
     }

@@ -32,10 +32,15 @@ pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology
         hosts.push(host("localhost".to_owned(), Vec::new(), attachment));
     }
     let aliases = scenario.cluster.alias_addresses();
+    let published = scenario.programs.iter().flat_map(|group| {
+        let ports = group.ports.iter();
+        ports.map(|&(published, target)| (published, (group.host_name(), target)))
+    });
     Topology {
         hosts,
         forwarded: aliases.map(|(name, port)| (name.to_owned(), port)).collect(),
         redirected: Vec::new(),
+        published: published.collect(),
         resolves_any_name,
     }
 }

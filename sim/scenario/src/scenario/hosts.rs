@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
+use crate::toml_file::writer::list;
 
 pub(super) const HOST_NAME: Form = Form {
     words: "host name of letters, digits, `.`, `_` and `-`",
@@ -15,13 +16,18 @@ pub(super) const HOST_AND_PORT: Form = Form {
     pattern: "^[A-Za-z0-9._-]{1,253}:[0-9]{1,5}$",
 };
 
+pub(super) const PORT_MAPPING: Form = Form {
+    words: "published port and the program's port, such as `15432:5432`",
+    pattern: "^[0-9]{1,5}:[0-9]{1,5}$",
+};
+
 pub(super) const DEFAULT_BROKER_ALIASES: [&str; 2] = ["localhost:9092", "kafka:9092"];
 
 pub(super) fn is_legal(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-')
 }
 
-fn is_host_name(name: &str) -> bool {
+pub(super) fn is_host_name(name: &str) -> bool {
     (1..=253).contains(&name.len()) && name.chars().all(is_legal)
 }
 
@@ -55,4 +61,27 @@ pub(super) fn read_addresses(value: &Value<'_>) -> Option<Vec<String>> {
         Some(address.to_owned())
     };
     value.list()?.iter().map(read).collect()
+}
+
+pub(super) fn read_ports(value: &Value<'_>) -> Option<Vec<(u16, u16)>> {
+    const HINT: &str = "write the published port and then the program's, such as `\"15432:5432\"`";
+    let read = |item: &Value<'_>| {
+        let text = item.text_such_as(HINT)?;
+        let port = |number: &str| number.parse::<u16>().ok().filter(|port| *port > 0);
+        let ports = text
+            .split_once(':')
+            .and_then(|(published, target)| port(published).zip(port(target)));
+        if ports.is_none() {
+            item.problem(format!("`{text}` is not a pair of ports"), HINT);
+        }
+        ports
+    };
+    value.list()?.iter().map(read).collect()
+}
+
+pub(super) fn write_ports(ports: &[(u16, u16)]) -> Option<String> {
+    let pairs = ports
+        .iter()
+        .map(|(published, target)| format!("\"{published}:{target}\""));
+    (!ports.is_empty()).then(|| list(pairs))
 }

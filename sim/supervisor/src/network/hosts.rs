@@ -45,6 +45,8 @@ pub struct Topology {
     pub forwarded: Vec<(String, u16)>,
     /// Ports of `localhost`, each of which leads to the port at the same index of [`Host::forwards_to`].
     pub redirected: Vec<u16>,
+    /// Ports of `localhost` and `host.docker.internal`, each with the host name and the port that it leads to.
+    pub published: Vec<(u16, (String, u16))>,
     /// Whether names that no host has resolve too, so that a refusal can tell the port.
     pub resolves_any_name: bool,
 }
@@ -61,12 +63,17 @@ impl Default for Topology {
             hosts: vec![host],
             forwarded: Vec::new(),
             redirected: Vec::new(),
+            published: Vec::new(),
             resolves_any_name: false,
         }
     }
 }
 
 pub const LOCALHOST: &str = "localhost";
+/// What a container calls the machine that runs it.
+pub const DOCKER_HOST: &str = "host.docker.internal";
+/// Beyond the addresses of all other names.
+const DOCKER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 255, 254);
 
 pub struct Hosts {
     topology: Topology,
@@ -112,6 +119,9 @@ impl Hosts {
         if name == LOCALHOST {
             return Some(Ipv4Addr::LOCALHOST);
         }
+        if name == DOCKER_HOST && !self.names.contains(&name) {
+            return Some(DOCKER_ADDRESS);
+        }
         if self.topology.resolves_any_name && self.names.len() < MAX_NAMES && !self.names.contains(&name) {
             self.names.push(name.clone());
         }
@@ -123,6 +133,7 @@ impl Hosts {
         let index = ip.to_bits().wrapping_sub(FIRST_ADDRESS) as usize;
         match self.names.get(index) {
             Some(name) => name.clone(),
+            None if ip == DOCKER_ADDRESS => DOCKER_HOST.to_owned(),
             None if ip.is_loopback() || ip.is_unspecified() => LOCALHOST.to_owned(),
             None => ip.to_string(),
         }

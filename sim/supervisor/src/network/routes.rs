@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use rustix::io::{Errno, Result};
 use rustix::net;
 
-use super::hosts::LOCALHOST;
+use super::hosts::{DOCKER_HOST, LOCALHOST};
 use super::relay::Server;
 use super::{HostId, Network, Socket, State, dns, unix_socket};
 
@@ -60,15 +60,17 @@ impl Network {
         if self.ports.claimed.contains(&port) && (name == LOCALHOST || to.ip().is_loopback()) {
             return self.connect_to_caller(socket, inode, &[port]);
         }
+        let (server, server_port) = self.destination(from, &name, port);
         let turn = *self
             .turns
-            .entry((from, name.clone(), port))
+            .entry((from, server.clone(), server_port))
             .and_modify(|turn| *turn += 1)
             .or_default();
-        if let Some(host) = self.choose_server(from, &name, port, turn) {
+        if let Some(host) = self.choose_server(from, &server, server_port, turn) {
+            self.socket(inode).peer = Some(SocketAddrV4::new(*to.ip(), server_port));
             return self.open(socket, inode, from, Server::Host(host));
         }
-        if self.hosts.is_forwarded(&name, port) {
+        if self.hosts.is_forwarded(&server, server_port) {
             let mut ports = self.hosts.get(from).forwards_to.clone();
             let first = turn.checked_rem(ports.len()).unwrap_or(0);
             ports.rotate_left(first);
@@ -112,6 +114,24 @@ impl Network {
         Err(Errno::CONNREFUSED)
     }
 
+    /// The name and the port that an address leads to. They differ from it only for a published port, or Docker's host.
+    fn destination(&self, from: HostId, name: &str, port: u16) -> (String, u16) {
+        let is_served = |name: &str, port: u16| !self.servers(from, name, port).is_empty();
+        let is_machine = match name {
+            LOCALHOST => self.hosts.home(from) == from && !self.ports.served.contains(&(from, port)),
+            DOCKER_HOST => !is_served(name, port) && !self.hosts.is_forwarded(name, port),
+            _ => false,
+        };
+        if !is_machine {
+            return (name.to_owned(), port);
+        }
+        let mut mappings = self.hosts.topology().published.iter();
+        match mappings.find(|(published, (host, target))| *published == port && is_served(host, *target)) {
+            Some((_, destination)) => destination.clone(),
+            None => (LOCALHOST.to_owned(), port),
+        }
+    }
+
     /// The hosts behind a name that have ever listened on a port.
     fn servers(&self, from: HostId, name: &str, port: u16) -> Vec<HostId> {
         let mut hosts = self.hosts.named(name, from);
@@ -147,10 +167,10 @@ impl Network {
 
     /// A server that only started late is no reason for a refusal.
     pub fn refusals(&self) -> Vec<Refusal> {
-        let unserved = self
-            .refused
-            .iter()
-            .filter(|((name, port), (from, _))| self.servers(*from, name, *port).is_empty());
+        let unserved = self.refused.iter().filter(|((name, port), (from, _))| {
+            let (server, port) = self.destination(*from, name, *port);
+            self.servers(*from, &server, port).is_empty()
+        });
         let refusals = unserved.map(|((name, port), (_, program))| Refusal {
             program: program.clone(),
             host: if name == LOCALHOST {
