@@ -75,8 +75,7 @@ impl<'a> Sorted<'a> {
             return self.add_yaml(source, &syntax::yaml_documents(path, &text)?);
         }
         if syntax::is_variables(path, &text) {
-            self.variables
-                .push((source, variables::parse(source, &Variables::new())?));
+            self.variables.push((source, variables::parse(source)?));
             return Ok(());
         }
         let properties = properties::parse(path, bytes)?;
@@ -112,7 +111,10 @@ impl<'a> Sorted<'a> {
             self.strimzi.extend(resources.into_iter().map(|it| (source, it)));
         } else if is_spring(source, &flattened) {
             self.spring.push(source);
-        } else if documents.iter().any(|it| it.get("services").is_some()) {
+        } else if documents
+            .iter()
+            .any(|it| it.get("services").or(it.get("include")).is_some())
+        {
             self.compose.extend(documents.iter().map(|it| (source, it.clone())));
         } else if documents.is_empty() || is_flat && flattened.iter().any(is_setting) {
             plain(source, flattened, &mut self.found)?;
@@ -122,7 +124,10 @@ impl<'a> Sorted<'a> {
         Ok(())
     }
 
-    fn read(self, options: Options<'_>) -> Result<Found, Message> {
+    fn read(mut self, options: Options<'_>) -> Result<Found, Message> {
+        for (_, variables) in &mut self.variables {
+            *variables = variables::trimmed(std::mem::take(variables));
+        }
         let mut found = self.found;
         let given = Variables::from_iter(self.variables.iter().flat_map(|(_, variables)| variables.clone()));
         let mut applications = compose::read(&self.compose, &given, options, &mut found)?;

@@ -1,5 +1,7 @@
 //! `${NAME}`, as Compose and Spring replace it.
 
+use std::collections::BTreeSet;
+
 use sim_security::named;
 
 /// Stands for a value that cannot be resolved. Settings with it are left out.
@@ -16,17 +18,36 @@ const MAX_BYTES: usize = 8 << 10;
 pub(crate) enum Syntax {
     /// `$NAME`, `${NAME:-default}`, `${NAME:+other}`, `${NAME:?error}`, the same without the colon, and `$$`.
     Compose,
-    /// Like `Compose`, but a secret becomes [`STAND_IN`], unless its default applies.
+    /// Like `Compose`, but a secret becomes [`STAND_IN`], unless its default applies, and an unset variable is empty.
     ComposeWithStandIns,
+    /// Like `Compose`, for a container's variables. Secrets are copied too.
+    Shell,
     /// `${name:default}`, whose value may have placeholders again.
     Spring,
 }
 
 /// The text with its placeholders replaced, or [`UNRESOLVED`].
 pub(crate) fn resolve<'a>(syntax: Syntax, text: &str, lookup: &dyn Fn(&str) -> Option<&'a str>) -> String {
+    resolve_noting(syntax, text, lookup, &mut Substitutes::default())
+}
+
+/// The variables for which [`Syntax::ComposeWithStandIns`] has substituted something else.
+#[derive(Default)]
+pub(crate) struct Substitutes {
+    pub unset: BTreeSet<String>,
+    pub secrets: BTreeSet<String>,
+}
+
+pub(crate) fn resolve_noting<'a>(
+    syntax: Syntax,
+    text: &str,
+    lookup: &dyn Fn(&str) -> Option<&'a str>,
+    substitutes: &mut Substitutes,
+) -> String {
     let mut resolver = Resolver {
         syntax,
         lookup,
+        substitutes,
         left: MAX_PLACEHOLDERS,
     };
     resolver.text(text).unwrap_or_else(|| UNRESOLVED.to_owned())
@@ -43,6 +64,7 @@ pub(crate) fn is_unresolved(text: &str) -> bool {
 struct Resolver<'a, 'b> {
     syntax: Syntax,
     lookup: &'b dyn Fn(&str) -> Option<&'a str>,
+    substitutes: &'b mut Substitutes,
     left: usize,
 }
 
@@ -56,6 +78,10 @@ impl Resolver<'_, '_> {
                     (self.placeholder(&after[1..end])?, end + 1)
                 }
                 (Syntax::Spring, _) => ("$".to_owned(), 0),
+                // No name starts with a digit, so a bcrypt hash keeps its `$2a$10`.
+                (Syntax::ComposeWithStandIns, _) if after.starts_with(|c: char| c.is_ascii_digit()) => {
+                    ("$".to_owned(), 0)
+                }
                 (_, 0) => ("$".to_owned(), usize::from(after.starts_with('$'))),
                 (_, length) => (self.placeholder(&after[..length])?, length),
             };
@@ -68,17 +94,21 @@ impl Resolver<'_, '_> {
     fn placeholder(&mut self, inner: &str) -> Option<String> {
         self.left = self.left.checked_sub(1)?;
         let (name, rest) = inner.split_at(match self.syntax {
-            Syntax::Compose | Syntax::ComposeWithStandIns => name_length(inner),
+            Syntax::Compose | Syntax::ComposeWithStandIns | Syntax::Shell => name_length(inner),
             Syntax::Spring => inner.find(':').unwrap_or(inner.len()),
         });
         let mut value = (self.lookup)(name);
         let after_colon = rest.strip_prefix(':');
         let default = after_colon.unwrap_or(rest).trim_start_matches('-');
         // A secret is not copied even into a harmless setting.
-        let is_secret = named::is_secret(name, value.unwrap_or(default));
+        let is_secret = self.syntax != Syntax::Shell && named::is_secret(name, value.unwrap_or(default));
         if self.syntax == Syntax::ComposeWithStandIns && is_secret {
             let has_default = after_colon.unwrap_or(rest).starts_with('-');
             value = (value.is_some() || !has_default).then_some(STAND_IN);
+            self.substitutes.secrets.extend(value.map(|_| name.to_owned()));
+        } else if self.syntax == Syntax::ComposeWithStandIns && value.is_none() && rest.is_empty() && !name.is_empty() {
+            self.substitutes.unset.insert(name.to_owned());
+            value = Some("");
         } else if is_secret || value.is_some_and(|value| value.len() > MAX_BYTES) {
             return None;
         }

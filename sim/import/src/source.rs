@@ -34,7 +34,12 @@ pub struct Options<'a> {
 impl Options<'_> {
     /// The file that `name` means in the file at `path`, if it exists.
     pub(crate) fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
-        let path = folder(path).join(name).display().to_string();
+        self.open(&folder(path).join(name))
+    }
+
+    /// The file at `path`, if it exists.
+    pub(crate) fn open(&self, path: &Path) -> Result<Option<Source>, Message> {
+        let path = path.display().to_string();
         match (self.read)(Path::new(&path)) {
             Ok(bytes) => Ok(Some(Source {
                 path,

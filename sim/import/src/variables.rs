@@ -6,7 +6,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::definitions::matches;
 
 use super::message::Message;
-use super::placeholders::{Syntax, resolve};
+use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::{self, Property};
 use super::source::Source;
 
@@ -19,12 +19,51 @@ pub(crate) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 const OF_IMAGES: &str = "opts *.opts jmx.* log4j.* tools.* *cluster.id enable.kraft version tls.* ssl.* *.user *.users \
                          *.password *.passwords client.listener.name *host.name port advertised.port rest.*";
 
-/// Reads a `.env` file as Compose does. Its placeholders may name earlier lines, and `outer`.
-pub(crate) fn parse(source: &Source, outer: &Variables) -> Result<Variables, Message> {
+/// Reads a `.env` file as Compose does. Its placeholders may name earlier lines.
+pub(crate) fn parse(source: &Source) -> Result<Variables, Message> {
+    parse_with(source, &|text, earlier| {
+        resolve(Syntax::Compose, text, &|name| Some(&earlier.get(name)?.value))
+    })
+}
+
+/// Reads an env file of the format `raw`, in which quotes and `$` mean nothing.
+pub(crate) fn parse_raw(source: &Source) -> Result<Variables, Message> {
+    let text = properties::text(&source.path, &source.bytes)?;
+    let variable = |(line, text): (usize, &str)| {
+        let (name, value) = text
+            .trim_start()
+            .split_once('=')
+            .filter(|(name, _)| !name.starts_with('#'))?;
+        Some((name.to_owned(), variable_at(source, line, name, value)))
+    };
+    Ok((1..).zip(text.lines()).filter_map(variable).collect())
+}
+
+/// Kafka and Spring ignore the spaces around a setting's value.
+pub(crate) fn trimmed(mut variables: Variables) -> Variables {
+    for variable in variables.values_mut() {
+        variable.value = variable.value.trim().to_owned();
+    }
+    variables
+}
+
+/// Like [`parse`]. `interpolate` gets each value, and the variables of the lines before it.
+pub(crate) fn parse_with(
+    source: &Source,
+    interpolate: &dyn Fn(&str, &Variables) -> String,
+) -> Result<Variables, Message> {
     let text = properties::text(&source.path, &source.bytes)?;
     let (mut lines, mut variables) = ((1..).zip(text.lines()), Variables::new());
     while let Some((line, first)) = lines.next() {
         let Some((name, rest)) = assignment(first) else {
+            // A name alone passes the variable through.
+            let name = first.trim();
+            if name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+                let value = interpolate(&format!("${{{name}-}}"), &variables);
+                if !value.is_empty() && value != UNRESOLVED {
+                    variables.insert(name.to_owned(), variable_at(source, line, name, &value));
+                }
+            }
             continue;
         };
         let quote = rest.trim_start().chars().next().filter(|c| matches!(c, '"' | '\''));
@@ -34,6 +73,7 @@ pub(crate) fn parse(source: &Source, outer: &Variables) -> Result<Variables, Mes
                 .split(" #")
                 .next()
                 .unwrap_or_default()
+                .trim()
                 .to_owned(),
             Some(quote) => {
                 let parts = [&rest.trim_start()[1..]]
@@ -50,20 +90,21 @@ pub(crate) fn parse(source: &Source, outer: &Variables) -> Result<Variables, Mes
             }
         };
         if quote != Some('\'') {
-            value = resolve(Syntax::Compose, &value, &|name| {
-                Some(&outer.get(name).or(variables.get(name))?.value)
-            });
+            value = interpolate(&value, &variables);
         }
-        let property = Property {
-            name: name.to_owned(),
-            value: value.trim().to_owned(),
-            path: source.path.clone(),
-            line: Some(line),
-            is_continued: value.contains('\n'),
-        };
-        variables.insert(name.to_owned(), property);
+        variables.insert(name.to_owned(), variable_at(source, line, name, &value));
     }
     Ok(variables)
+}
+
+fn variable_at(source: &Source, line: usize, name: &str, value: &str) -> Property {
+    Property {
+        name: name.to_owned(),
+        value: value.to_owned(),
+        path: source.path.clone(),
+        line: Some(line),
+        is_continued: value.contains('\n'),
+    }
 }
 
 /// The name and the rest of a line that sets a variable.
@@ -83,6 +124,12 @@ fn quoted<'a>(quote: char, lines: impl Iterator<Item = &'a str>) -> Option<Strin
             c if c == quote => return Some(text),
             '\\' => match chars.next()? {
                 c if c == quote => text.push(c),
+                c if quote == '\'' => text.extend(['\\', c]),
+                'n' => text.push('\n'),
+                'r' => text.push('\r'),
+                't' => text.push('\t'),
+                '\\' => text.push('\\'),
+                '$' => text.push_str("$$"),
                 c => text.extend(['\\', c]),
             },
             c => text.push(c),

@@ -21,6 +21,10 @@ pub(crate) struct Node {
     line: usize,
     /// Whether Compose's `!override` or `!reset` makes it replace what an earlier file has.
     pub replaces: bool,
+    /// Which of a Compose project's folders and sets of variables its file uses.
+    pub scope: usize,
+    /// Whether it is a scalar without quotes or a tag.
+    is_plain: bool,
     content: Rc<Content>,
 }
 
@@ -53,6 +57,28 @@ impl Node {
             Content::Text(text, _) => Some(text),
             _ => None,
         }
+    }
+
+    pub fn is_null(&self) -> bool {
+        matches!(*self.content, Content::Null)
+    }
+
+    /// A scalar as Compose passes it on, after it has read `True`, `010` or `1.50` as a boolean or a number.
+    pub fn canonical_text(&self) -> Option<String> {
+        let text = self.text()?;
+        let digits = text.replace('_', "");
+        let (magnitude, radix) = match digits.split_at_checked(2) {
+            Some(("0x", rest)) => (rest, 16),
+            Some(("0o", rest)) => (rest, 8),
+            _ => (digits.as_str(), if digits.starts_with('0') { 8 } else { 10 }),
+        };
+        Some(match (i64::from_str_radix(magnitude, radix), digits.parse::<f64>()) {
+            _ if !self.is_plain || text.starts_with('_') => text.to_owned(),
+            _ if matches!(text, "True" | "TRUE" | "False" | "FALSE") => text.to_lowercase(),
+            (Ok(integer), _) => integer.to_string(),
+            (_, Ok(float)) if float.abs() < 1e6 => float.to_string(),
+            _ => text.to_owned(),
+        })
     }
 
     pub fn text_at(&self, path: &str) -> Option<&str> {
@@ -115,16 +141,21 @@ impl Node {
 /// YAML 1.2 demands indentation between brackets and between quotes, where it means nothing. The parsers of Compose,
 /// Spring and kubectl do not, and files rely on that. So such a line is indented, and the text is parsed again.
 pub(crate) fn parse(path: &str, text: &str) -> Result<Vec<Node>, Message> {
+    parse_in_scope(path, text, 0)
+}
+
+pub(crate) fn parse_in_scope(path: &str, text: &str, scope: usize) -> Result<Vec<Node>, Message> {
     let (mut lines, padding, mut parsed) = (
         Vec::from_iter(text.lines().map(str::to_owned)),
         " ".repeat(MAX_DEPTH),
         0,
     );
     loop {
-        let text = lines.join("\n");
+        let text = lines.join("\n") + "\n";
         parsed += text.len();
         let mut loader = Loader {
             path: path.into(),
+            scope,
             parser: Parser::new_from_str(&text),
             anchors: BTreeMap::new(),
             values: 0,
@@ -147,6 +178,7 @@ pub(crate) fn parse(path: &str, text: &str) -> Result<Vec<Node>, Message> {
 
 struct Loader<'a> {
     path: Rc<str>,
+    scope: usize,
     parser: Parser<'a, StrInput<'a>>,
     anchors: BTreeMap<usize, Node>,
     values: usize,
@@ -160,9 +192,7 @@ impl<'a> Loader<'a> {
         let mut documents = Vec::new();
         loop {
             match self.next()?.0 {
-                Event::DocumentStart(_) => {
-                    documents.extend(self.node(0)?.filter(|node| !matches!(*node.content, Content::Null)))
-                }
+                Event::DocumentStart(_) => documents.extend(self.node(0)?.filter(|node| !node.is_null())),
                 Event::StreamEnd => return Ok(documents),
                 _ => {}
             }
@@ -200,6 +230,7 @@ impl<'a> Loader<'a> {
         let (event, span) = self.next()?;
         let line = span.start.line();
         self.spend(line, depth, 0)?;
+        let is_plain = matches!(event, Event::Scalar(_, ScalarStyle::Plain, _, None));
         let (content, anchor, tag) = match event {
             Event::Alias(anchor) => {
                 let node = self.anchors.get(&anchor).cloned();
@@ -219,12 +250,15 @@ impl<'a> Loader<'a> {
             Event::MappingStart(anchor, tag) => (Content::Map(self.entries(depth + 1)?), anchor, tag),
             _ => return Ok(None),
         };
+        let resets = tag.as_ref().is_some_and(|tag| tag.suffix == "reset");
         let replaces = tag.is_some_and(|tag| matches!(&*tag.suffix, "override" | "reset"));
         let node = Node {
             path: Rc::clone(&self.path),
             line,
             replaces,
-            content: Rc::new(content),
+            scope: self.scope,
+            is_plain,
+            content: Rc::new(if resets { Content::Null } else { content }),
         };
         self.anchors.insert(anchor, node.clone());
         Ok(Some(node))

@@ -1,35 +1,36 @@
 //! The services of Compose files as programs, for `trial init --exec --from`. No image or command of theirs is run.
 
+mod broker;
 mod database;
+mod dockerfile;
+mod ports;
+mod program;
+mod script;
 mod secrets;
 #[cfg(test)]
 mod tests;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::env;
 
-use sim_scenario::faults::valid_topic_name;
-use sim_scenario::scenario::{Database, DatabaseKind};
+use sim_scenario::scenario::{Ready, Stub, StubKind};
 
-use crate::compose::container::PRODUCTS;
-use crate::compose::{Project, Service};
-use crate::formats;
+use crate::compose::container::{Container, PRODUCTS};
+use crate::compose::{Project, Service, Services};
 use crate::message::Message;
-use crate::placeholders::{Syntax, UNRESOLVED};
+use crate::placeholders::{STAND_IN, Syntax, UNRESOLVED};
 use crate::source::{Found, Options, Source};
 use crate::variables::{self, Variables};
-use crate::yaml::Node;
+use crate::{distinct, formats};
+use ports::HealthCheck;
+pub use ports::{Port, is_docker_host, publisher};
+pub use program::Program;
+pub use topics::TopicSettings;
 
-/// Variables that Trial sets itself, or that name folders of the container.
-const NOT_COPIED: [&str; 8] = [
-    "KAFKA_BOOTSTRAP_SERVERS",
-    "SCHEMA_REGISTRY_URL",
-    "PATH",
-    "HOME",
-    "JAVA_HOME",
-    "PYTHONPATH",
-    "TMPDIR",
-    "PGDATA",
-];
+const SET_BY_TRIAL: [&str; 3] = ["KAFKA_BOOTSTRAP_SERVERS", "SCHEMA_REGISTRY_URL", "PGDATA"];
+/// Variables that name folders of the container.
+const CONTAINER_PATHS: [&str; 5] = ["PATH", "HOME", "JAVA_HOME", "PYTHONPATH", "TMPDIR"];
 
 /// What Compose files say about the surroundings of a service.
 #[derive(Debug, Default)]
@@ -40,52 +41,12 @@ pub struct Deployment {
     pub brokers: BTreeSet<(String, u16)>,
     /// The topics that the files create, or name in a variable.
     pub topics: BTreeSet<String>,
+    /// Their partitions and configs.
+    pub topic_settings: TopicSettings,
+    /// Which other files were read, and which services were skipped.
+    pub notes: Vec<String>,
     /// What was left out or replaced.
     pub warnings: Vec<Message>,
-}
-
-/// An application or a database.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub struct Program {
-    /// The service's name.
-    pub name: String,
-    /// Its other host names.
-    pub aliases: BTreeSet<String>,
-    /// Its variables.
-    pub env: BTreeMap<String, String>,
-    /// The services that start before it.
-    pub depends_on: BTreeSet<String>,
-    /// The server that stands in for its image.
-    pub database: Option<Database>,
-    /// The first port that it publishes or exposes.
-    pub port: Option<u16>,
-    /// The port of the host that leads to that one.
-    pub published_port: Option<u16>,
-    /// The words of its entry point and command.
-    pub command: Vec<String>,
-    /// Whether its image is built from the project's sources.
-    pub is_built: bool,
-    /// Whether another service waits for it to exit.
-    pub is_job: bool,
-}
-
-impl Program {
-    /// Whether `host` is one of its names.
-    #[must_use]
-    pub fn is_named(&self, host: &str) -> bool {
-        self.aliases
-            .iter()
-            .chain([&self.name])
-            .any(|name| name.eq_ignore_ascii_case(host))
-    }
-
-    fn refers_to(&self, other: &Program) -> bool {
-        let mut words = self
-            .env
-            .values()
-            .flat_map(|value| value.split(|letter| !is_in_host_name(letter)));
-        words.any(|word| other.is_named(word))
-    }
 }
 
 fn is_in_host_name(letter: char) -> bool {
@@ -98,163 +59,248 @@ pub fn is_host_name(name: &str) -> bool {
     (1..=253).contains(&name.len()) && name.chars().all(is_in_host_name)
 }
 
-/// Reads Compose files, and `.env` files for their placeholders.
+/// Reads Compose files. As in Compose, placeholders stand for this process's variables, or else those of `.env` files.
 ///
 /// # Errors
 /// When a file cannot be read, or has another format.
 pub fn deployment(sources: &[Source], options: Options<'_>) -> Result<Deployment, Message> {
+    let shell = env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    read_with(shell.collect(), sources, options)
+}
+
+fn read_with(shell: BTreeMap<String, String>, sources: &[Source], options: Options<'_>) -> Result<Deployment, Message> {
     let (files, given) = formats::compose_files(sources)?;
-    let mut deployment = Deployment::default();
     let Some((first, _)) = files.first() else {
-        return Ok(deployment);
+        return Ok(Deployment::default());
     };
-    let mut found = Found::default();
-    let mut project = Project::new(first, &given, Syntax::ComposeWithStandIns, options, &mut found)?;
-    let services = project.services(&files, &mut found)?;
-    let mut registries = Vec::new();
-    let mut public_passwords = BTreeSet::new();
-    for (name, service) in services
-        .iter()
-        .filter(|(_, service)| service.is_active(options.profiles))
-    {
-        let variables = project.environment(service, &mut found)?;
-        let image = service
-            .get("image")
-            .and_then(Node::text)
-            .map(|image| project.repository(image));
-        let product = image
-            .as_deref()
-            .and_then(|image| image.rsplit('/').next())
-            .unwrap_or_default();
-        let mut program = describe(name, service, &project);
-        deployment.topics.extend(topics(&program.command, &variables));
-        if service.is_node(image.as_deref(), &variables) || product == "redpanda" {
-            deployment.brokers.extend(listeners(&variables));
+    let mut reader = Reader {
+        path: &first.path,
+        project: Project::new(Syntax::ComposeWithStandIns, shell, options),
+        found: Found::default(),
+        deployment: Deployment::default(),
+        registries: Vec::new(),
+        public_passwords: BTreeSet::new(),
+    };
+    let services = reader.project.load(&files, &given, &mut reader.found)?;
+    for (name, service) in &services {
+        reader.add(name, service)?;
+    }
+    relate(&mut reader.deployment.programs, &services, &reader.project);
+    connect(&mut reader.deployment.programs, &reader.registries);
+    Ok(reader.finish())
+}
+
+struct Reader<'a> {
+    /// The first file.
+    path: &'a str,
+    project: Project<'a>,
+    found: Found,
+    deployment: Deployment,
+    /// How the URLs of schema registries start.
+    registries: Vec<String>,
+    /// The values that the Compose files themselves give to databases.
+    public_passwords: BTreeSet<String>,
+}
+
+impl Reader<'_> {
+    fn add(&mut self, name: &str, service: &Service) -> Result<(), Message> {
+        let Reader {
+            project,
+            found,
+            deployment,
+            ..
+        } = self;
+        let title = service.title(name);
+        let replicas = project.replicas(service)?;
+        if replicas == 0 {
+            found.notes.push(format!("{title}: skipped; it has 0 replicas"));
+            return Ok(());
+        }
+        let variables = project.environment(service, found)?;
+        let repository = project.repository(service);
+        let product = script::file_name(repository.as_deref().unwrap_or_default());
+        let commands = script::commands(service, project, &variables);
+        let named_topics = topics::named(&commands, &variables);
+        let mut program = Program::describe(name, service, project);
+        deployment.topic_settings.read(&title, &commands, &variables, found);
+
+        if service.is_node(repository.as_deref(), &variables) || product == "redpanda" {
+            let variables = variables::trimmed(variables);
+            let container = Container::new(
+                &title,
+                repository.as_deref().unwrap_or_default(),
+                service,
+                &variables,
+                project,
+            );
+            // Its messages are about importing the brokers' settings, which `broker` reports as a whole.
+            let settings = container.settings(&mut Found::default())?.properties;
+            let image = service.get("image").and_then(|node| project.text(node));
+            broker::read(self.path, &image.unwrap_or_default(), &settings, deployment, found);
         } else if product.ends_with("schema-registry") {
-            registries.push(format!("http://{name}:"));
-        } else if !PRODUCTS.contains(&product) && !product.ends_with("zookeeper") {
-            program.env = copied(&variables, &mut found);
-            program.is_job = services.values().any(|other| awaits_exit(other, name));
-            if let Some(kind) = DatabaseKind::of_product(product) {
-                program.database = database::read(kind, &mut program, service, &project, &mut found);
+            let names = program.aliases.iter().chain([&program.name]);
+            self.registries.extend(names.map(|name| format!("http://{name}:")));
+        } else if PRODUCTS.contains(&product) {
+            if named_topics.is_empty() {
+                let why = "if it creates topics, name them with `--topic`";
+                found.leave_out(&title, "this service, which runs Kafka's tools", why);
+            }
+        } else if !product.ends_with("zookeeper") {
+            program.count = (replicas > 1).then_some(replicas);
+            if StubKind::of_product(product) == Some(StubKind::Smtp) {
+                found
+                    .notes
+                    .push(format!("{title}: Trial's mail server stands in for it"));
+                program.stub = Some(mail_server(&program, &variables));
+            } else {
+                copy_variables(&variables, &mut program, project, found);
+                database::read(&mut program, product, &commands, service, project, found);
+            }
+            if program.database.is_some() {
                 let is_inline = |name: &String| {
                     variables
                         .get(name)
-                        .is_none_or(|variable| files.iter().any(|(file, _)| file.path == variable.path))
+                        .is_none_or(|variable| service.paths().any(|path| path == variable.path))
                 };
                 let inline = program.env.iter().filter(|(name, _)| is_inline(name));
-                public_passwords.extend(inline.map(|(_, value)| value.clone()));
+                self.public_passwords.extend(inline.map(|(_, value)| value.clone()));
             }
             deployment.programs.push(program);
         }
+        deployment.topics.extend(named_topics);
+        Ok(())
     }
-    connect(&mut deployment.programs, &registries);
-    deployment.warnings = found.left_out;
-    let replaced = deployment
-        .programs
-        .iter_mut()
-        .filter_map(|program| secrets::replace(program, &public_passwords, &first.path));
-    deployment.warnings.extend(replaced);
-    Ok(deployment)
-}
 
-/// The names, ports, command and dependencies of a service.
-fn describe(name: &str, service: &Service, project: &Project<'_>) -> Program {
-    let text = |node: &Node| Some(project.interpolate(node.text()?));
-    let networks = service.all("networks").into_iter().flat_map(Node::entries);
-    let aliases = networks
-        .filter_map(|(_, network)| network.get("aliases"))
-        .flat_map(Node::items)
-        .chain(service.get("hostname"))
-        .chain(service.get("container_name"));
-    let depends_on = service.all("depends_on").into_iter().flat_map(|node| {
-        let mapped = node.entries().iter().map(|(name, _)| name.clone());
-        mapped.chain(node.items().iter().filter_map(text))
-    });
-    // `IP:PUBLISHED:TARGET/PROTOCOL`, of which only the target is required, or a mapping.
-    let mut ports = [service.all("ports"), service.all("expose")]
-        .concat()
-        .into_iter()
-        .flat_map(Node::items);
-    let ports: Option<(u16, Option<u16>)> = ports.find_map(|node| {
-        let field = |name| node.get(name).and_then(text).unwrap_or_default();
-        let short = text(node).unwrap_or_else(|| format!("{}:{}", field("published"), field("target")));
-        let mut numbers = short
-            .trim_end_matches("/tcp")
-            .rsplit(':')
-            .map(|number| number.parse().ok());
-        Some((numbers.next()??, numbers.next().flatten()))
-    });
-    let command = service
-        .get("entrypoint")
-        .into_iter()
-        .chain(service.get("command"))
-        .flat_map(Node::items);
-    let command = Vec::from_iter(command.filter_map(text)).join(" ");
-    Program {
-        name: name.to_owned(),
-        aliases: aliases
-            .filter_map(text)
-            .filter(|alias| alias != name && alias != "localhost" && is_host_name(alias))
-            .collect(),
-        depends_on: depends_on.collect(),
-        port: ports.map(|(target, _)| target),
-        published_port: ports.and_then(|(_, published)| published),
-        command: command
-            .split_whitespace()
-            .map(|word| word.trim_matches(['"', '\'', ';']).to_owned())
-            .collect(),
-        is_built: service.get("build").is_some(),
-        ..Program::default()
+    fn finish(mut self) -> Deployment {
+        let mut deployment = self.deployment;
+        deployment
+            .topics
+            .extend(deployment.topic_settings.created.keys().cloned());
+        deployment.notes = BTreeSet::from_iter(self.found.notes).into_iter().collect();
+        deployment.warnings = distinct(self.found.left_out.iter());
+
+        let from_shell = self.project.from_shell.take();
+        self.public_passwords
+            .retain(|password| from_shell.values().all(|value| value != password));
+        for program in &mut deployment.programs {
+            deployment
+                .warnings
+                .extend(secrets::replace(program, &self.public_passwords, self.path));
+        }
+        let substitutes = self.project.substitutes.take();
+        let exported = from_shell
+            .into_keys()
+            .filter(|name| !substitutes.secrets.contains(name))
+            .collect();
+        for (names, text, hint) in [
+            (
+                exported,
+                "your shell gives the values of",
+                "read `env` before you commit the scenario",
+            ),
+            (
+                substitutes.unset,
+                "as in Compose, these variables have no value:",
+                "export them, or add them to `.env`",
+            ),
+            (
+                substitutes.secrets,
+                &format!("`{STAND_IN}` stands in for"),
+                secrets::HINT,
+            ),
+        ] {
+            if !names.is_empty() {
+                let text = format!("{text} {}", Vec::from_iter(names).join(", "));
+                deployment.warnings.push(Message::new(self.path, text, hint));
+            }
+        }
+        deployment
     }
 }
 
-fn awaits_exit(service: &Service, job: &str) -> bool {
-    let mut dependencies = service.all("depends_on").into_iter().flat_map(Node::entries);
-    dependencies.any(|(name, node)| name == job && node.text_at("condition") == Some("service_completed_successfully"))
-}
-
-fn copied(variables: &Variables, found: &mut Found) -> BTreeMap<String, String> {
-    let mut env = BTreeMap::new();
-    for (name, variable) in variables
-        .iter()
-        .filter(|(name, _)| !NOT_COPIED.contains(&name.as_str()))
+/// Listens on the usual ports, and on one that a variable such as `MP_SMTP_BIND_ADDR` names.
+fn mail_server(program: &Program, variables: &Variables) -> Stub {
+    let mut stub = Stub::new(StubKind::Smtp);
+    let is_address = |name: &str| name.ends_with("SMTP_BIND_ADDR") || name.ends_with("SMTP_PORT");
+    let variables = variables.values().filter(|variable| is_address(&variable.name));
+    let flags = program.command.windows(2).filter(|pair| pair[0].contains("-smtp"));
+    for address in variables
+        .map(|variable| &variable.value)
+        .chain(flags.map(|pair| &pair[1]))
     {
-        if variable.value.contains(UNRESOLVED) {
+        let port = address.rsplit(':').next().and_then(|port| port.parse().ok());
+        stub.ports
+            .extend(port.filter(|port| *port > 0 && !stub.ports.contains(port)));
+    }
+    stub
+}
+
+fn copy_variables(variables: &Variables, program: &mut Program, project: &Project<'_>, found: &mut Found) {
+    for (name, variable) in variables {
+        // A program inherits the shell's variables, so one that may be a secret need not be written down.
+        let is_inherited = project.from_shell.borrow().get(name) == Some(&variable.value) && !database::reads(name);
+        if SET_BY_TRIAL.contains(&name.as_str()) || is_inherited {
+            continue;
+        }
+        if CONTAINER_PATHS.contains(&name.as_str()) {
+            program.left_out.insert(name.clone());
+        } else if variable.value.contains(UNRESOLVED) {
             let why = "a placeholder has no value; export the variable, and the program inherits it";
             found.leave_out(&variable.location(), &format!("`{name}`"), why);
         } else {
-            env.insert(name.clone(), variable.value.clone());
+            program.env.insert(name.clone(), variable.value.clone());
         }
     }
-    env
 }
 
-/// The addresses that a Kafka node advertises.
-fn listeners(variables: &Variables) -> Vec<(String, u16)> {
-    let mut settings = variables.values().filter_map(variables::setting);
-    let advertised = settings.find(|setting| setting.name == "advertised.listeners");
-    let listeners = advertised.iter().flat_map(|setting| setting.value.split(','));
-    Vec::from_iter(listeners.filter_map(|listener| {
-        let (host, port) = listener.trim().split_once("://")?.1.split_once(':')?;
-        is_host_name(host).then_some((host.to_owned(), port.parse().ok()?))
-    }))
+/// Applies what services say about each other: the names in `links`, and the conditions that they wait for.
+fn relate(programs: &mut [Program], services: &Services, project: &Project<'_>) {
+    let links = Vec::from_iter(services.values().flat_map(|service| project.texts(service, "links")));
+    let conditions = BTreeSet::from_iter(services.values().flat_map(Service::dependencies));
+    let checks = Vec::from_iter(
+        programs
+            .iter()
+            .map(|program| HealthCheck::of(&services[&program.name], project)),
+    );
+    for (program, check) in programs.iter_mut().zip(&checks) {
+        for (name, alias) in links.iter().filter_map(|link| link.split_once(':')) {
+            if name == program.name {
+                program.add_alias(alias);
+            }
+        }
+        program.is_job = conditions.contains(&(&program.name, Some("service_completed_successfully")));
+        program.port = check
+            .as_ref()
+            .and_then(|check| check.port(program))
+            .or(ports::main_port(&program.ports));
+        let mut mappings = program.ports.iter().filter(|port| Some(port.target) == program.port);
+        program.published_port = mappings.find_map(|port| port.published);
+    }
+
+    let ports = Vec::from_iter(programs.iter().map(|program| program.port));
+    for (program, check) in programs.iter_mut().zip(checks) {
+        let is_built_in = program.database.is_some() || program.stub.is_some();
+        if is_built_in || !conditions.contains(&(&program.name, Some("service_healthy"))) {
+            continue;
+        }
+        let is_port_shared = ports.iter().filter(|port| **port == program.port).count() > 1;
+        program.health_check = check.and_then(|check| {
+            check
+                .probe(program, is_port_shared)
+                .or(check.port(program).map(Ready::Port))
+        });
+        if program.health_check.is_none() {
+            program.left_out.insert("healthcheck".to_owned());
+        }
+    }
 }
 
-/// The topics in `kafka-topics --topic orders`, `KAFKA_CREATE_TOPICS=orders:3:1` and `INPUT_TOPIC=orders`.
-fn topics(command: &[String], variables: &Variables) -> Vec<String> {
-    let arguments = command
-        .windows(2)
-        .filter(|pair| pair[0] == "--topic")
-        .map(|pair| pair[1].as_str());
-    let lists = variables
+fn refers_to(program: &Program, other: &Program) -> bool {
+    let mut words = program
+        .env
         .values()
-        .filter(|variable| variable.name.trim_end_matches('S').ends_with("TOPIC"));
-    let listed = lists
-        .flat_map(|variable| variable.value.split(','))
-        .filter_map(|entry| entry.trim().split(':').next());
-    let is_topic = |name: &&str| valid_topic_name(name).is_ok() && name.parse::<bool>().is_err();
-    arguments.chain(listed).filter(is_topic).map(str::to_owned).collect()
+        .flat_map(|value| value.split(|letter| !is_in_host_name(letter)));
+    words.any(|word| other.is_named(word))
 }
 
 /// Points applications at Trial's schema registry, and starts them after the databases that their variables name.
@@ -263,7 +309,7 @@ fn connect(programs: &mut [Program], registries: &[String]) {
         programs.iter_mut().partition(|program| program.database.is_some());
     for application in applications {
         for database in &databases {
-            if application.refers_to(database) && database.depends_on.is_empty() {
+            if refers_to(application, database) && database.depends_on.is_empty() {
                 application.depends_on.insert(database.name.clone());
             }
         }

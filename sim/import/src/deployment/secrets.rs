@@ -9,6 +9,8 @@ use super::Program;
 use crate::message::Message;
 use crate::placeholders::STAND_IN;
 
+pub(super) const HINT: &str = "if the program needs a real value, remove the variable from `env` and export it";
+
 /// Replaces the secrets in a program's variables, and says which. `public` has the passwords that the Compose file
 /// itself gives to its databases. They stay, because applications and init scripts often have them built in.
 pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &str) -> Option<Message> {
@@ -29,7 +31,7 @@ pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &s
         Message::new(
             format!("{path}, service {}", program.name),
             format!("`{STAND_IN}` stands in for the secrets in {}", replaced.join(", ")),
-            "if the program needs a real value, remove the variable from `env` and export it",
+            HINT,
         )
     })
 }

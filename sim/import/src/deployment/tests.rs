@@ -1,4 +1,7 @@
 use std::io;
+use std::path::Path;
+
+use sim_scenario::scenario::{Command, DatabaseKind, Restart};
 
 use super::*;
 
@@ -45,17 +48,36 @@ services:
 "#;
 
 fn read(path: &str, text: &str) -> Result<Deployment, Message> {
+    read_folder(&[(path, text), (".env", "CACHE_PASSWORD=hunter2")], &[])
+}
+
+/// Reads the first file of a folder.
+fn read_folder(files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
     let source = Source {
-        path: path.to_owned(),
+        path: files[0].0.to_owned(),
         kind: None,
-        bytes: text.into(),
+        bytes: files[0].1.into(),
     };
     let options = Options {
         client: None,
         profiles: &[],
-        read: &|_| io::Result::Ok(b"CACHE_PASSWORD=hunter2".to_vec()),
+        read: &|path| {
+            let file = files.iter().find(|(name, _)| path == Path::new(name));
+            Ok(file.ok_or(io::ErrorKind::NotFound)?.1.into())
+        },
     };
-    deployment(&[source], options)
+    let shell = shell.iter().map(|&(name, value)| (name.into(), value.into()));
+    read_with(shell.collect(), &[source], options)
+}
+
+/// The program of a file with one service, and the warnings.
+fn service(keys: &str) -> (Program, String) {
+    let mut deployment = read("compose.yml", &format!("services:\n  a: {{ {keys} }}")).unwrap();
+    (deployment.programs.remove(0), warnings(&deployment))
+}
+
+fn warnings(deployment: &Deployment) -> String {
+    Vec::from_iter(deployment.warnings.iter().map(|warning| warning.text.as_str())).join("; ")
 }
 
 #[test]
@@ -98,4 +120,186 @@ fn secrets_stay_behind_and_logins_still_match() {
 fn other_formats_are_refused() {
     let error = read("server.properties", "node.id=1").unwrap_err();
     assert!(error.text.contains("Compose"), "{error}");
+}
+
+#[test]
+fn included_and_override_files_have_their_own_folders_and_variables() {
+    let files = [
+        ("compose.yml", "include: [db/stack.yml]"),
+        (
+            "compose.override.yaml",
+            "services: { app: { scale: 2, restart: 'no', links: ['db:store'] } }",
+        ),
+        (".env", "NAME=outer"),
+        ("db/.env", "NAME=inner\nOWNER=inner"),
+        (
+            "db/stack.yml",
+            "configs: { schema: { file: a.sql } }\nservices:
+              db:
+                image: postgres
+                environment: [POSTGRES_DB=$NAME-$OWNER]
+                configs: [{ source: schema, target: /docker-entrypoint-initdb.d/a.sql }]",
+        ),
+    ];
+    let [app, db] = read_folder(&files, &[]).unwrap().programs.try_into().unwrap();
+    assert_eq!((app.count, app.restart), (Some(2), Some(Restart::Never)));
+    assert!(app.depends_on.contains("db") && db.is_named("store"));
+    assert_eq!(db.env["POSTGRES_DB"], "outer-inner");
+    assert_eq!(db.database.unwrap().init, ["db/a.sql"]);
+
+    let error = read("compose.yml", "include: [compose.yml]").unwrap_err();
+    assert!(error.hint.contains("includes itself"), "{error}");
+    assert!(warnings(&read("compose.yml", "include: [gone.yml]").unwrap()).contains("`include`"));
+}
+
+#[test]
+fn the_shells_values_are_named_and_its_secrets_are_not_copied() {
+    let text =
+        "services: { db: { image: postgres, environment: [SK, POSTGRES_PASSWORD=$P, A=$API_TOKEN, B=$TIER$NONE] } }";
+    let shell = [
+        ("SK", "hunter2"),
+        ("P", "hunter2"),
+        ("API_TOKEN", "hunter2"),
+        ("TIER", "dev"),
+    ];
+    let deployment = read_folder(&[("compose.yml", text)], &shell).unwrap();
+    assert!(!format!("{deployment:?}").contains("hunter2"));
+    assert_eq!(deployment.programs[0].env["B"], "dev");
+    for expected in ["values of P, SK, TIER", "no value: NONE", "stands in for API_TOKEN"] {
+        assert!(warnings(&deployment).contains(expected), "{expected}");
+    }
+}
+
+#[test]
+fn topics_keep_their_partitions_and_configs() {
+    let compose = "services:
+      kafka: { image: apache/kafka, environment: [KAFKA_NUM_PARTITIONS=4, 'KAFKA_CREATE_TOPICS=listed:2:1:compact'] }
+      topics: { image: apache/kafka, command: bash /scripts/topics.sh, volumes: ['./bin:/scripts'] }";
+    let script = r#"
+        # It's not run: kafka-topics --create --topic comment
+        N=5; TOPICS=(
+          "a" b
+        )
+        for topic in "${TOPICS[@]}"; do
+          kafka-topics.sh --create --topic "shop.$topic" \
+            --partitions $N --config retention.ms=1000 --config typo=1
+        done
+        kafka-topics --create --topic=plain && rpk topic create -p 6 c d > /dev/null
+        kafka-topics --create --topic $(cat name)
+        bash /scripts/topics.sh"#;
+    let deployment = read_folder(&[("compose.yml", compose), ("bin/topics.sh", script)], &[]).unwrap();
+    let settings = &deployment.topic_settings;
+    let partitions = deployment
+        .topics
+        .iter()
+        .map(|name| (name.as_str(), settings.partitions(name).unwrap()));
+    assert_eq!(
+        Vec::from_iter(partitions),
+        [
+            ("c", 6),
+            ("d", 6),
+            ("listed", 2),
+            ("plain", 4),
+            ("shop.a", 5),
+            ("shop.b", 5)
+        ]
+    );
+    assert!(settings.table("shop.a").contains(r#""retention.ms" = 1000"#));
+    assert!(settings.table("listed").contains(r#""cleanup.policy" = "compact""#));
+    assert_eq!(
+        warnings(&deployment),
+        "left out `typo` of `shop.a`; left out `typo` of `shop.b`; left out a topic whose name a script computes"
+    );
+}
+
+#[test]
+fn a_health_check_becomes_a_probe_of_the_service_itself() {
+    let curl = Command::Argv(script::words("curl -fsS --noproxy * http://localhost:81/up"));
+    for (test, expected) in [
+        ("[CMD, wget, --spider, 'http://api:81/up']", Some(Ready::Command(curl))),
+        ("'curl -f -u a:b http://localhost:81/'", Some(Ready::Port(81))),
+        ("'nc -z 127.0.0.1 82 || exit 1'", Some(Ready::Port(82))),
+        ("'curl -f http://other:81/'", None),
+        ("'test -f /tmp/up'", None),
+    ] {
+        let text = format!(
+            "services:
+              api: {{ healthcheck: {{ test: {test} }} }}
+              app: {{ depends_on: {{ api: {{ condition: service_healthy }} }} }}"
+        );
+        let api = read("compose.yml", &text).unwrap().programs.remove(0);
+        assert_eq!(api.left_out.contains("healthcheck"), expected.is_none());
+        assert_eq!(api.health_check, expected, "{test}");
+    }
+}
+
+#[test]
+fn a_servers_arguments_stay_whole() {
+    for (keys, expected) in [
+        (
+            "image: postgres, command: [postgres, -c, 'log_line_prefix=%m [%p] ']",
+            ["-c", "log_line_prefix=%m [%p] "],
+        ),
+        (
+            "image: postgres, command: '-c \"search_path=a, b\"'",
+            ["-c", "search_path=a, b"],
+        ),
+        (
+            "image: redis, command: [--notify-keyspace-events, '']",
+            ["--notify-keyspace-events", ""],
+        ),
+        (
+            "image: redis, environment: [M=1mb], command: [sh, -c, 'exec redis-server --maxmemory $$M']",
+            ["--maxmemory", "1mb"],
+        ),
+    ] {
+        assert_eq!(service(keys).0.database.unwrap().args, expected);
+    }
+}
+
+#[test]
+fn custom_images_of_databases_are_told_from_their_clients() {
+    for (keys, expected) in [
+        (
+            "image: debezium/example-postgres, ports: ['5433:5432']",
+            Some(DatabaseKind::Postgresql),
+        ),
+        (
+            "image: shop/shop-mysql8, environment: [MYSQL_ROOT_PASSWORD=a]",
+            Some(DatabaseKind::Mysql),
+        ),
+        (
+            "image: shop/api-mysql, environment: [MYSQL_ROOT_PASSWORD=a], ports: [8080]",
+            None,
+        ),
+        (
+            "image: pgbouncer, environment: [POSTGRES_PASSWORD=a, DB_HOST=db], ports: [5432]",
+            None,
+        ),
+        ("image: postgres, command: pg_dump -U postgres", None),
+    ] {
+        let (program, warnings) = service(keys);
+        assert_eq!(program.database.map(|database| database.kind), expected, "{keys}");
+        assert_eq!(warnings.contains("custom image"), expected.is_some());
+    }
+    let dockerfile = "FROM mysql:8\nENV MYSQL_DATABASE shop\nCOPY b.sql a.sql /docker-entrypoint-initdb.d/";
+    let files = [
+        ("compose.yml", "services: { db: { build: db } }"),
+        ("db/Dockerfile", dockerfile),
+    ];
+    let db = read_folder(&files, &[]).unwrap().programs.remove(0);
+    assert_eq!(db.env["MYSQL_DATABASE"], "shop");
+    assert_eq!(db.database.unwrap().init, ["db/a.sql", "db/b.sql"]);
+}
+
+#[test]
+fn a_mail_catcher_becomes_the_mail_server() {
+    let (program, _) = service("image: axllent/mailpit, environment: ['MP_SMTP_BIND_ADDR=0.0.0.0:1125']");
+    assert!(program.stub.unwrap().ports.contains(&1125));
+}
+
+#[test]
+fn keys_without_a_counterpart_are_listed() {
+    let (program, _) = service("build: ., labels: [a], stop_signal: SIGINT, secrets: [key], environment: [PATH=/a]");
+    assert_eq!(Vec::from_iter(program.left_out), ["PATH", "secrets", "stop_signal"]);
 }

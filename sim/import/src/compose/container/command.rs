@@ -24,9 +24,12 @@ pub(super) struct Command {
 
 impl Command {
     pub fn of(service: &Service, project: &Project<'_>, variables: &Variables) -> Command {
+        let Some(origin) = service.get("command").or(service.get("entrypoint")) else {
+            return Command::default();
+        };
         // Compose replaces `${NAME}`, and the container's shell then replaces what was written as `$${NAME}`.
         let expand = |word: &str| {
-            let word = project.interpolate(&word.trim_end_matches(';').replace(QUOTES, ""));
+            let word = project.interpolate(origin, &word.trim_end_matches(';').replace(QUOTES, ""));
             resolve(Syntax::Compose, &word, &|name| Some(&variables.get(name)?.value))
         };
         let parts = ["entrypoint", "command"].into_iter().filter_map(|key| service.get(key));

@@ -16,7 +16,7 @@ use crate::compose::{Project, Service};
 use crate::message::Message;
 use crate::properties::{self, Property};
 use crate::security::jaas;
-use crate::source::{ConfiguredBy, Found, Options, Settings, Source};
+use crate::source::{ConfiguredBy, Found, Settings, Source};
 use crate::variables::{self, Variables};
 use command::Command;
 pub(crate) use image::PRODUCTS;
@@ -38,7 +38,7 @@ pub(crate) struct Container<'a> {
     command: Command,
     mounts: Vec<Mount<'a>>,
     variables: &'a Variables,
-    options: Options<'a>,
+    project: &'a Project<'a>,
 }
 
 impl<'a> Container<'a> {
@@ -47,7 +47,7 @@ impl<'a> Container<'a> {
         repository: &str,
         service: &'a Service,
         variables: &'a Variables,
-        project: &Project<'a>,
+        project: &'a Project<'a>,
     ) -> Container<'a> {
         let command = Command::of(service, project, variables);
         let image = match Image::of(repository, variables) {
@@ -55,18 +55,13 @@ impl<'a> Container<'a> {
             _ if command.config_file.is_some() => Image::Plain,
             image => image,
         };
-        let mut mounts = Mount::all(service, "volumes", project);
-        mounts.extend(Mount::all(service, "configs", project));
-        // A mount hides what a shorter path, or an earlier entry, has put at its target.
-        mounts.sort_by_key(|mount| mount.target.len());
-        mounts.reverse();
         Container {
             title,
             image,
             command,
-            mounts,
+            mounts: Mount::all(service, project),
             variables,
-            options: project.options,
+            project,
         }
     }
 
@@ -122,7 +117,7 @@ impl<'a> Container<'a> {
             let Some((mount, rest)) = self.mounts.iter().find_map(|mount| Some((mount, mount.rest_of(path)?))) else {
                 continue;
             };
-            if let Some(file) = mount.open(path, self.options) {
+            if let Some(file) = mount.open(path, self.project) {
                 return Base::Mounted(file);
             }
             // A mount further up is usually there for the broker's data.
@@ -197,7 +192,7 @@ impl<'a> Container<'a> {
             .value
             .split_once("java.security.auth.login.config=")?;
         let path = rest.split([' ', '\n', '"', '\'']).next()?;
-        let file = self.mounts.iter().find_map(|mount| mount.open(path, self.options))?;
+        let file = self.mounts.iter().find_map(|mount| mount.open(path, self.project))?;
         Some(jaas::accepted_users(&properties::text(&file.path, &file.bytes).ok()?))
     }
 }

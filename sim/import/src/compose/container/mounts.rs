@@ -1,24 +1,30 @@
 //! The files and folders that a service mounts into its container.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use crate::compose::{Project, Service};
-use crate::source::{Options, Source};
+use crate::source::Source;
 use crate::yaml::Node;
 
 pub(crate) struct Mount<'a> {
     /// Its entry in the Compose file.
     pub node: &'a Node,
-    /// A path relative to that file, or the name of a volume.
-    pub source: String,
+    origin: Origin<'a>,
     pub target: String,
 }
 
+enum Origin<'a> {
+    /// A path or the name of a volume, as it is written.
+    Volume(&'a str),
+    /// An entry of the top-level `configs`.
+    Config(Option<&'a Node>),
+}
+
 impl<'a> Mount<'a> {
-    /// The entries of `key`, which is `volumes` or `configs`, in the short and the long syntax.
-    pub fn all(service: &'a Service, key: &str, project: &Project<'_>) -> Vec<Mount<'a>> {
-        let expand = |text: &str| project.interpolate(&text.replace("${PWD}", ".").replace("$PWD", "."));
-        let mount = |node: &'a Node| {
+    /// The entries of `volumes` and `configs`. Each comes before the mounts that it hides a part of.
+    pub fn all(service: &'a Service, project: &'a Project<'_>) -> Vec<Mount<'a>> {
+        let volumes = service.items("volumes").into_iter().filter_map(|node| {
             let (source, target) = match node.text() {
                 Some(text) => {
                     // A placeholder in the source may contain a colon too.
@@ -27,18 +33,28 @@ impl<'a> Mount<'a> {
                 }
                 None => (node.text_at("source")?, node.text_at("target")?),
             };
-            Some(Mount {
-                node,
-                source: expand(source).trim_start_matches("./").to_owned(),
-                target: expand(target),
-            })
-        };
-        service
-            .all(key)
-            .into_iter()
-            .flat_map(Node::items)
-            .filter_map(mount)
-            .collect()
+            Some((node, Origin::Volume(source), target.to_owned()))
+        });
+        let configs = service.items("configs").into_iter().filter_map(|node| {
+            let name = project.text(node.get("source").unwrap_or(node))?;
+            let target = node.text_at("target").map_or(format!("/{name}"), str::to_owned);
+            Some((node, Origin::Config(project.configs.get(&name)), target))
+        });
+        // A later entry replaces one with the same target.
+        let mut by_target = BTreeMap::new();
+        for (node, origin, target) in volumes.chain(configs) {
+            let target = project.interpolate(node, target.trim_end_matches('/'));
+            by_target.insert(target.clone(), Mount { node, origin, target });
+        }
+        by_target.into_values().rev().collect()
+    }
+
+    /// The file or folder that is mounted, if there is one.
+    pub fn source(&self, project: &Project<'_>) -> Option<PathBuf> {
+        match self.origin {
+            Origin::Volume(source) => project.locate(self.node, source),
+            Origin::Config(config) => project.path(config?.get("file")?),
+        }
     }
 
     /// The rest of the container's `path` below this mount. It is empty if the mount is that very file.
@@ -51,10 +67,20 @@ impl<'a> Mount<'a> {
     }
 
     /// The file that the container has at `path`, if this mount supplies it and it can be read.
-    pub fn open(&self, path: &str, options: Options<'_>) -> Option<Source> {
-        let mut name = Path::new(&self.source).to_owned();
-        name.extend(self.rest_of(path)?);
+    pub fn open(&self, path: &str, project: &Project<'_>) -> Option<Source> {
+        let rest = self.rest_of(path)?;
+        if let Origin::Config(config) = self.origin
+            && let Some(content) = config?.get("content")
+        {
+            return Some(Source {
+                path: content.location(),
+                kind: None,
+                bytes: project.text(content)?.into(),
+            });
+        }
+        let mut name = self.source(project)?;
+        name.extend(rest);
         // A mounted data folder often belongs to the container's user, so a failure to read is no error.
-        options.beside(self.node.path(), name.to_str()?).ok()?
+        project.options.open(&name).ok()?
     }
 }
