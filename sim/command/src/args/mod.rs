@@ -78,9 +78,13 @@ pub struct InitArgs {
     /// The client library that the producer and consumer settings are written for [default: inferred from their names]
     #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true, conflicts_with = "exec")]
     pub client: Option<String>,
-    /// Run the service after `--` a few times, and write a scenario with its topics, its program and its pipeline
+    /// Run the service after `--` and each `--program` a few times, and write a scenario with a pipeline for each hop
     #[arg(long)]
     pub exec: bool,
+    /// Send this request: a `curl` command, which is parsed and never run, or an .http file. May be repeated: the last
+    /// is the load, and earlier ones log in or create what it needs
+    #[arg(long, requires = "exec", value_name = "CURL|FILE")]
+    pub request: Vec<String>,
     /// Send it the records of this file, in JSON Lines or a JSON array [default: records with guessed fields]
     #[arg(long, requires = "exec", value_name = "FILE")]
     pub records: Option<PathBuf>,
@@ -93,7 +97,7 @@ pub struct InitArgs {
     /// Run this script in the service's SQL database before the service starts; may be repeated
     #[arg(long, requires = "exec", value_name = "FILE")]
     pub sql: Vec<String>,
-    /// Also run COMMAND under the host name NAME, such as an API that the service calls; may be repeated
+    /// Run COMMAND as the Compose service or under the host name NAME; may be repeated
     #[arg(long, requires = "exec", value_name = "NAME=COMMAND")]
     pub program: Vec<String>,
     /// The Compose service that the command starts [default: the one with its command or name, or the only built one]

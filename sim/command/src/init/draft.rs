@@ -1,18 +1,21 @@
 //! The scenario of a service, as far as it is known, and its text.
 
-use core::time::Duration;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::ApiKey;
 use chrono::{DateTime, Utc};
-use sim_scenario::scenario::Match;
-use sim_scenario::toml_file::writer::{quoted, text, texts};
+use reports::escape::terminal;
+use sim_import::TopicSettings;
+use sim_scenario::toml_file::writer::{quoted, text};
 
 use super::hosts::Hosts;
-use super::sinks::SqlClient;
+use super::load::{self, Load};
+use super::records::Records;
 
 /// Records per second into each input.
 pub(super) const DEFAULT_RATE: f64 = 10.0;
+/// How many seconds a patient run goes on after its last input. Timers and batch jobs of 30 s are common.
+const PATIENCE: u64 = 35;
 
 #[derive(Clone, PartialEq, Default)]
 pub(super) struct Draft {
@@ -22,58 +25,55 @@ pub(super) struct Draft {
     pub is_real_time: bool,
     /// When trials in virtual time start.
     pub wall_clock: DateTime<Utc>,
+    /// The topics that it declares.
     pub topics: BTreeSet<String>,
-    pub inputs: BTreeSet<String>,
-    pub outputs: BTreeSet<String>,
+    pub topic_settings: TopicSettings,
+    /// The topics that programs have created, and those that they have written to.
+    pub created: BTreeSet<String>,
+    pub written: BTreeSet<String>,
+    /// The topics that the user has named, or that came to exist without being declared.
+    pub provided: BTreeSet<String>,
     pub share_groups: BTreeSet<String>,
-    pub values: Values,
-    /// Where inputs and outputs have their ids.
-    pub matches: Option<(Match, Match)>,
-    pub is_transactional: bool,
-    /// The shape of ids that are not bare numbers.
-    pub id_template: Option<String>,
-    /// Replaces [`DEFAULT_RATE`].
+    /// The programs that are ready once they send this request.
+    pub consumers: BTreeMap<String, ApiKey>,
+    /// The topics that get `records`.
+    pub inputs: BTreeSet<String>,
+    pub records: Records,
+    pub load: Option<Load>,
+    /// Inputs per second, once the throughput is known.
     pub rate: Option<f64>,
-    /// The command that prints the ids that the service has stored.
-    pub sink: Option<String>,
-    /// Whether the service looks for its topics in the list of all, so that a missing one is never named.
-    pub lists_topics: bool,
+    /// Whether inputs wait for a consumer that starts at the end of its topic, later than its program is ready.
+    pub starts_late: bool,
+    /// Whether exploring runs wait for late outputs.
+    pub is_patient: bool,
+    pub pipelines: Vec<Proposal>,
+    /// Why no output is checked, if none is.
+    pub gap: Option<String>,
 }
 
-/// What the service is sent.
+/// A pipeline.
 #[derive(Clone, PartialEq)]
-pub(super) enum Values {
-    /// Objects with these fields, each of which holds the record's number.
-    Guessed(Vec<String>),
-    /// The user's file, relative to the scenario's, and the field of its lines that is made unique.
-    File { path: String, id_field: Option<String> },
+pub(super) struct Proposal {
+    pub title: String,
+    pub lines: Vec<String>,
+    pub is_exactly_once: bool,
+    /// Its input topic, if that is searched for the ids of an earlier pipeline with the topic among its `outputs`.
+    pub searched_input: Option<String>,
+    pub outputs: Vec<String>,
+    /// Whether it is written as a comment, because it did not hold without faults.
+    pub has_failed: bool,
 }
 
-impl Default for Values {
-    fn default() -> Values {
-        Values::Guessed(vec!["id".to_owned()])
-    }
-}
-
-impl Values {
-    /// The fields that hold the record's number.
-    pub fn id_fields(&self) -> Vec<Match> {
-        match self {
-            Values::Guessed(fields) => fields.iter().map(|field| Match::Json(vec![field.clone()])).collect(),
-            Values::File { id_field, .. } => Vec::from_iter(
-                id_field
-                    .iter()
-                    .map(|path| Match::Json(path.split('.').map(str::to_owned).collect())),
-            ),
-        }
-    }
-}
-
-/// Whether a topic's name says that it is for dead letters.
-pub(super) fn is_for_dead_letters(topic: &str) -> bool {
-    let name = topic.to_lowercase();
-    name.split(['-', '.', '_'])
-        .any(|word| ["dlq", "dlt", "dead", "deadletter"].contains(&word))
+/// What a draft's text is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A short run that lists every database.
+    Explore,
+    /// A short run of which only the traffic matters.
+    Measure,
+    /// A run of the file, with the samples' secrets.
+    Check,
+    File,
 }
 
 /// A share consumer cannot state its group's configs, so they cannot be inferred.
@@ -87,39 +87,70 @@ fn share_group(name: &str) -> String {
 }
 
 impl Draft {
-    /// At least `seconds`, and long enough for as many records.
-    pub fn duration(&self, seconds: u32) -> Duration {
-        let rate = self.rate.unwrap_or(DEFAULT_RATE).min(1.0);
-        Duration::from_secs((f64::from(seconds) / rate).round() as u64)
+    pub fn rate(&self) -> f64 {
+        self.rate
+            .unwrap_or(if self.load.is_some() { load::RATE } else { DEFAULT_RATE })
     }
 
-    pub fn text(&self, duration: Duration, settle: &str) -> String {
-        let mut parts = vec![self.head(duration.as_secs(), settle)];
-        parts.extend(self.topics.iter().map(|topic| {
-            format!(
-                "[[topics]]\nname = {}\npartitions = 3\nconfig = {{ \"min.insync.replicas\" = 2 }}\n",
-                text(topic)
-            )
-        }));
-        parts.extend(
-            self.inputs
-                .iter()
-                .zip(1..)
-                .map(|(topic, number)| self.producer(topic, number)),
-        );
-        parts.extend(self.share_groups.iter().map(|name| share_group(name)));
-        let fetch = if self.share_groups.is_empty() {
-            ApiKey::Fetch
-        } else {
-            ApiKey::ShareFetch
+    /// The second of the first input.
+    pub fn start(&self) -> u64 {
+        if self.starts_late { 10 } else { 0 }
+    }
+
+    pub fn held(&self) -> impl Iterator<Item = &Proposal> {
+        self.pipelines.iter().filter(|pipeline| !pipeline.has_failed)
+    }
+
+    pub fn redact(&self, text: &str) -> String {
+        self.load
+            .as_ref()
+            .map_or_else(|| text.to_owned(), |load| load.redact(text))
+    }
+
+    pub fn text(&self, purpose: Purpose) -> String {
+        let (seconds, settle) = match purpose {
+            Purpose::Check | Purpose::File => (20.0, "90s"),
+            // Until the service reads a topic, nothing says when it is ready.
+            _ if self.load.is_none() && self.inputs.is_empty() => (15.0, "30s"),
+            Purpose::Explore if self.load.is_none() => (6.0, "30s"),
+            Purpose::Explore | Purpose::Measure => (10.0, "30s"),
         };
-        for (index, program) in self.hosts.programs.iter().enumerate() {
-            parts.push(
-                self.hosts
-                    .table(program, (index == 0 && !self.inputs.is_empty()).then_some(fetch)),
-            );
+        // A slow service gets as many inputs as seconds.
+        let stop = self.start() + (seconds / self.rate().min(1.0)).round() as u64;
+        let waits = self.is_patient && purpose == Purpose::Explore;
+        let mut timing = vec![format!("rate = {}\n", self.rate())];
+        timing.extend(self.starts_late.then(|| format!("start = \"{}s\"\n", self.start())));
+        timing.extend(waits.then(|| format!("stop = \"{stop}s\"\n")));
+        let timing = timing.concat();
+
+        let mut parts = vec![self.head(if waits { stop + PATIENCE } else { stop }, settle)];
+        parts.extend(self.topics.iter().map(|topic| self.topic_settings.table(topic)));
+        for (topic, number) in self.inputs.iter().zip(1..) {
+            let records = self.records.lines().join("\n");
+            parts.push(format!(
+                "[[producers]]\nname = \"input-{number}\"\ntopic = {}\n{timing}{records}\n",
+                text(topic)
+            ));
         }
-        parts.push(self.pipeline());
+        parts.extend(self.share_groups.iter().map(|name| share_group(name)));
+        for program in &self.hosts.programs {
+            parts.push(self.hosts.table(program, self.consumers.get(&program.name).copied()));
+        }
+        parts.extend(
+            self.load
+                .iter()
+                .flat_map(|load| load.tables(&timing, purpose == Purpose::File)),
+        );
+        if purpose == Purpose::Explore {
+            parts.extend(self.hosts.databases().map(|(program, _)| listing(&program.name)));
+        }
+        parts.extend(self.pipelines.iter().map(Proposal::table));
+        parts.extend(
+            self.gap
+                .iter()
+                .filter(|_| self.pipelines.is_empty())
+                .map(|gap| self.example(gap)),
+        );
         parts.join("\n")
     }
 
@@ -158,113 +189,40 @@ impl Draft {
         )
     }
 
-    fn producer(&self, topic: &str, number: usize) -> String {
-        let values = match &self.values {
-            Values::Guessed(fields) => {
-                let fields = Vec::from_iter(fields.iter().map(|field| match &self.id_template {
-                    Some(template) if field.to_lowercase().ends_with("id") => format!("\"{field}\": \"{template}\""),
-                    _ => format!("\"{field}\": ${{id}}"),
-                }));
-                format!(
-                    "# A guess. Make it look like your records, or replace it with `values_file` and `id_field`.\nvalue = '{{{}}}'\n",
-                    fields.join(", ")
-                )
-            }
-            Values::File { path, id_field } => {
-                let keys = [
-                    ("values_file", Some(path)),
-                    ("id_field", id_field.as_ref()),
-                    ("id_template", self.id_template.as_ref()),
-                ];
-                keys.into_iter()
-                    .filter_map(|(key, value)| Some(format!("{key} = {}\n", quoted(value?))))
-                    .collect()
-            }
+    /// A pipeline for the user to complete.
+    fn example(&self, gap: &str) -> String {
+        let origin = match self.inputs.first().or(self.written.first()) {
+            _ if self.load.is_some() => format!("source = {{ requests = \"{}\" }}", load::NAME),
+            Some(topic) if !self.consumers.is_empty() => format!("input = {}", quoted(topic)),
+            _ => "source = \"COMMAND THAT PRINTS THE ACCEPTED IDS\"".to_owned(),
         };
+        let id = format!("json:{}", self.records.ids().pop().unwrap_or("id"));
         format!(
-            "[[producers]]\nname = \"input-{number}\"\ntopic = {}\nrate = {}\nkeys = {{ distribution = \"uniform\", count = 10 }}\n{values}",
-            text(topic),
-            self.rate.unwrap_or(DEFAULT_RATE)
+            "# {gap}\n# [[pipelines]]\n# {origin}\n\
+             # sink = \"COMMAND THAT PRINTS THE STORED IDS\" # or: outputs = [\"TOPIC\"]\n# match = {}\n",
+            quoted(&id)
         )
     }
+}
 
-    /// Which topic may be missing, for a service that would not name it.
-    pub fn missing_topic(&self) -> Option<&'static str> {
-        if !self.lists_topics || self.sink.is_some() || !self.outputs.is_empty() {
-            return None;
-        }
-        Some(if self.inputs.is_empty() {
-            "an input topic"
-        } else {
-            "an output topic"
-        })
-    }
-
-    /// What is missing for a pipeline, if anything is.
-    pub fn gap(&self) -> Option<&'static str> {
-        let has_no_results = self.outputs.is_empty() && self.sink.is_none();
-        Some(match (self.inputs.len(), has_no_results, &self.matches) {
-            (0, ..) => {
-                "The service read no topic. Add a `[command]` that sends it requests, and a `source` that prints the accepted ids."
-            }
-            (_, true, _) => {
-                "The service wrote no output topic. Add a `sink` that prints what it stores, or send it records that it takes."
-            }
-            (1, false, Some(_)) => return None,
-            (1, false, None) => {
-                "No id of the inputs was found in the outputs. Say in `match` what they have in common."
-            }
-            _ => "The service reads several topics. Write a pipeline for each whose records have a result.",
-        })
-    }
-
-    fn example_sink(&self) -> String {
-        const QUERY: &str = "SELECT id FROM results";
-        match self.hosts.databases().find_map(SqlClient::of) {
-            Some(client) => client.query(QUERY),
-            None => format!("sqlite3 $TRIAL_STATE/service.db '{QUERY}'"),
-        }
-    }
-
-    fn pipeline(&self) -> String {
-        let (dead_letters, mut outputs): (Vec<String>, Vec<String>) = self
-            .outputs
-            .iter()
-            .cloned()
-            .partition(|topic| is_for_dead_letters(topic));
-        let mut lines = vec!["[[pipelines]]".to_owned()];
-        lines.push(match self.inputs.first() {
-            Some(input) => format!("input = {}", text(input)),
-            None => "source = \"cat $TRIAL_STATE/accepted\"".to_owned(),
-        });
-        if outputs.is_empty() && self.inputs.is_empty() {
-            outputs.push("TOPIC".to_owned());
-        }
-        lines.push(if outputs.is_empty() {
+impl Proposal {
+    fn table(&self) -> String {
+        let title = terminal(&self.title);
+        if self.has_failed {
             format!(
-                "sink = {}",
-                quoted(&self.sink.clone().unwrap_or_else(|| self.example_sink()))
+                "# {title}\n# This did not hold without faults.\n# [[pipelines]]\n# {}\n",
+                self.lines.join("\n# ")
             )
         } else {
-            format!("outputs = {}", texts(&outputs))
-        });
-        lines.extend((!dead_letters.is_empty()).then(|| format!("dead_letters = {}", texts(&dead_letters))));
-        let guess = self.values.id_fields().pop().unwrap_or(Match::Key);
-        let (input, output) = self.matches.clone().unwrap_or((guess.clone(), guess));
-        lines.push(format!("match = {}", text(&input.to_string())));
-        lines.extend((output != input).then(|| format!("output_match = {}", text(&output.to_string()))));
-        let guarantee = if self.is_transactional || outputs.is_empty() {
-            "exactly-once"
-        } else {
-            "at-least-once"
-        };
-        lines.push(format!("guarantee = \"{guarantee}\""));
-        match self.gap() {
-            None => format!(
-                "{}\n# order = \"key\"\n# filter = {{ by = \"json:kind\", keep = [\"paid\"] }}\n",
-                lines.join("\n")
-            ),
-            Some(gap) => format!("# {gap}\n# {}\n", lines.join("\n# ")),
+            format!("# {title}\n[[pipelines]]\n{}\n", self.lines.join("\n"))
         }
     }
+}
+
+/// A pipeline without inputs, whose sink prints all of a database.
+fn listing(server: &str) -> String {
+    format!(
+        "[[pipelines]]\nsource = \"true\"\nsink = {{ database = {} }}\nmatch = \"contains\"\n",
+        quoted(server)
+    )
 }

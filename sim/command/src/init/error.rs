@@ -14,7 +14,10 @@ pub(super) enum Error {
     Plan(#[from] PlanError),
     #[error("{0}")]
     Import(Message),
-    #[error("no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`")]
+    #[error(
+        "no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`, or give each program \
+         with `--program 'NAME=COMMAND'`"
+    )]
     NoCommand,
     #[error("`{0}` is not the name of a topic\n  hint: use letters, digits, `.`, `_` and `-`")]
     Topic(String),
@@ -30,9 +33,24 @@ pub(super) enum Error {
         "the service never reached the cluster: {0}\n  hint: it finds the brokers in the variable KAFKA_BOOTSTRAP_SERVERS"
     )]
     Silent(String),
+    #[error("cannot send the request: {0}\n  hint: {1}")]
+    Url(&'static str, &'static str),
+    #[error(
+        "no request could be sent: {0}\n  hint: a program has to listen at the URL's host and port, and all must start"
+    )]
+    Unsent(String),
+    #[error(
+        "{0} was never accepted. It got {1}\n  hint: correct the sample, or log in or create what it needs with an earlier `--request`"
+    )]
+    Refused(String, String),
 }
 
 pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
     let path = terminal(&path.to_string_lossy());
     move |cause| Error::Io(what, path, cause)
+}
+
+pub(super) fn path_text(path: &Path) -> Result<String, PlanError> {
+    let text = path.to_str().map(str::to_owned);
+    text.ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::ApiKey;
-use sim_import::{Program, is_host_name};
-use sim_scenario::scenario::{Command, Database, DatabaseKind};
+use sim_import::{Program, is_docker_host, is_host_name};
+use sim_scenario::scenario::{Command, Database, DatabaseKind, Ready, Restart, Stub, StubKind};
 use sim_scenario::toml_file::writer::{inline, list, quoted};
 
 const LOCALHOST: &str = "localhost";
@@ -13,7 +13,7 @@ const USUAL_BROKERS: [&str; 2] = ["localhost:9092", "kafka:9092"];
 
 #[derive(Clone, PartialEq, Default)]
 pub(super) struct Hosts {
-    /// The first is the service under test.
+    /// The applications that run come first.
     pub programs: Vec<Program>,
     /// The command of each application. One without a command is written as a comment.
     pub commands: BTreeMap<String, Command>,
@@ -22,15 +22,14 @@ pub(super) struct Hosts {
     pub brokers: BTreeSet<(String, u16)>,
     /// The user's scripts for SQL databases.
     pub sql: Vec<String>,
+    /// The addresses at which an HTTP stub stands in for an unknown server.
+    pub stand_ins: BTreeSet<String>,
 }
 
 impl Hosts {
-    pub fn service(&self) -> &Program {
-        &self.programs[0]
-    }
-
     pub fn runs(&self, program: &Program) -> bool {
         self.commands.contains_key(&program.name)
+            || program.stub.is_some()
             || program.database.is_some() && !self.uninstalled.contains(&program.name)
     }
 
@@ -55,22 +54,26 @@ impl Hosts {
         if (9092..=9098).contains(&(port % 10_000)) {
             return self.add_broker(host, port);
         }
+        let is_machine = is_docker_host(host);
+        let publishes = |program: &Program| is_machine && program.target_of(port).is_some();
         let is_meant = |program: &Program| {
-            let ports = [
-                program.published_port,
-                program.database.as_ref().map(|database| database.port),
-            ];
-            program.is_named(host) || is_loopback(host) && ports.contains(&Some(port))
+            let has_port = program.database.as_ref().is_some_and(|database| database.port == port)
+                || program.stub.as_ref().is_some_and(|stub| stub.ports.contains(&port));
+            program.is_named(host) || is_machine && has_port
         };
-        let known = self.programs.iter().position(is_meant);
-        let Some(index) = known.or_else(|| self.add_database(host, port)) else {
+        let publisher = self.programs.iter().position(publishes);
+        let known = publisher.or_else(|| self.programs.iter().position(is_meant));
+        let Some(index) = known.or_else(|| self.add_server(host, port)) else {
             return;
         };
-        let server = self.programs[index].name.clone();
-        let Some(database) = &mut self.programs[index].database else {
-            return;
-        };
-        database.port = port;
+        let program = &mut self.programs[index];
+        let server = program.name.clone();
+        let port = publisher.and_then(|_| program.target_of(port)).unwrap_or(port);
+        match (&mut program.database, &program.stub) {
+            (Some(database), _) => database.port = port,
+            (None, Some(_)) => {}
+            (None, None) => return,
+        }
         self.uninstalled.remove(&server);
         if let Some(client) = self
             .programs
@@ -81,25 +84,58 @@ impl Hosts {
         }
     }
 
-    fn add_database(&mut self, host: &str, port: u16) -> Option<usize> {
-        let kind = kind_at(host, port)?;
-        let is_name = !is_loopback(host) && !host.contains('.');
-        let mut name = if is_name { host } else { kind.word() }.to_owned();
+    fn add_server(&mut self, host: &str, port: u16) -> Option<usize> {
+        let database = kind_at(host, port).map(Database::new);
+        let is_mail = database.is_none() && StubKind::of_port(port) == Some(StubKind::Smtp);
+        let product = if is_mail {
+            "mail"
+        } else {
+            database.as_ref()?.kind.word()
+        };
+        let is_name = !is_docker_host(host) && !host.contains('.');
+        let mut name = if is_name { host } else { product }.to_owned();
         if is_reserved(&name) || self.programs.iter().any(|program| program.is_named(&name)) {
             name = format!("{name}{}", self.programs.len());
         }
         self.programs.push(Program {
-            aliases: BTreeSet::from_iter((!is_loopback(host) && host != name).then(|| host.to_owned())),
+            aliases: BTreeSet::from_iter((!is_docker_host(host) && host != name).then(|| host.to_owned())),
             name,
-            database: Some(Database::new(kind)),
+            database,
+            stub: is_mail.then(|| Stub::new(StubKind::Smtp)),
             ..Program::default()
         });
         Some(self.programs.len() - 1)
     }
 
+    /// Puts an HTTP stub at a refused address, if no running program has its host and its port is usual for HTTP.
+    pub fn stand_in(&mut self, host: &str, port: u16) {
+        let is_name = is_host_name(host) && host.starts_with(char::is_alphabetic) && !is_docker_host(host);
+        let name = host.replace('.', "-");
+        let known = self
+            .programs
+            .iter()
+            .position(|program| program.is_named(host) || program.is_named(&name));
+        let is_taken = is_reserved(&name) || known.is_some_and(|index| self.runs(&self.programs[index]));
+        if !is_name || is_taken || StubKind::of_port(port) != Some(StubKind::Http) {
+            return;
+        }
+        let replaced = known.map(|index| self.programs.remove(index));
+        let (name, mut aliases) = replaced.map_or((name, BTreeSet::new()), |program| (program.name, program.aliases));
+        aliases.extend((name != host).then(|| host.to_owned()));
+        let mut stub = Stub::new(StubKind::Http);
+        stub.ports = vec![port];
+        self.programs.push(Program {
+            name,
+            aliases,
+            stub: Some(stub),
+            ..Program::default()
+        });
+        self.stand_ins.insert(format!("{host}:{port}"));
+    }
+
     /// Creates the users and databases that clients were turned away for. `output` gives what a program printed.
     pub fn admit_clients(&mut self, output: impl Fn(&str) -> String) {
-        let service_output = output(&self.service().name);
+        let service_output: String = self.commands.keys().map(|name| output(name)).collect();
         for Program {
             name, database, env, ..
         } in &mut self.programs
@@ -137,6 +173,7 @@ impl Hosts {
     /// The `[[programs]]` table of a program. A consumer is ready once it sends a `fetch` request.
     pub fn table(&self, program: &Program, fetch: Option<ApiKey>) -> String {
         let mut lines = vec!["[[programs]]".to_owned(), format!("name = {}", quoted(&program.name))];
+        lines.extend(program.count.map(|count| format!("count = {count}")));
         let mut env = program.env.clone();
         if let Some(mut database) = program.database.clone() {
             if matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql) {
@@ -148,22 +185,39 @@ impl Hosts {
                 env.insert("MYSQL_DATABASE".to_owned(), "test".to_owned());
             }
             lines.push(format!("database = {}", database.to_toml()));
+            lines.extend(program.restart.map(restart_line));
+        } else if let Some(stub) = program
+            .stub
+            .as_ref()
+            .filter(|_| !self.commands.contains_key(&program.name))
+        {
+            lines.push(format!("stub = {}", stub.to_toml()));
         } else {
             lines.push(match self.commands.get(&program.name) {
                 Some(Command::Argv(argv)) => format!("command = {}", strings(argv)),
                 Some(Command::Shell(line)) => format!("command = {}", quoted(line)),
                 None => "command = \"COMMAND\"".to_owned(),
             });
-            lines.push("restart = \"on-failure\"".to_owned());
-            lines.push(match (fetch, program.port) {
-                (Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
+            lines.push(
+                program
+                    .restart
+                    .map_or(restart_line(Restart::OnFailure) + " # assumed", restart_line),
+            );
+            lines.push(match (&program.health_check, fetch, program.port) {
+                (_, Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
                 _ if program.is_job => "ready = { exit = 0 }".to_owned(),
-                (_, Some(port)) => format!("ready = {{ port = {port} }}"),
-                (_, None) => "# ready = { output = \"Started\" }".to_owned(),
+                (Some(Ready::Command(probe)), ..) => format!("ready = {}", strings(&probe.argv())),
+                (&Some(Ready::Port(port)), ..) | (.., Some(port)) => format!("ready = {{ port = {port} }}"),
+                (.., None) => "# ready = { output = \"Started\" }".to_owned(),
             });
         }
+        let published = program
+            .ports
+            .iter()
+            .filter_map(|port| Some(format!("{}:{}", port.published?, port.target)));
         for (key, names) in [
             ("aliases", &program.aliases),
+            ("ports", &published.collect()),
             ("depends_on", &self.dependencies(program)),
         ] {
             lines.extend((!names.is_empty()).then(|| format!("{key} = {}", strings(names))));
@@ -198,7 +252,16 @@ impl Hosts {
 
 /// Whether a client of Trial's own, or one of the draft's producers, may have this name.
 pub(super) fn is_reserved(name: &str) -> bool {
-    ["external", "admin", "probe"].contains(&name) || name.starts_with("input-")
+    ["external", "admin", "probe", "requests"].contains(&name) || name.starts_with("input-")
+}
+
+fn restart_line(policy: Restart) -> String {
+    let word = match policy {
+        Restart::Never => "never",
+        Restart::OnFailure => "on-failure",
+        Restart::Always => "always",
+    };
+    format!("restart = \"{word}\"")
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -234,6 +297,7 @@ mod tests {
     fn scripts_move_to_the_database_that_the_service_names() {
         let mut hosts = Hosts {
             programs: vec![Program::default()],
+            commands: BTreeMap::from([(String::new(), Command::Argv(Vec::new()))]),
             sql: vec!["schema.sql".to_owned()],
             ..Hosts::default()
         };
@@ -275,6 +339,8 @@ mod tests {
                 29_092,
                 r#"aliases = ["broker:29092", "kafka:9092", "localhost:9092"]"#,
             ),
+            ("host.docker.internal", 6379, r#"name = "redis"; database = "redis""#),
+            ("127.0.0.1", 1025, r#"name = "mail"; stub = "smtp""#),
             ("redis-exporter", 8080, ""),
         ] {
             let mut hosts = Hosts::default();

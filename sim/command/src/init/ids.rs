@@ -1,47 +1,74 @@
-//! The shape of the ids in sample records.
-
-use sim_scenario::scenario::samples;
+//! The shape of the ids in samples.
 
 pub(super) const UUID: &str = "${uuid}";
 const UUID_LENGTH: usize = 36;
+/// A shorter id may be in a record by chance.
+const DISTINCTIVE_LENGTH: usize = 8;
 
-/// An `id_template` for ids like that of the first record, unless a bare number will do.
-pub(super) fn template(records: &str, field: &str) -> Option<String> {
-    let record = samples::records(records).ok()?.into_iter().next()?.json;
-    let id = field.split('.').try_fold(&record, |value, step| value.get(step))?;
-    Some(shape(id.as_str()?)).filter(|shape| shape != "${id}")
+/// An id with a placeholder for the part that varies.
+pub(super) struct Shape {
+    prefix: String,
+    placeholder: String,
+    suffix: String,
+    /// That of the sample.
+    length: usize,
 }
 
-/// Replaces the part of an id that varies: a UUID, or else the last word with a digit, which keeps its length.
-fn shape(id: &str) -> String {
-    let around = |start: usize, placeholder: &str, end: usize| {
-        format!(
-            "{}{placeholder}{}",
-            id[..start].replace('$', "$$"),
-            id[end..].replace('$', "$$")
-        )
-    };
-    let bytes = id.as_bytes();
-    if let Some(start) = bytes.windows(UUID_LENGTH).position(is_uuid) {
-        return around(start, UUID, start + UUID_LENGTH);
+impl Shape {
+    /// Replaces a UUID, or else the last word with a digit, which keeps its length.
+    pub fn of(id: &str) -> Shape {
+        let around = |start: usize, placeholder: &str, end: usize| Shape {
+            prefix: id[..start].to_owned(),
+            placeholder: placeholder.to_owned(),
+            suffix: id[end..].to_owned(),
+            length: id.len(),
+        };
+        let bytes = id.as_bytes();
+        if let Some(start) = bytes.windows(UUID_LENGTH).position(is_uuid) {
+            return around(start, UUID, start + UUID_LENGTH);
+        }
+        let Some(digit) = bytes.iter().rposition(u8::is_ascii_digit) else {
+            let end = id.find('@').unwrap_or(id.len());
+            return around(end, "${id}", end);
+        };
+        let is_in_word = |byte: &&u8| byte.is_ascii_alphanumeric();
+        let word = digit - bytes[..digit].iter().rev().take_while(is_in_word).count();
+        let start = word
+            + bytes[word..]
+                .iter()
+                .take_while(|byte| byte.is_ascii_alphabetic())
+                .count();
+        let end = digit + bytes[digit..].iter().take_while(is_in_word).count();
+        // A service that reads a plain number would drop leading zeros, and its outputs would match no input.
+        let is_number = !id.starts_with('0') && id.parse::<u64>().is_ok();
+        match u8::try_from(end - start) {
+            Ok(width @ 2..) if !is_number => around(start, &format!("${{id:{width}}}"), end),
+            _ => around(start, "${id}", end),
+        }
     }
-    let Some(digit) = bytes.iter().rposition(u8::is_ascii_digit) else {
-        let end = id.find('@').unwrap_or(id.len());
-        return around(end, "${id}", end);
-    };
-    let is_in_word = |byte: &&u8| byte.is_ascii_alphanumeric();
-    let word = digit - bytes[..digit].iter().rev().take_while(is_in_word).count();
-    let start = word
-        + bytes[word..]
-            .iter()
-            .take_while(|byte| byte.is_ascii_alphabetic())
-            .count();
-    let end = digit + bytes[digit..].iter().take_while(is_in_word).count();
-    // A service that reads a plain number would drop leading zeros, and its outputs would match no input.
-    let is_number = !id.starts_with('0') && id.parse::<u64>().is_ok();
-    match u8::try_from(end - start) {
-        Ok(width @ 2..) if !is_number => around(start, &format!("${{id:{width}}}"), end),
-        _ => around(start, "${id}", end),
+
+    /// The shape whose ids differ from an application's counters, and from those with another `digit`.
+    pub fn distinctive(mut self, digit: usize) -> Shape {
+        let width = self.length - self.prefix.len() - self.suffix.len();
+        if self.placeholder == UUID {
+            self.placeholder = format!("{digit:08}-0000-4000-8000-${{id:12}}");
+        } else if self.placeholder == "${id}" || self.length < DISTINCTIVE_LENGTH {
+            // As a number, this fits into 32 bits.
+            self.placeholder = format!("{digit}${{id:7}}");
+        } else if width >= DISTINCTIVE_LENGTH {
+            self.placeholder = format!("{digit}${{id:{}}}", width - 1);
+        }
+        self
+    }
+
+    pub fn template(&self) -> String {
+        self.encoded(str::to_owned)
+    }
+
+    /// Its template, for a place in which text has to be encoded.
+    pub fn encoded(&self, encode: impl Fn(&str) -> String) -> String {
+        let [prefix, suffix] = [&self.prefix, &self.suffix].map(|text| encode(text).replace('$', "$$"));
+        format!("{prefix}{}{suffix}", self.placeholder)
     }
 }
 
@@ -68,7 +95,7 @@ mod tests {
             ("1234", "${id}"),
             ("", "${id}"),
         ] {
-            assert_eq!(shape(id), expected);
+            assert_eq!(Shape::of(id).template(), expected);
         }
     }
 }

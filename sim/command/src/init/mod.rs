@@ -3,15 +3,24 @@
 
 mod draft;
 mod error;
+mod explore;
+mod fields;
+mod flow;
 mod hosts;
 mod ids;
 mod inference;
+mod load;
+mod names;
+mod pipelines;
+mod places;
 mod rate;
+mod records;
+mod report;
 mod runs;
 mod service;
-mod sinks;
 mod sources;
 mod start;
+mod writes;
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

@@ -2,6 +2,9 @@
 
 use core::time::Duration;
 
+use sim_engine::observers::observation::Client;
+use sim_history::history::SimTime;
+
 use super::draft::{DEFAULT_RATE, Draft};
 use super::runs::Run;
 
@@ -10,25 +13,56 @@ const RATES: [f64; 7] = [DEFAULT_RATE, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
 /// The load under which the service is measured. It is high enough that an auto-commit 5 s after its end does not
 /// make a fast service look slow.
 pub(super) const OVERLOAD: f64 = 40.0;
-pub(super) const OVERLOAD_DURATION: Duration = Duration::from_secs(10);
 
-/// The records per second that the service took from each input, unless it exited or showed no progress.
+/// The records per second that the slowest program took from each input, unless none showed progress.
 pub(super) fn throughput(draft: &Draft, run: &Run) -> Option<f64> {
-    let Run {
-        observation, client, ..
-    } = run;
-    let committed = client
+    let of_program = |program: &String| {
+        let instances = Vec::from_iter(
+            run.clients()
+                .filter(|(name, _)| name == program)
+                .map(|(_, client)| client),
+        );
+        let reads = |topic: &&String| instances[0].reads.iter().any(|(read, _)| read == *topic);
+        let inputs = draft.inputs.iter().filter(reads).count();
+        let committed: f64 = instances.iter().map(|client| committed(client, draft)).sum();
+        let outputs = draft
+            .written
+            .iter()
+            .filter_map(|topic| run.observation.records.get(topic));
+        let written = outputs.map(Vec::len).sum::<usize>() as f64;
+        let handled = if committed > 0.0 { committed } else { written };
+        let end = instances
+            .iter()
+            .filter_map(|client| client.last_write.or(client.last_commit))
+            .max()?;
+        let seconds = seconds_until(end, run)?;
+        (handled > 0.0 && inputs > 0).then(|| handled / seconds / inputs as f64)
+    };
+    let running = run.programs(|client| client.early_exit.is_none());
+    running.iter().filter_map(of_program).min_by(f64::total_cmp)
+}
+
+fn committed(client: &Client, draft: &Draft) -> f64 {
+    let offsets = client
         .committed
         .iter()
         .filter(|((topic, _), _)| draft.inputs.contains(topic));
     let acknowledged = client.acknowledged.values().map(|count| *count as f64);
-    let committed: f64 = committed.map(|(_, offset)| *offset as f64).chain(acknowledged).sum();
-    let written = run.records(&draft.outputs).len() as f64;
-    let handled = if committed > 0.0 { committed } else { written };
-    let start = Duration::from_nanos(observation.healed?.0).saturating_sub(run.duration);
-    let end = Duration::from_nanos(client.last_write.or(client.last_commit)?.0);
-    let seconds = end.checked_sub(start)?.as_secs_f64();
-    (handled > 0.0 && client.early_exit.is_none()).then(|| handled / seconds / draft.inputs.len() as f64)
+    offsets.map(|(_, offset)| *offset as f64).chain(acknowledged).sum()
+}
+
+/// The requests per second that the programs got through, if a backlog made the run last longer.
+pub(super) fn request_throughput(run: &Run) -> Option<f64> {
+    let end = run.clients().filter_map(|(_, client)| client.last_commit).max()?;
+    let (accepted, _) = run.load_results();
+    let seconds = seconds_until(end, run)?;
+    (seconds > run.duration.as_secs_f64()).then(|| accepted.len() as f64 / seconds)
+}
+
+/// Counts from the first input.
+fn seconds_until(end: SimTime, run: &Run) -> Option<f64> {
+    let start = Duration::from_nanos(run.observation.healed?.0).saturating_sub(run.duration);
+    Some(Duration::from_nanos(end.0).checked_sub(start)?.as_secs_f64())
 }
 
 /// The rate, if it is below the default. Half of the throughput stays free for catching up after a fault.

@@ -6,16 +6,21 @@ use reports::escape::{file_name, terminal};
 use sim_import::{Options, Program, deployment, is_host_name};
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::Command;
+use sim_scenario::scenario::request_text::Url;
 
 use super::draft::Draft;
 use super::error::Error;
 use super::hosts::{Hosts, is_reserved};
+use super::load::Load;
 use super::sources;
 use crate::args::InitArgs;
 use crate::voice::Voice;
 
 pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) -> Result<Draft, Error> {
-    let name = program_name(&command).ok_or(Error::NoCommand)?;
+    if command.is_empty() && (args.program.is_empty() || args.service.is_some()) {
+        return Err(Error::NoCommand);
+    }
+    let load = load(&args.request)?;
     if let Some(topic) = args.topic.iter().find(|topic| valid_topic_name(topic).is_err()) {
         return Err(Error::Topic(terminal(topic)));
     }
@@ -40,13 +45,18 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
         add_program(&mut hosts, argument)?;
     }
     check_databases(&mut hosts, voice);
-    let service = match chosen(&hosts, args.service.as_deref(), &name, &command)? {
-        Some(index) => hosts.programs.remove(index),
-        None => outside_compose(&mut hosts, name),
-    };
-    hosts.commands.insert(service.name.clone(), Command::Argv(command));
-    // Its port may be a debugger's, and the runs will show when it is ready.
-    hosts.programs.insert(0, Program { port: None, ..service });
+    if let Some(name) = program_name(&command) {
+        let service = match chosen(&hosts, args.service.as_deref(), &name, &command)? {
+            Some(index) => hosts.programs.remove(index),
+            None => outside_compose(&hosts, name),
+        };
+        hosts.commands.insert(service.name.clone(), Command::Argv(command));
+        // Its port may be a debugger's, and the runs will show when it is ready.
+        hosts.programs.insert(0, Program { port: None, ..service });
+    }
+    hosts
+        .programs
+        .sort_by_key(|program| !hosts.commands.contains_key(&program.name));
     let idle = applications(&hosts).map(|(_, program)| terminal(&program.name));
     let idle = Vec::from_iter(idle).join(", ");
     if !idle.is_empty() {
@@ -59,10 +69,25 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
     Ok(Draft {
         hosts,
         topics,
+        topic_settings: deployment.topic_settings,
+        provided: args.topic.iter().cloned().collect(),
+        load,
         // A certificate that was made a moment ago is then valid.
         wall_clock: crate::wall::next_minute(),
         ..Draft::default()
     })
+}
+
+fn load(arguments: &[String]) -> Result<Option<Load>, Error> {
+    let mut requests = Vec::new();
+    for argument in arguments {
+        requests.extend(sim_import::requests(argument, &sources::read_file).map_err(Error::Import)?);
+    }
+    // An error in the draft would quote the URL, which may hold a token.
+    for request in &requests {
+        Url::parse(&request.url).map_err(|(problem, hint)| Error::Url(problem, hint))?;
+    }
+    Ok(Load::new(requests))
 }
 
 /// The name of the script, class or executable.
@@ -85,9 +110,13 @@ fn add_program(hosts: &mut Hosts, argument: &str) -> Result<(), Error> {
         .filter(|(name, line)| is_host_name(name) && !is_reserved(name) && !line.trim().is_empty());
     let (name, line) = parts.ok_or_else(|| Error::Program(terminal(argument)))?;
     match hosts.programs.iter_mut().find(|program| program.name == name) {
-        Some(program) => program.database = None,
+        Some(program) => {
+            program.database = None;
+            program.stub = None;
+        }
         None => hosts.programs.push(Program {
             name: name.to_owned(),
+            depends_on: hosts.databases().map(|(program, _)| program.name.clone()).collect(),
             ..Program::default()
         }),
     }
@@ -157,13 +186,8 @@ fn chosen(hosts: &Hosts, given: Option<&str>, name: &str, command: &[String]) ->
     }
 }
 
-/// A service that runs beside the containers starts after all of them, and uses the ports that they publish.
-fn outside_compose(hosts: &mut Hosts, mut name: String) -> Program {
-    for program in &mut hosts.programs {
-        if let Some((database, port)) = program.database.as_mut().zip(program.published_port) {
-            database.port = port;
-        }
-    }
+/// A service that runs beside the containers starts after all of them.
+fn outside_compose(hosts: &Hosts, mut name: String) -> Program {
     while hosts.programs.iter().any(|program| program.is_named(&name)) {
         name += "-service";
     }

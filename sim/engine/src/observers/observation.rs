@@ -10,12 +10,15 @@ use broker_core::protocol::{
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicId, TopicPartition};
 use codecs::CODECS;
+use reports::checked::Counts;
+use sim_history::requests::RequestResult;
 
 use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, FIRST_CLIENT, SimTime, What};
 
 /// How many records are kept in all, and the largest batch that they are taken from.
 const SAMPLES: usize = 2_000;
 const LARGEST_SAMPLE: u64 = 256 << 10;
+const MOST_REQUESTS: usize = 1_000;
 /// Further calls of a client count as unlabelled.
 const MOST_LABELS: usize = 256;
 
@@ -26,6 +29,12 @@ pub struct Observation {
     pub clients: BTreeMap<String, Client>,
     /// The first records that were sent to each topic, by any client.
     pub records: BTreeMap<String, Vec<Record>>,
+    /// For each of those records, when it was sent, and by which real client.
+    pub senders: BTreeMap<String, Vec<(SimTime, Option<String>)>>,
+    /// What each of the scenario's pipelines has compared.
+    pub compared: Vec<Counts>,
+    /// The first HTTP requests of the scenario, in the order in which they ended.
+    pub requests: Vec<RequestResult>,
     /// When load and faults ended.
     pub healed: Option<SimTime>,
     /// The addresses at which nothing listened. Only virtual time shows them.
@@ -178,6 +187,9 @@ impl Observation {
             What::Environment(Environment::Ended) if self.healed.is_none() => None,
             What::Environment(Environment::Failed(how)) => Some(how.clone()),
             What::Environment(Environment::Stopping) => return self.is_stopping = true,
+            What::Environment(Environment::RequestEnded(result)) if self.requests.len() < MOST_REQUESTS => {
+                return self.requests.push((**result).clone());
+            }
             What::Exchange(exchange) if exchange.step == ExchangeStep::Requested => {
                 return self.called(entry.at, exchange);
             }
@@ -224,7 +236,7 @@ impl Observation {
         if let (Request::Produce(body), FIRST_CLIENT..) = (request, node.0) {
             body.partitions
                 .iter()
-                .for_each(|(partition, batch)| self.sample(*partition, batch));
+                .for_each(|(partition, batch)| self.sample(at, node, *partition, batch));
         }
         let Some(client) = self.names.get(&node).and_then(|name| self.clients.get_mut(name)) else {
             return;
@@ -299,7 +311,7 @@ impl Observation {
         }
     }
 
-    fn sample(&mut self, partition: TopicPartition, batch: &RecordBatch) {
+    fn sample(&mut self, at: At, node: NodeId, partition: TopicPartition, batch: &RecordBatch) {
         let Some(topic) = self
             .topics
             .get(&partition.topic)
@@ -316,6 +328,8 @@ impl Observation {
         {
             self.samples += 1;
             self.records.entry(topic.clone()).or_default().push(record);
+            let sender = (at.time, self.names.get(&node).cloned());
+            self.senders.entry(topic.clone()).or_default().push(sender);
         }
     }
 }

@@ -182,7 +182,7 @@ pub(crate) fn run_planned(
     } else {
         Guests::None
     };
-    conclude(scenario, guests, &names, (seed, plan), wanted, ran)
+    conclude(scenario, guests, &names, (seed, plan), wanted, ran, None)
 }
 
 /// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
@@ -217,10 +217,8 @@ pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn G
     }
     observers.checks.set_output(output);
     let ran = (report, observers);
-    Outcome {
-        observation,
-        ..conclude(scenario, Guests::RealClients, &names, (seed, plan), wanted, ran)
-    }
+    let guests = Guests::RealClients;
+    conclude(scenario, guests, &names, (seed, plan), wanted, ran, observation)
 }
 
 /// Judges a trial that has run.
@@ -231,6 +229,7 @@ fn conclude(
     (seed, plan): (u64, FaultPlan),
     wanted: Wanted<'_>,
     (report, observers): (Report, FanOut),
+    mut observation: Option<Box<Observation>>,
 ) -> Outcome {
     let mut judged = observers.checks.finish(Finish {
         settled: report.end == End::Settled,
@@ -242,6 +241,9 @@ fn conclude(
     });
     let has_outputs = guests == Guests::RealClients || !scenario.pipelines.is_empty();
     let checked = has_outputs.then(|| checked::checked(scenario, &judged));
+    if let Some(observation) = &mut observation {
+        observation.compared.clone_from(&judged.compared);
+    }
     if let Some(own) = observers.own {
         own.finish(&mut judged.findings);
     }
@@ -344,7 +346,7 @@ fn conclude(
         timeline: None,
         programs: None,
         fired: report.faults.iter().map(|fault| fault.fired).collect(),
-        observation: None,
+        observation,
     };
     if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
         figures::add_figures(&mut outcome, series, &scenario.measures);

@@ -1,0 +1,50 @@
+//! The parts of records and documents that a pipeline can name.
+
+use broker_core::protocol::Record;
+use serde_json::Value;
+use sim_check::id_of;
+use sim_scenario::scenario::Match;
+
+/// The paths of the values in an object, other than objects and nulls.
+pub(super) fn leaves(value: &Value) -> Vec<(String, &Value)> {
+    let mut all = Vec::new();
+    for (name, field) in value.as_object().into_iter().flatten() {
+        match field {
+            _ if name.is_empty() || name.contains('.') => {}
+            Value::Null => {}
+            Value::Object(_) => all.extend(
+                leaves(field)
+                    .into_iter()
+                    .map(|(path, leaf)| (format!("{name}.{path}"), leaf)),
+            ),
+            _ => all.push((name.clone(), field)),
+        }
+    }
+    all
+}
+
+/// The fields of a JSON object in the order in which they are written, each named `prefix` and its path.
+pub(super) fn of_json(prefix: &str, bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
+    let text = str::from_utf8(bytes).unwrap_or_default();
+    let json = serde_json::from_str(text).unwrap_or_default();
+    let mut leaves = leaves(&json);
+    leaves.sort_by_cached_key(|(path, _)| text.find(&format!("\"{}\"", super::names::leaf(path))));
+    let fields = leaves.into_iter().map(|(path, value)| {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        (format!("{prefix}{path}"), text.into_bytes())
+    });
+    fields.collect()
+}
+
+pub(super) fn of_record(record: &Record) -> Vec<(String, Vec<u8>)> {
+    let mut fields = match record.value.as_deref().unwrap_or_default() {
+        // Confluent's serializers start with the id of a schema.
+        [0, _, _, _, _, json @ ..] | json => of_json("json:", json),
+    };
+    let headers = record.headers.iter().filter(|header| !header.key.is_empty());
+    let headers = headers.map(|header| Match::Header(String::from_utf8_lossy(&header.key).into_owned()));
+    for part in headers.chain([Match::Key, Match::Value]) {
+        fields.extend(id_of(&part, record).map(|id| (part.to_string(), id.to_vec())));
+    }
+    fields
+}

@@ -1,0 +1,174 @@
+//! Follows inputs through a deployment. [`follow`] is a pure function of what a run has left in each place.
+//!
+//! A *tracer* is a value that is unique to an input. [`trace`] finds the rows that hold one, and [`hops`] connects each
+//! place that they reach to the one from which its writer got them.
+
+mod hops;
+#[cfg(test)]
+mod tests;
+mod trace;
+
+use core::fmt;
+use std::collections::BTreeSet;
+
+use super::names;
+use trace::Trace;
+
+/// The load, a topic, a table, a collection, a pattern of Redis keys, or what a stub has received.
+#[derive(Default)]
+pub(super) struct Place {
+    pub name: String,
+    pub kind: Kind,
+    /// Oldest first, as far as that is known.
+    pub rows: Vec<Row>,
+    /// The programs that take their input from it.
+    pub readers: BTreeSet<String>,
+    /// If Trial wrote the rows, the fields that it made unique.
+    pub ids: Option<Vec<String>>,
+    /// The fields that a database numbers itself.
+    pub generated: BTreeSet<String>,
+    /// The fields that were changed in existing rows, and the programs that did so.
+    pub updated: BTreeSet<String>,
+    pub updaters: BTreeSet<String>,
+    /// Whether it is going to lose its rows, as a cache does.
+    pub is_temporary: bool,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.kind {
+            Kind::Load | Kind::Stub => f.write_str(&self.name),
+            Kind::Topic => write!(f, "topic {}", self.name),
+            Kind::Table(server) => write!(f, "{} in {server}", self.name),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Default)]
+pub(super) enum Kind {
+    /// Its rows are the accepted requests.
+    Load,
+    #[default]
+    Topic,
+    /// With the name of its database's program.
+    Table(String),
+    Stub,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Row {
+    /// Each is named as `match` would name it.
+    pub fields: Vec<(String, Vec<u8>)>,
+    /// The programs that may have written it.
+    pub writers: BTreeSet<String>,
+    /// Orders the records of all topics.
+    pub time: u64,
+}
+
+impl Row {
+    pub fn get(&self, field: &str) -> Option<&[u8]> {
+        let (_, value) = self.fields.iter().find(|(name, _)| name == field)?;
+        Some(value)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Flow {
+    /// Each follows the hop that leads to its start.
+    pub hops: Vec<Hop>,
+    /// The places that inputs have reached, but that promise nothing.
+    pub omitted: Vec<Omitted>,
+}
+
+/// Every input at `from` has reached one of `to`.
+pub(super) struct Hop {
+    pub from: End,
+    pub to: Vec<End>,
+    /// The programs that took them there, if they are known.
+    pub programs: BTreeSet<String>,
+    /// Whether each input left one row, and one that is no step of a history.
+    pub is_once: bool,
+    /// Whether the inputs entered the deployment at `from`.
+    pub is_first: bool,
+    /// Whether `to` also has rows of no input.
+    pub is_shared: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct End {
+    /// An index of the places.
+    pub place: usize,
+    pub id: Carrier,
+    pub only: Option<Selection>,
+}
+
+/// The field in which rows have a tracer.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Carrier {
+    pub field: String,
+    /// Whether the field holds nothing else.
+    pub is_exact: bool,
+}
+
+/// The rows in which a field has one of some values, or has none of them.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Selection {
+    pub field: String,
+    pub values: BTreeSet<String>,
+    pub is_negated: bool,
+}
+
+impl fmt::Display for Selection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let field = names::leaf(&self.field);
+        let values = Vec::from_iter(self.values.iter().cloned()).join(" or ");
+        match (self.is_negated, self.values.contains("")) {
+            (true, true) => write!(f, "{field} is set"),
+            (true, false) => write!(f, "{field} is not {values}"),
+            (false, _) => write!(f, "{field} is {values}"),
+        }
+    }
+}
+
+pub(super) struct Omitted {
+    pub place: usize,
+    pub reason: Reason,
+    pub reached: usize,
+    pub inputs: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Reason {
+    DeadLetters,
+    Temporary,
+    /// Only some inputs arrived, and nothing tells them from the others.
+    Partial,
+    /// All but the first inputs arrived.
+    LateStart,
+    /// It shares no id with a place that a pipeline can start from.
+    Unrelated,
+}
+
+/// The hops of Trial's inputs. Without any, those of the records that the programs make up themselves.
+pub(super) fn follow(places: &[Place]) -> Flow {
+    let is_fed = |place: &Place| place.ids.is_some() || place.kind == Kind::Load;
+    let has_inputs = places.iter().any(is_fed);
+    let is_self_fed = |place: &Place| {
+        let is_byway = names::is_relay(&place.name) || names::is_for_dead_letters(&place.name);
+        !has_inputs && place.kind == Kind::Topic && !place.readers.is_empty() && !is_byway
+    };
+    let mut origins = Vec::from_iter(0..places.len());
+    origins.retain(|index| is_fed(&places[*index]) || is_self_fed(&places[*index]));
+    origins.sort_by_key(|index| places[*index].rows.first().map(|row| row.time));
+
+    let mut flow = Flow::default();
+    let mut reached = BTreeSet::new();
+    for origin in origins {
+        if has_inputs || !reached.contains(&origin) {
+            let trace = Trace::new(places, origin);
+            reached.extend(trace.stages.iter().map(|stage| stage.place));
+            hops::connect(&trace, !has_inputs, &mut flow);
+        }
+    }
+    flow
+}

@@ -1,0 +1,211 @@
+use super::*;
+
+const INPUTS: usize = 8;
+
+/// Builds places from lines of `KIND NAME WRITER>READER INPUTS FIELD=VALUE…`, each of which adds a row for each input.
+///
+/// In a value, `#` is the input's number. A field is marked with `+` if it is generated, and `!` if it was updated.
+fn places(text: &str) -> Vec<Place> {
+    let mut places: Vec<Place> = Vec::new();
+    for (line, time) in text.lines().zip(0..) {
+        let [kind, name, programs, inputs, ref cells @ ..] = Vec::from_iter(line.split_whitespace())[..] else {
+            panic!("{line}");
+        };
+        let (writer, reader) = programs.split_once('>').unwrap();
+        let set = |program: &str| BTreeSet::from_iter((!program.is_empty()).then(|| program.to_owned()));
+        let cells = Vec::from_iter(cells.iter().map(|cell| cell.split_once('=').unwrap()));
+        let field = |name: &str| format!("json:{}", name.trim_matches(['+', '!']));
+        let marked = |mark| {
+            cells
+                .iter()
+                .filter(move |(name, _)| name.ends_with(mark))
+                .map(|(name, _)| field(name))
+        };
+        if places.iter().all(|place| place.name != name) {
+            places.push(Place {
+                name: name.to_owned(),
+                kind: match kind {
+                    "load" => Kind::Load,
+                    "fed" | "topic" => Kind::Topic,
+                    "stub" => Kind::Stub,
+                    _ => Kind::Table("db".to_owned()),
+                },
+                rows: Vec::new(),
+                readers: set(reader),
+                ids: (kind == "fed").then(|| vec![field(cells[0].0)]),
+                generated: marked('+').collect(),
+                updated: marked('!').collect(),
+                updaters: set("worker"),
+                is_temporary: kind == "cache",
+            });
+        }
+        let numbers = (1..=INPUTS).map(|number| number.to_string());
+        let rows = numbers
+            .filter(|number| inputs == "all" || inputs.contains(number))
+            .map(|number| Row {
+                fields: cells
+                    .iter()
+                    .map(|(name, value)| (field(name), value.replace('#', &number).into()))
+                    .collect(),
+                writers: set(writer),
+                time,
+            });
+        places
+            .iter_mut()
+            .find(|place| place.name == name)
+            .unwrap()
+            .rows
+            .extend(rows);
+    }
+    places
+}
+
+/// `~` marks a field that has more than the id.
+#[track_caller]
+fn check(cases: &[(&str, &str)]) {
+    for (text, expected) in cases {
+        let places = places(text);
+        let flow = follow(&places);
+        let end = |end: &End| {
+            let only = end.only.as_ref().map(|only| format!("[{only}]")).unwrap_or_default();
+            let mark = if end.id.is_exact { '.' } else { '~' };
+            format!("{}{mark}{}{only}", places[end.place].name, names::leaf(&end.id.field))
+        };
+        let hops = flow.hops.iter().map(|hop| {
+            let to = Vec::from_iter(hop.to.iter().map(end)).join("|");
+            format!("{} {} {to}", end(&hop.from), if hop.is_once { ">" } else { ">>" })
+        });
+        let omitted = flow
+            .omitted
+            .iter()
+            .map(|omitted| format!("{} {:?}", places[omitted.place].name, omitted.reason));
+        assert_eq!(Vec::from_iter(hops.chain(omitted)).join(", "), *expected, "{text}");
+    }
+}
+
+#[test]
+fn a_request_is_followed_through_every_hop() {
+    check(&[
+        (
+            "load post >api all body=#
+             topic orders api>billing all id=# amount=5
+             topic paid billing>shipping all id=#
+             table payments billing> all order_id=# amount=5
+             table parcels shipping> all order_id=# item=tea
+             table parcels shipping> all order_id=# item=cup",
+            "post.body > orders.id, orders.id > paid.id, orders.id > payments.order_id, paid.id >> parcels.order_id",
+        ),
+        // The mail has only an id that the API made up.
+        (
+            "load post >api all name=ada-000#
+             topic users api>mailer all name=ada-000# user_id=u-9999#
+             stub mail mailer> all body=Hello,u-9999#!",
+            "post.name > users.name, users.user_id > mail~body",
+        ),
+        // Protobuf.
+        (
+            "load post >api all id=product-#
+             topic created api>reader all bytes=\x01product-#\x12
+             table products reader> all _id=product-#",
+            "post.id > created~bytes, created~bytes > products._id",
+        ),
+        (
+            "load post >api all id=#
+             table orders api> all id+=#",
+            "post.id > orders.id",
+        ),
+    ]);
+}
+
+#[test]
+fn only_a_place_that_keeps_every_input_is_an_output() {
+    for (outputs, expected) in [
+        (
+            "topic paid w> 1357 id=#\ntopic declined w> 2468 id=#",
+            "in.id > paid.id|declined.id",
+        ),
+        (
+            "topic paid w> 1357 id=#\ntopic declined w> 246 id=#",
+            "paid Partial, declined Partial",
+        ),
+        (
+            "topic paid w> 1357 id=#\ntopic in.dlq w> 2468 id=#",
+            "in.id > paid.id, in.dlq DeadLetters",
+        ),
+        ("topic paid w> 1234 id=#", "in.id[kind is a] > paid.id"),
+        ("topic paid w> 345678 id=#", "paid LateStart"),
+        ("table dead_letters w> all id=#", "dead_letters DeadLetters"),
+        ("cache seen w> all key=seen:#", "seen Temporary"),
+        ("topic in-retry w>w all id=#", ""),
+    ] {
+        check(&[(
+            &format!("fed in >w 1234 id=# kind=a\nfed in >w 5678 id=# kind=b\n{outputs}"),
+            expected,
+        )]);
+    }
+}
+
+#[test]
+fn other_numbers_are_not_taken_for_a_short_id() {
+    for (outputs, expected) in [
+        ("table booked w> all id+=# reference=#", "orders.id > booked.reference"),
+        ("table booked w> all id+=# customer_id=2", ""),
+        ("topic invoices w> all id=# order_id=#", "orders.id > invoices.order_id"),
+        ("table stock w> all id=#\ntable stock w> all id=1#", ""),
+        ("stub mail w> all body=order:#", "orders.id > mail~body"),
+        ("stub mail w> all body=order:#,cents:250", ""),
+    ] {
+        check(&[(&format!("fed orders >w all id=#\n{outputs}"), expected)]);
+    }
+}
+
+#[test]
+fn a_later_write_to_the_same_place_has_its_own_hop() {
+    for (outputs, expected) in [
+        (
+            "table t api> all id=order-# status!=done",
+            "post.id > t.id, in.id >> t.id[status is done]",
+        ),
+        (
+            "table t api> all id=order-# paid_at!=noon",
+            "post.id > t.id, in.id >> t.id[paid_at is set]",
+        ),
+        (
+            "table t api> all id=order-# status=new updated_at!=noon",
+            "post.id > t.id",
+        ),
+        (
+            "table t api> all id=order-# status=new\ntable t worker> all id=order-# status=done",
+            "in.id >> t.id[status is not new]",
+        ),
+    ] {
+        let text = format!("load post >api all id=order-#\ntopic in api>worker all id=order-#\n{outputs}");
+        check(&[(&text, &format!("post.id > in.id, {expected}"))]);
+    }
+    check(&[(
+        "load post >api all id=#
+         topic orders api>stock all id=# status=new
+         topic held stock>api all id=#
+         topic orders api>stock 123456 id=# status=confirmed
+         topic orders api>stock 78 id=# status=rejected",
+        "post.id >> orders.id[status is new], orders.id[status is new] > held.id, held.id >> orders.id[status is not new]",
+    )]);
+}
+
+#[test]
+fn each_origin_is_followed() {
+    check(&[
+        (
+            "fed a >w 1357 id=#\nfed b >w 2468 id=#\ntopic out w> all id=#",
+            "a.id > out.id, b.id > out.id",
+        ),
+        (
+            "topic events app>app all id=#\ntopic done app> 34567 processed_id=#",
+            "events.id > done.processed_id",
+        ),
+        (
+            "topic events app>app all id=#\ntopic done app> 3467 processed_id=#",
+            "done Partial",
+        ),
+    ]);
+}

@@ -1,0 +1,258 @@
+//! Tells the user what was found, what was guessed, and what is missing.
+
+use reports::escape::terminal;
+use sim_engine::observers::observation::Refused;
+use sim_engine::sweep::story;
+
+use super::draft::Draft;
+use super::flow::{Kind, Omitted, Reason};
+use super::names;
+use super::places::Survey;
+use super::records::Records;
+use super::runs::Run;
+use crate::voice::Voice;
+
+fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
+    terminal(&Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", "))
+}
+
+/// Why a run shows no hop, and what to supply.
+pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
+    let better_input = if draft.load.is_some() {
+        "Give it a `--request` that it can process, after those that create what it needs."
+    } else {
+        "Give it records that it accepts with `--records FILE`, or a request with `--request`."
+    };
+    let is_dead = |omitted: &&Omitted| omitted.reason == Reason::DeadLetters;
+    let omitted = &survey.flow.omitted;
+    let (dead, written): (Vec<_>, Vec<_>) = survey
+        .written()
+        .partition(|place| names::is_for_dead_letters(&place.name));
+    let has_input = draft.load.is_some() || !draft.consumers.is_empty();
+    let has_listing = |index| !run.sink_output(index).is_empty();
+    if let Some(omitted) = omitted
+        .iter()
+        .filter(is_dead)
+        .find(|omitted| omitted.reached == omitted.inputs)
+    {
+        let place = joined([&survey.places[omitted.place]]);
+        format!(
+            "Every input failed: all {} became dead letters, in {place}. {better_input}",
+            omitted.inputs
+        )
+    } else if written.is_empty() && !dead.is_empty() {
+        format!(
+            "The service wrote only dead letters, to {}. {better_input}",
+            joined(dead)
+        )
+    } else if !omitted.is_empty() {
+        "No place kept every input. Complete the pipeline, with a `filter` if only some have a result.".to_owned()
+    } else if let Some(program) = run
+        .programs(|client| matches!(client.early_exit, Some(Some(_))))
+        .first()
+    {
+        let remedy = if has_input { better_input } else { "" };
+        format!("{} failed before any input had a result. {remedy}", terminal(program))
+    } else if !has_input {
+        "The service read no topic. Give it a sample request with `--request 'curl …'`.".to_owned()
+    } else if !(0..draft.hosts.databases().count()).all(has_listing) {
+        format!("The programs never caught up, so their databases were not read. {better_input}")
+    } else if written.is_empty() {
+        format!(
+            "Nothing was written to a topic, a built-in database or a stub. {better_input} Or add a `sink` that prints what it stores."
+        )
+    } else if draft.load.is_none() && draft.inputs.is_empty() {
+        format!(
+            "The service feeds itself, but no id leads from one place to another: {}. Add a `sink`, or say in `match` what they share.",
+            joined(written)
+        )
+    } else {
+        format!(
+            "No id of the inputs was found in {}. Say in `match` what they have in common, or use an `aggregate`.",
+            joined(written)
+        )
+    }
+}
+
+/// `run` is the one that was surveyed, and `last` that of the file.
+pub(super) fn report(draft: &Draft, survey: &Survey, run: &Run, last: &Run, voice: &mut Voice) {
+    let mut flow = Vec::from_iter(draft.held().zip(&last.observation.compared).map(|(pipeline, counts)| {
+        let once = if pipeline.is_exactly_once { ", exactly once" } else { "" };
+        format!("{}: {} of {}{once}", pipeline.title, counts.matched, counts.total)
+    }));
+    let is_empty = flow.is_empty();
+    flow.extend(
+        survey
+            .flow
+            .omitted
+            .iter()
+            .filter(|omitted| omitted.reason == Reason::Temporary)
+            .map(|omitted| {
+                format!(
+                    "not checked: {}, which looks like a cache or an outbox",
+                    survey.places[omitted.place]
+                )
+            }),
+    );
+    let unchecked = survey.unchecked_programs(run);
+    if !is_empty && !unchecked.is_empty() {
+        flow.push(format!("not checked: the work of {}", joined(unchecked)));
+    }
+    for (heading, lines) in [("flow:", flow), ("guessed:", guesses(draft))] {
+        if !lines.is_empty() {
+            voice.say(heading);
+        }
+        for line in lines {
+            voice.say(format!("  {}", terminal(&line)));
+        }
+    }
+    voice.flush();
+    for warning in surroundings(draft, run)
+        .into_iter()
+        .chain(results(draft, survey, run, last))
+    {
+        voice.report(format!("warning: {}", draft.redact(&warning)));
+    }
+}
+
+fn guesses(draft: &Draft) -> Vec<String> {
+    let mut guesses = Vec::from_iter(draft.load.iter().flat_map(super::load::Load::guesses));
+    let ids = joined(draft.records.ids().iter().map(|id| format!("`{id}`")));
+    match draft.records {
+        _ if draft.inputs.is_empty() || ids.is_empty() => {}
+        Records::Guessed { .. } => {
+            guesses.push(format!("the records of {} are JSON with {ids}", joined(&draft.inputs)))
+        }
+        Records::File { .. } => guesses.push(format!("each record of {} gets a new {ids}", joined(&draft.inputs))),
+    }
+    let assumed = joined(
+        draft
+            .topics
+            .iter()
+            .filter(|topic| draft.topic_settings.partitions(topic).is_none()),
+    );
+    guesses.extend(
+        (!assumed.is_empty()).then(|| format!("these topics exist from the start, with 3 partitions: {assumed}")),
+    );
+    if draft.held().next().is_some() {
+        guesses.push("what held without faults must also hold with them".to_owned());
+    }
+    guesses
+}
+
+/// Warnings about servers, topics and secrets.
+fn surroundings(draft: &Draft, run: &Run) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for Refused {
+        program, host, port, ..
+    } in run.refusals()
+    {
+        warnings.push(format!(
+            "{} was refused at {}:{port}, where no program listens\n  \
+             hint: start that server with `--program 'NAME=COMMAND'`, with its host as NAME, or use `--real-time`",
+            terminal(program),
+            terminal(host)
+        ));
+    }
+    for address in &draft.hosts.stand_ins {
+        warnings.push(format!(
+            "a program was refused at {}, so a stub answers `{{}}` there\n  \
+             hint: give the stub `responses`, or start the real server with `--program 'NAME=COMMAND'`",
+            terminal(address)
+        ));
+    }
+    let by_compose = draft
+        .topics
+        .iter()
+        .filter(|topic| draft.topic_settings.is_created(topic));
+    let mut created = &draft.created | &by_compose.cloned().collect();
+    let missing = &(&draft.written - &created) - &draft.provided;
+    created.retain(|topic| !names::is_relay(topic));
+    if !created.is_empty() && !missing.is_empty() {
+        warnings.push(format!(
+            "the deployment creates {}, but writes to {}, which only this scenario creates\n  \
+             hint: if nothing creates it in production, that is a bug; remove it from `[[topics]]` to see the effect",
+            joined(created),
+            joined(missing)
+        ));
+    }
+    let variables = joined(draft.load.iter().flat_map(super::load::Load::variables));
+    if !variables.is_empty() {
+        warnings.push(format!(
+            "the requests' secrets are not in the file\n  hint: export {variables} before you run it"
+        ));
+    }
+    if matches!(draft.records, Records::File { .. }) && draft.inputs.is_empty() {
+        warnings
+            .push("`--records` is not used: the programs read no topic other than those that they write".to_owned());
+    }
+    warnings
+}
+
+/// Warnings about what became of the inputs.
+fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for Omitted {
+        place,
+        reason,
+        reached,
+        inputs,
+    } in &survey.flow.omitted
+    {
+        let meaning = match reason {
+            Reason::Temporary => continue,
+            Reason::DeadLetters => "which is for failures",
+            Reason::Partial | Reason::LateStart => "so it has no pipeline. If all should arrive, that is a bug",
+            Reason::Unrelated => "but it shares no id with an earlier topic or the request, so it has no pipeline",
+        };
+        warnings.push(format!(
+            "{reached} of {inputs} inputs reached {}, {meaning}",
+            joined([&survey.places[*place]])
+        ));
+    }
+    let hops = &survey.flow.hops;
+    for (index, place) in survey.places.iter().enumerate().filter(|_| !hops.is_empty()) {
+        if (place.ids.is_some() || place.kind == Kind::Load) && hops.iter().all(|hop| hop.from.place != index) {
+            warnings.push(format!(
+                "no result of {} was found, so it has no pipeline",
+                joined([place])
+            ));
+        }
+    }
+    let (accepted, others) = last.load_results();
+    if let Some(other) = others.last() {
+        let total = accepted.len() + others.len();
+        let body = terminal(&draft.redact(other.body.trim()));
+        warnings.push(format!(
+            "only {} of {total} requests were accepted; {other} {body}",
+            accepted.len()
+        ));
+    }
+    let outcome = &last.finished.outcome;
+    if !outcome.judgement.word.is_as_expected() {
+        warnings.push(format!(
+            "without faults, the verdict is `{}`: {}",
+            outcome.judgement.word,
+            story::evidence(outcome)
+        ));
+    } else if let Some(failure) = last.failure() {
+        warnings.push(format!("without faults, {failure}"));
+    }
+    if let Some(gap) = &draft.gap {
+        let mut warning = format!("the pipeline is left as a comment, so no output will be checked. {gap}");
+        if run.clients().any(|(_, client)| client.lists_topics) && survey.written().next().is_none() {
+            warning += if draft.consumers.is_empty() {
+                "\n  hint: an input"
+            } else {
+                "\n  hint: an output"
+            };
+            warning += " topic is probably missing. The service asks for the list of all topics, so Trial cannot see \
+                        which it needs; name it with `--topic NAME`";
+        }
+        if draft.hosts.databases().next().is_some() {
+            warning += "\n  hint: a database gets its tables from `--sql FILE`, and its users from `env` or `--from compose.yml`";
+        }
+        warnings.push(warning);
+    }
+    warnings
+}

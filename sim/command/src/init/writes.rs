@@ -1,0 +1,93 @@
+//! Which program writes which table, going by the words that it has sent to the database. No verdict depends on it.
+
+use std::collections::BTreeSet;
+
+use sim_scenario::scenario::DatabaseKind;
+
+const REDIS_WRITES: &str = "set setex setnx psetex mset hset hmset hsetnx sadd zadd lpush rpush xadd eval evalsha";
+
+#[derive(Default, PartialEq, Eq, Debug)]
+pub(super) struct Writes {
+    pub inserters: BTreeSet<String>,
+    pub updaters: BTreeSet<String>,
+    /// The words of the updates' assignments, in lower case. The changed columns are among them.
+    pub assigned: BTreeSet<String>,
+}
+
+/// The requests in a server's `capture` log: the program that sent each, and its words.
+pub(super) fn requests(log: &str) -> BTreeSet<(&str, Vec<String>)> {
+    let requests = log.lines().filter_map(|line| {
+        let (_, rest) = line.split_once(" #")?;
+        let [_, client, "->", _, bytes] = Vec::from_iter(rest.splitn(5, ' '))[..] else {
+            return None;
+        };
+        Some((client.split('/').next()?, words(bytes)))
+    });
+    requests.collect()
+}
+
+/// The words of bytes that are written with Rust's escapes.
+fn words(escaped: &str) -> Vec<String> {
+    let mut pieces = escaped.split('\\');
+    let first = pieces.next();
+    let others = pieces.filter_map(|piece| piece.get(if piece.starts_with('x') { 3 } else { 1 }..));
+    let is_separator = |letter: char| !letter.is_alphanumeric() && !"_-".contains(letter);
+    let words = first
+        .into_iter()
+        .chain(others)
+        .flat_map(|piece| piece.split(is_separator));
+    words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
+}
+
+pub(super) fn of_table(kind: DatabaseKind, table: &str, requests: &BTreeSet<(&str, Vec<String>)>) -> Writes {
+    let table = words(table);
+    let mut writes = Writes::default();
+    for (program, words) in requests {
+        for (index, verb) in words.iter().enumerate() {
+            let rest = &words[index + 1..];
+            // A schema may come first, and a byte of the message's length may look like a letter before the verb.
+            let is_on_table = || rest.iter().take(2).any(|word| Some(word) == table.last());
+            if kind == DatabaseKind::Redis {
+                let has_key = || table.iter().all(|part| rest.iter().any(|word| word.starts_with(part)));
+                if REDIS_WRITES.split(' ').any(|write| write == verb) && has_key() {
+                    writes.inserters.insert((*program).to_owned());
+                }
+            } else if ["into", "insert", "copy"].contains(&verb.as_str()) && is_on_table() {
+                writes.inserters.insert((*program).to_owned());
+            } else if (verb.ends_with("update") || verb == "findandmodify") && is_on_table() {
+                writes.updaters.insert((*program).to_owned());
+                let assignments = rest.iter().skip_while(|word| *word != "set").skip(1);
+                let is_end = |word: &String| ["where", "returning", "lsid"].contains(&word.as_str());
+                writes
+                    .assigned
+                    .extend(assignments.take_while(|word| !is_end(word)).cloned());
+            }
+        }
+    }
+    writes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writers_are_told_from_readers() {
+        let log = r#"1.5 s #1 api/1 -> db/1 Q\x00\x00\x00AINSERT INTO public.\"orders\" VALUES (1)\x00
+                     1.6 s #2 worker/2 -> db/1 Q\x00\x00\x00AUPDATE orders\nSET status=$1 WHERE id=$2\x00
+                     1.7 s #3 viewer/1 -> db/1 SELECT * FROM orders FOR UPDATE
+                     1.8 s #3 viewer/1 <- db/1 INSERT INTO orders
+                     1.9 s #4 reader/1 -> db/1 \x02insert\x00\t\x00\x00\x00products\x00
+                     2.0 s #5 etl/1 -> db/1 *3\r\n$3\r\nSET\r\n$7\r\ncart:17\r\n"#;
+        for (kind, table, expected) in [
+            (DatabaseKind::Postgresql, "orders", ["api", "worker", "1 status"]),
+            (DatabaseKind::Postgresql, "order", ["", "", ""]),
+            (DatabaseKind::Mongodb, "shop.products", ["reader", "", ""]),
+            (DatabaseKind::Redis, "cart:*", ["etl", "", ""]),
+        ] {
+            let writes = of_table(kind, table, &requests(log));
+            let found = [writes.inserters, writes.updaters, writes.assigned];
+            assert_eq!(found.map(|words| Vec::from_iter(words).join(" ")), expected);
+        }
+    }
+}
