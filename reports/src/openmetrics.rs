@@ -33,6 +33,11 @@ const ERRORS: Family = (
     "Batches that brokers answered with an error.",
 );
 const RETRIES: Family = ("produce_retries_per_second", "Records that producers sent again.");
+const REQUESTS: Family = ("http_requests_per_second", "HTTP requests that ended with an outcome.");
+const REQUEST_LATENCY: Family = (
+    "http_latency_seconds",
+    "Latency of the HTTP requests that ended in an interval.",
+);
 const LATENCY: Family = (
     "latency_seconds",
     "Latency of the records that were done in an interval.",
@@ -111,8 +116,10 @@ impl Writer<'_> {
         }
         let rate =
             |counts: &[u64]| Some(counts.iter().sum::<u64>() as f64 / counts.len() as f64 / record.bucket_seconds);
+        let highest = |micros: &[u64]| Some(*micros.iter().max().filter(|max| **max > 0)? as f64 / 1e6);
         for series in &record.operations.indicators {
             let of = |label| [(label, series.of.as_str())];
+            let of_load = |label, value| [("load", series.of.as_str()), (label, value)];
             let values = &series.values;
             match series.indicator {
                 Indicator::TimeLag => self.series(TIME_LAG, &of("consumergroup"), values, |millis| {
@@ -122,6 +129,11 @@ impl Writer<'_> {
                 Indicator::Offline => self.series(OFFLINE, &of("topic"), values, last),
                 Indicator::ProduceErrors => self.series(ERRORS, &of("program"), values, rate),
                 Indicator::ProduceRetries => self.series(RETRIES, &of("program"), values, rate),
+                Indicator::RequestsAccepted => self.series(REQUESTS, &of_load("outcome", "accepted"), values, rate),
+                Indicator::RequestsRefused => self.series(REQUESTS, &of_load("outcome", "refused"), values, rate),
+                Indicator::RequestsUnknown => self.series(REQUESTS, &of_load("outcome", "unknown"), values, rate),
+                Indicator::RequestP50 => self.series(REQUEST_LATENCY, &of_load("statistic", "p50"), values, highest),
+                Indicator::RequestP99 => self.series(REQUEST_LATENCY, &of_load("statistic", "p99"), values, highest),
             }
         }
         for latency in &record.latencies {

@@ -21,6 +21,7 @@ mod paint;
 mod palette;
 mod raster;
 mod rebalances;
+mod requests;
 mod scene;
 mod share;
 mod sheet;
@@ -72,9 +73,9 @@ pub enum PlotError {
 /// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
 /// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
 /// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment`,
-/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries` and `dead-letters`, and `measure-N` if the Nth measure
-/// was missed, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and returns their paths
-/// in this order. Each file is there whole or not at all.
+/// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries`, `dead-letters`, `requests` and `request-latency`, and
+/// `measure-N` if the Nth measure was missed, each as `.svg` and `.png`, into the folder `dir`, which is created if
+/// need be, and returns their paths in this order. Each file is there whole or not at all.
 ///
 /// # Errors
 /// [`PlotError::Invalid`] for a record that does not pass [`RunRecord::validate`], and what the file system says.
@@ -103,6 +104,7 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
     }
     scenes.extend(operations::scenes(operations::CHARTS, record));
     scenes.extend(operations::scenes(share::CHARTS, record));
+    scenes.extend(operations::scenes(requests::CHARTS, record));
     for (measured, miss) in record.misses() {
         scenes.push((
             format!("measure-{}", miss.measure + 1),

@@ -39,6 +39,7 @@ interface ReportData {
   measures: Measure[];
   /** Which outputs of real programs were compared. */
   checked: string | null;
+  flow: Hop[];
   /** What was not tested, why requests failed, and notes on the scenario. */
   notes: string[];
   /** What this report lacks, and why. */
@@ -131,7 +132,8 @@ interface Link {
 
 interface Series {
   chart: "throughput" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle"
-    | "inflight" | "redelivered" | "dead" | "timelag" | "underreplicated" | "offline" | "errors" | "retries";
+    | "inflight" | "redelivered" | "dead" | "timelag" | "underreplicated" | "offline" | "errors" | "retries"
+    | "requests" | "requestlatency";
   name: string;
   /** What it counts, where the name could be misread. */
   meaning: string | null;
@@ -299,3 +301,16 @@ interface TrialSize { faults: number; records: number; events: number; sim_secon
 interface Part { kind: "fault" | "setting" | "quirk"; text: string }
 interface Chance { failed: number; trials: number }
 interface Moment { seconds: number; chance: Chance }
+
+/** What one pipeline has compared. */
+interface Hop {
+  kind: "pipeline" | "aggregate";
+  input: string;
+  output: string;
+  route: { from: string; to: string[]; guarantee: string };
+  total: number;
+  matched: number;
+  dead_letters: number;
+  without_id: number;
+  repeated: number;
+}

@@ -2,6 +2,7 @@
 
 /** @type {[Series["chart"], string][]} */
 const CHARTS = [["throughput", "Throughput"], ["lag", "Lag"], ["timelag", "Lag in time"],
+  ["requests", "HTTP requests"], ["requestlatency", "HTTP latency"],
   ["errors", "Produce errors"], ["retries", "Produce retries"], ["underreplicated", "Under-replicated"], ["offline", "Offline"],
   ["unstable", "Beyond the LSO"], ["latency", "Latency"], ["disk", "Disk"],
   ["received", "Bytes in"], ["sent", "Bytes out"], ["zones", "Across zones"],

@@ -150,6 +150,12 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
             );
         }
     }
+    for (name, values) in operations.request_rates(record.bucket_seconds) {
+        add("requests", name, "requests/s", &mut values.into_iter());
+    }
+    for (name, values) in operations.request_latencies() {
+        add("requestlatency", name, "ms", &mut values.into_iter());
+    }
     let indicators = operations.indicators.iter();
     for one in indicators.filter(|one| one.values.iter().any(|value| *value > 0)) {
         let (chart, unit, divisor) = match one.indicator {

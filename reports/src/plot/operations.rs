@@ -25,6 +25,7 @@ pub type Line = (String, Vec<Option<f64>>);
 pub enum Unit {
     BytesPerSecond,
     Records,
+    RequestsPerSecond,
     Millis,
 }
 
@@ -34,6 +35,7 @@ impl Unit {
         let multiples: &[(&str, f64)] = match self {
             Unit::BytesPerSecond => &[("GB/s", 1e9), ("MB/s", 1e6), ("kB/s", 1e3), ("B/s", 1.0)],
             Unit::Records => &[("records", 1.0)],
+            Unit::RequestsPerSecond => &[("requests/s", 1.0)],
             Unit::Millis => &[("s", 1e3), ("ms", 1.0)],
         };
         let fits = multiples.iter().find(|(_, factor)| max >= 10.0 * factor);
@@ -43,7 +45,7 @@ impl Unit {
     fn show(self, value: f64) -> String {
         match self {
             Unit::BytesPerSecond => format!("{}/s", size(value as u64)),
-            Unit::Records => thousands(value as u64),
+            Unit::Records | Unit::RequestsPerSecond => thousands(value as u64),
             Unit::Millis => time(value),
         }
     }

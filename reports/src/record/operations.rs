@@ -32,7 +32,7 @@ pub struct Operations {
     pub indicators: Vec<IndicatorSeries>,
 }
 
-/// A sign of trouble. In JSON it has the name of its measure.
+/// A sign of trouble. In JSON it has the name of its measure, if it has one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -47,6 +47,16 @@ pub enum Indicator {
     ProduceErrors,
     /// The records that a program sent again in each bucket.
     ProduceRetries,
+    /// The HTTP requests of a load that were accepted in each bucket.
+    RequestsAccepted,
+    /// Those that were refused.
+    RequestsRefused,
+    /// Those that ended with an unknown outcome.
+    RequestsUnknown,
+    /// The median latency of all of them, in microseconds, or 0 if there were none.
+    RequestP50,
+    /// Their 99th percentile.
+    RequestP99,
 }
 
 /// An [`Indicator`] over time.
@@ -101,6 +111,43 @@ pub struct ThrottleSeries {
 }
 
 impl Operations {
+    /// HTTP requests per second, for each load and each outcome that it had.
+    #[must_use]
+    pub fn request_rates(&self, bucket_seconds: f64) -> Vec<(String, Vec<Option<f64>>)> {
+        let names = [
+            (Indicator::RequestsAccepted, "accepted"),
+            (Indicator::RequestsRefused, "refused"),
+            (Indicator::RequestsUnknown, "unknown"),
+        ];
+        self.lines(&names, |count| Some(count as f64 / bucket_seconds))
+    }
+
+    /// The percentiles of each load's latency, in milliseconds.
+    #[must_use]
+    pub fn request_latencies(&self) -> Vec<(String, Vec<Option<f64>>)> {
+        let names = [(Indicator::RequestP50, "p50"), (Indicator::RequestP99, "p99")];
+        self.lines(&names, |micros| (micros > 0).then_some(micros as f64 / 1e3))
+    }
+
+    fn lines(
+        &self,
+        names: &[(Indicator, &str)],
+        scale: impl Fn(u64) -> Option<f64>,
+    ) -> Vec<(String, Vec<Option<f64>>)> {
+        let used = self
+            .indicators
+            .iter()
+            .filter(|series| series.values.iter().any(|value| *value > 0));
+        let lines = used.filter_map(|series| {
+            let (_, name) = names.iter().find(|(indicator, _)| *indicator == series.indicator)?;
+            Some((
+                format!("{} {name}", series.of),
+                series.values.iter().copied().map(&scale).collect(),
+            ))
+        });
+        lines.collect()
+    }
+
     /// Every series, with its name in messages.
     pub(super) fn all(&self) -> impl Iterator<Item = (String, &[u64])> {
         let network = self.network.iter().flat_map(|it| {

@@ -9,6 +9,7 @@ mod args;
 mod backend;
 mod bands;
 mod baseline;
+mod builtin;
 mod capacity;
 mod catalogue;
 mod columns;
@@ -94,6 +95,9 @@ pub fn main() -> ExitCode {
 /// The command with another runner in the place of [`sim_engine::runner::run`].
 #[must_use]
 pub fn main_with(runner: Runner) -> ExitCode {
+    if let Some(exit) = builtin::run_if_host() {
+        return exit;
+    }
     let (line, command) = match CommandLine::parse_with_command(&Vec::from_iter(std::env::args_os())) {
         Ok(parsed) => parsed,
         Err(error) => {

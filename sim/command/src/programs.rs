@@ -14,7 +14,7 @@ use sim_scenario::toml_file::assignment::Assignment;
 
 use super::overrides::Overrides;
 use super::plan::{PlanError, needs_exec};
-use super::{databases, portable};
+use super::{builtin, databases, portable};
 
 /// Reads a file whose programs are to run in virtual time. `command` replaces its own.
 pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, PlanError> {
@@ -39,6 +39,7 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     if scenario.programs.is_empty() && scenario.command.is_none() {
         return Err(PlanError::NothingToExec);
     }
+    sim_hosts::load::Plan::new(&portable::attach(scenario)).map_err(PlanError::Host)?;
     databases::prepare(scenario, &base(path)).map_err(PlanError::Host)?;
     Ok(loaded)
 }
@@ -110,6 +111,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
         watch,
         redacted: redacted.clone(),
         wants_image: false,
+        plan: None,
         secrets: None,
     };
     let names: Vec<(String, String)> = scenario
@@ -167,7 +169,9 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
             ),
         }
     });
-    Ok([command].into_iter().chain(programs.chain(queries).map(Some)).collect())
+    let mut commands = Vec::from_iter([command].into_iter().chain(programs.chain(queries).map(Some)));
+    builtin::install(scenario, &mut commands)?;
+    Ok(commands)
 }
 
 pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path, echo: Echo) -> Command {
@@ -181,6 +185,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         watch: Watch::Failure,
         redacted: Vec::new(),
         wants_image: true,
+        plan: None,
         secrets: None,
     }
 }

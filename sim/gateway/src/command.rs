@@ -8,6 +8,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
+use sim_history::requests::LoadReport;
 use sim_security::{Realm, Redactor};
 use sim_world::world::external::Arrival;
 
@@ -22,7 +23,7 @@ pub(crate) const MAX_LOG: u64 = 64 << 20;
 const MAX_LISTING: usize = 16 << 20;
 
 /// A listing is data, in which a shorter secret might be an id, or a part of one.
-const SHORTEST_SECRET_IN_LISTING: usize = 12;
+pub const SHORTEST_SECRET_IN_LISTING: usize = 12;
 
 /// What to run for a client.
 #[derive(Clone)]
@@ -45,6 +46,8 @@ pub struct Command {
     pub redacted: Vec<String>,
     /// Whether it starts from an image in a trial that has images.
     pub wants_image: bool,
+    /// For one of Trial's own hosts, the standard input of each run.
+    pub plan: Option<Vec<u8>>,
     /// What it needs to log in. The gateway fills it in.
     pub secrets: Option<Secrets>,
 }
@@ -91,6 +94,8 @@ pub enum Watch {
     /// As for `Failure`, of a real Kafka node. It starts before the cluster is ready, may take as long to stop as its
     /// controlled shutdown does, and has its lines only in its log.
     KafkaNode,
+    /// Also the reports of the HTTP load. They are its standard output, which is kept out of its log.
+    Requests,
 }
 
 /// Whether a command's output is shown as well as kept.
@@ -138,7 +143,7 @@ impl Addresses {
 
 /// Takes one stream of a command's output.
 pub(crate) struct Sink {
-    log: File,
+    log: Option<File>,
     echo: Box<dyn Write + Send>,
     redactor: Option<Redactor>,
     /// Not redacted until the exit, because the text that announces readiness need not end a line.
@@ -210,16 +215,49 @@ impl Command {
             Echo::Stderr => [Box::new(io::stderr()), Box::new(io::stderr())],
         };
         let first = match self.watch {
-            Watch::Listing => Tail::keeping(MAX_LISTING + 1),
+            Watch::Listing | Watch::Requests => Tail::keeping(MAX_LISTING + 1),
             Watch::Failure | Watch::Text(_) | Watch::Port(_) | Watch::Violation | Watch::KafkaNode => Tail::default(),
         };
-        let streams = [(log.try_clone()?, stdout, first), (log, stderr, Tail::default())];
+        let stdout_log = (self.watch != Watch::Requests).then_some(log.try_clone()?);
+        let streams = [(stdout_log, stdout, first), (Some(log), stderr, Tail::default())];
         Ok(streams.map(|(log, echo, tail)| Sink {
             log,
             echo,
             redactor: self.redactor(0),
             tail,
         }))
+    }
+
+    /// What the HTTP load has reported since the last call, if this is its command.
+    pub(crate) fn take_reports(&self, client: usize, [stdout, _]: &[Tail; 2], arrivals: &mut Vec<Arrival>) {
+        if self.watch != Watch::Requests {
+            return;
+        }
+        let lines = stdout.take_lines();
+        for report in serde_json::Deserializer::from_slice(&lines).into_iter() {
+            arrivals.push(match report {
+                Ok(LoadReport::Ready) => Arrival::Announced { client },
+                Ok(LoadReport::Ended {
+                    mut result,
+                    body,
+                    location,
+                }) => {
+                    result.body = self.redact(body);
+                    result.location = location.map(|location| self.redact(location));
+                    Arrival::RequestEnded(result)
+                }
+                Err(error) => Arrival::Abort(format!("failed to read a report of the load: {error}")),
+            });
+        }
+    }
+
+    fn redact(&self, text: String) -> String {
+        if !text.is_empty()
+            && let Some(mut redactor) = self.redactor(0)
+        {
+            return String::from_utf8_lossy(&[redactor.push(text.as_bytes()), redactor.finish()].concat()).into_owned();
+        }
+        text
     }
 
     /// What the world is told when a run has ended. `failure` is its first line.
@@ -285,8 +323,10 @@ impl Sink {
 
     /// Neither a full disk nor a closed terminal may block the command.
     fn pass_on(&mut self, output: &[u8]) {
-        if self.log.metadata().is_ok_and(|file| file.len() < MAX_LOG) {
-            let _ = self.log.write_all(output);
+        if let Some(log) = &mut self.log
+            && log.metadata().is_ok_and(|file| file.len() < MAX_LOG)
+        {
+            let _ = log.write_all(output);
         }
         let _ = self.echo.write_all(output).and_then(|()| self.echo.flush());
     }

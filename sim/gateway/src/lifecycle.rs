@@ -51,6 +51,7 @@ struct Client {
     input: Option<Vec<u8>>,
     /// Whether its readiness has been reported.
     has_announced: bool,
+    has_started: bool,
 }
 
 #[derive(Default)]
@@ -132,7 +133,12 @@ impl Lifecycle {
         if command.is_external() {
             return;
         }
-        let input = self.clients[client].input.take();
+        let is_restart = std::mem::replace(&mut self.clients[client].has_started, true);
+        if is_restart && command.watch == Watch::Requests {
+            // A second run would repeat the ids of the first.
+            return self.skip(client, number, None, now);
+        }
+        let input = self.clients[client].input.take().or_else(|| command.plan.clone());
         let invocation = invocation.map(|invocation| Invocation { input, ..invocation });
         match invocation.and_then(|invocation| backend.start(client, number, command, invocation)) {
             Ok(tails) => {
@@ -178,7 +184,7 @@ impl Lifecycle {
                 && match &command.watch {
                     Watch::Text(text) => run.tails.iter().any(|tail| tail.contains(text)),
                     Watch::Port(port) => backend.is_listening(client, *port),
-                    Watch::Failure | Watch::Listing | Watch::Violation | Watch::KafkaNode => false,
+                    Watch::Failure | Watch::Listing | Watch::Violation | Watch::KafkaNode | Watch::Requests => false,
                 };
             if becomes_ready {
                 *has_announced = true;
@@ -202,13 +208,18 @@ impl Lifecycle {
         }
     }
 
-    /// Reports the exits of the runs whose last requests and output have been read.
+    /// Passes on what the HTTP load has reported, and the exits of the runs whose requests and output have been read.
     pub fn report_exits(&mut self, now: SimTime, sockets: &Sockets, arrivals: &mut Vec<Arrival>) {
+        for (client, (state, command)) in self.clients.iter().zip(&self.commands).enumerate() {
+            if let (Some(run), Some(command)) = (&state.running, command) {
+                command.take_reports(client, &run.tails, arrivals);
+            }
+        }
         let is_due = |exit: &mut Exit| {
             let Some(command) = &self.commands[exit.client] else {
                 return true;
             };
-            let is_listing = command.watch == Watch::Listing;
+            let is_listing = matches!(command.watch, Watch::Listing | Watch::Requests);
             // The clients of `serve` live on, and need not close their connections.
             let may_send = sockets.is_connected(exit.client) && (!command.is_external() || sockets.has_backlog());
             let is_read = !may_send && exit.run.tails.iter().all(Tail::is_complete);
@@ -226,7 +237,10 @@ impl Lifecycle {
                 run.tails.iter().for_each(|tail| tail.replace(from, to));
             }
             match &self.commands[client] {
-                Some(command) => arrivals.extend(command.exit(client, run.number, failure, code, &run.tails)),
+                Some(command) => {
+                    command.take_reports(client, &run.tails, arrivals);
+                    arrivals.extend(command.exit(client, run.number, failure, code, &run.tails));
+                }
                 None => arrivals.push(Arrival::Exited {
                     client,
                     run: run.number,

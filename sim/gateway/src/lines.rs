@@ -35,7 +35,8 @@ impl Lines {
     /// For the standard output and the standard error of a run.
     pub fn splitters(&self, command: &Command) -> [Splitter; 2] {
         let is_program = command.watch != Watch::KafkaNode;
-        [is_program && command.watch != Watch::Listing, is_program].map(|is_kept| Splitter {
+        let prints_data = matches!(command.watch, Watch::Listing | Watch::Requests);
+        [is_program && !prints_data, is_program].map(|is_kept| Splitter {
             lines: is_kept.then(|| self.clone()),
             program: command.name.clone(),
             line: Vec::new(),

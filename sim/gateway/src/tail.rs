@@ -48,6 +48,13 @@ impl Tail {
         std::mem::take(&mut self.lock())
     }
 
+    /// Leaves a last line that is not complete yet.
+    pub fn take_lines(&self) -> Vec<u8> {
+        let mut bytes = self.lock();
+        let length = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+        bytes.drain(..length).collect()
+    }
+
     pub fn push(&self, output: &[u8]) {
         let mut bytes = self.lock();
         bytes.extend_from_slice(output);

@@ -558,6 +558,8 @@ pub enum Environment {
         /// Its message if the invariant is violated, or how the command failed to run.
         violation: Result<Option<String>, String>,
     },
+    /// One of the scenario's HTTP requests has ended.
+    RequestEnded(Box<crate::requests::RequestResult>),
 }
 
 /// A line of a real program's standard output or standard error. It is not part of the history.
@@ -593,6 +595,7 @@ impl Environment {
                 | Environment::ClockChanged(_)
                 | Environment::Listed(_)
                 | Environment::InvariantChecked { .. }
+                | Environment::RequestEnded(_)
                 | Environment::SchemaRegistered(_)
                 | Environment::Stopping
         )

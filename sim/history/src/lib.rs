@@ -6,6 +6,7 @@
 pub mod clocks;
 pub mod history;
 pub mod mark;
+pub mod requests;
 pub mod sparse;
 pub mod units;
 pub mod verdict;

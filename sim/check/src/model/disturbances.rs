@@ -75,6 +75,7 @@ impl Disturbances {
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
             | Environment::InvariantChecked { .. }
+            | Environment::RequestEnded(_)
             | Environment::Listed(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_) => return,

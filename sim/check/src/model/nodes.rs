@@ -179,6 +179,7 @@ impl Nodes {
             | Environment::FaultEnded(_)
             | Environment::HostLagged(_)
             | Environment::InvariantChecked { .. }
+            | Environment::RequestEnded(_)
             | Environment::Listed(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_)

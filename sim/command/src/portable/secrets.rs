@@ -47,7 +47,10 @@ pub(super) fn referenced(value: &str) -> Option<&str> {
 }
 
 fn is_literal(value: &str) -> bool {
-    referenced(value).is_none() && !value.contains(OPENING) && !value.starts_with("$(")
+    let has_placeholder = [OPENING, "${id}", "${id:", "${uuid}"]
+        .iter()
+        .any(|placeholder| value.contains(placeholder));
+    referenced(value).is_none() && !has_placeholder && !value.starts_with("$(")
 }
 
 /// The names of the placeholders in a text.

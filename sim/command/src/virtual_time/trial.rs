@@ -117,6 +117,8 @@ pub(super) fn execute(
             inputs.remove(&server.template);
             inputs.extend(server.scripts);
         }
+        // Trial's own hosts are not among the user's programs.
+        inputs.remove(&std::env::current_exe()?);
         let attached = portable::attach(scenario);
         let directory = attached
             .command

@@ -19,6 +19,8 @@ use crate::units;
 
 /// Holds the index that a fault or a change of rate had at first. It is never written.
 const ORIGIN: &str = "origin";
+/// The lists whose items have a `rate` and a `schedule`.
+const LOADS: [&str; 2] = ["producers", "requests"];
 
 /// The keys of the tables of Kafka's settings.
 const SETTINGS: [&str; 3] = ["config", "consumer", "producer"];
@@ -60,10 +62,12 @@ impl Path {
         matches!(self.0.first(), Some(Step::Key(key)) if key == top)
     }
 
-    /// How many steps it leads into the schedule of a group of producers: 1 to a change of their rate, 2 to a key of it.
+    /// How many steps it leads into the schedule of a load: 1 to a change of its rate, 2 to a key of it.
     pub fn depth_in_schedule(&self) -> usize {
         match &self.0[..] {
-            [Step::Key(top), _, Step::Key(key), rest @ ..] if top == "producers" && key == "schedule" => rest.len(),
+            [Step::Key(top), _, Step::Key(key), rest @ ..] if LOADS.contains(&top.as_str()) && key == "schedule" => {
+                rest.len()
+            }
             _ => 0,
         }
     }
@@ -102,8 +106,10 @@ impl Document {
             table.remove(key);
         }
         mark_origins(table.get_mut("faults"));
-        for group in tables_in(table.get_mut("producers")) {
-            mark_origins(group.get_mut("schedule"));
+        for list in LOADS {
+            for group in tables_in(table.get_mut(list)) {
+                mark_origins(group.get_mut("schedule"));
+            }
         }
         Ok(Document(Value::Table(table)))
     }
@@ -222,14 +228,19 @@ impl Document {
     pub fn bursts(&self) -> Vec<Located> {
         let has_programs = self.items("programs").next().is_some();
         let mut bursts = Vec::new();
-        for (path, group) in self.items("producers").filter(|_| has_programs) {
+        for (path, group) in LOADS.iter().flat_map(|list| self.items(list)).filter(|_| has_programs) {
+            let unit = if path.is_below("requests") {
+                "requests"
+            } else {
+                "records"
+            };
             let name = group.get("name").and_then(Value::as_str).unwrap_or_default();
             let changes = group.get("schedule").and_then(Value::as_array).into_iter().flatten();
             bursts.extend(changes.enumerate().filter_map(|(index, change)| {
                 let rate = number(change.get("rate")?)?;
                 let at = change.get("at")?;
                 let length = change.get("for")?.as_str()?;
-                let text = format!("burst of {rate} records/s from {name} at {} for {length}", at.as_str()?);
+                let text = format!("burst of {rate} {unit}/s from {name} at {} for {length}", at.as_str()?);
                 (rate > number(group.get("rate")?)?).then_some(Located {
                     part: Part {
                         kind: PartKind::Fault,

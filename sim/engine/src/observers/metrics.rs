@@ -30,6 +30,7 @@ mod operations;
 mod progress;
 mod readers;
 mod recovery;
+mod requests;
 mod samples;
 mod send_times;
 mod share;
@@ -49,6 +50,7 @@ use moves::Moves;
 use operations::{Network, Throttles};
 use progress::{Position, Progress, Reader};
 use readers::Readers;
+use requests::Requests;
 pub(crate) use send_times::SendTimes;
 use share::ShareGroup;
 use steps::Steps;
@@ -88,6 +90,7 @@ pub struct Metrics {
     network: Network,
     moves: Moves,
     throttles: Throttles,
+    requests: Requests,
     open: SortedMap<(NodeId, Held), SimTime>,
     bands: Vec<FaultBand>,
     healed: Option<SimTime>,
@@ -197,6 +200,7 @@ impl Metrics {
             network: Network::default(),
             moves: Moves::default(),
             throttles: Throttles::default(),
+            requests: Requests::default(),
             open: SortedMap::new(),
             bands: Vec::new(),
             healed: None,
@@ -312,6 +316,7 @@ impl Metrics {
         let mut counts = self.work.by_name(&self.groups);
         counts.extend(of_topics.into_iter().map(|(of, counts)| (of, counts.0)));
         operations.indicators.extend(readers.time_lags());
+        operations.indicators.extend(self.requests.series(&self.clock, buckets));
         for ((quantity, program), counts) in &counts {
             let indicator = match quantity {
                 Quantity::ProduceErrors => Indicator::ProduceErrors,
@@ -665,6 +670,7 @@ impl Metrics {
             Environment::Panicked { .. } => self.hold(time, node, Held::Panicked),
             Environment::Failed(_) => self.hold(time, node, Held::Failed),
             Environment::Paused => self.hold(time, node, Held::Paused),
+            Environment::RequestEnded(result) => self.requests.add(time, result),
             // A program that has done its work is no trouble, nor is damage that nobody has read.
             Environment::Ended | Environment::BatchDamaged { .. } => {}
             Environment::FaultTargets(_)

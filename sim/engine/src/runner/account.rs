@@ -667,6 +667,7 @@ impl fmt::Display for Happened {
                 Environment::Left => write!(f, "leaves the cluster"),
                 Environment::Stopping => write!(f, "the programs are asked to stop"),
                 Environment::SchemaRegistered(_) => write!(f, "a schema is registered"),
+                Environment::RequestEnded(result) => write!(f, "{result}"),
                 Environment::InvariantChecked { .. } => write!(f, "an invariant is checked"),
                 Environment::Listed(_) => write!(f, "a source or a sink is read"),
                 Environment::HostLagged(_) => write!(f, "the host falls behind real time"),

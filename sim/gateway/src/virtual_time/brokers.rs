@@ -84,6 +84,7 @@ impl Brokers {
                 watch: Watch::KafkaNode,
                 redacted: Vec::new(),
                 wants_image: false,
+                plan: None,
                 secrets: None,
             }));
             topology.hosts.push(Host {

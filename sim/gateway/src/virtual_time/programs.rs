@@ -187,8 +187,8 @@ impl Programs {
 
 impl Backend for Programs {
     fn start(&mut self, client: usize, run: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]> {
-        // A node inherits no variables, so that its seed repeats from any shell.
-        let mut environment = if matches!(command.watch, Watch::KafkaNode) {
+        // Nodes and Trial's own hosts inherit no variables, so that a seed repeats from any shell.
+        let mut environment = if command.watch == Watch::KafkaNode || command.plan.is_some() {
             BTreeMap::from([("LC_ALL".into(), "C.UTF-8".into())])
         } else {
             self.environment.clone()

@@ -248,6 +248,7 @@ impl Words<'_> {
             Environment::Stopping => "the programs are asked to stop".to_owned(),
             Environment::Left => "left the cluster".to_owned(),
             Environment::SchemaRegistered(_) => "a schema was registered".to_owned(),
+            Environment::RequestEnded(result) => result.to_string(),
             Environment::InvariantChecked { .. } => "an invariant was checked".to_owned(),
             Environment::Listed(_) => "a source or a sink was read".to_owned(),
             Environment::HostLagged(lag) => format!("fell {} behind real time", crate::units::show_seconds(*lag)),

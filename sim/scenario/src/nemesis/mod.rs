@@ -17,7 +17,11 @@ use draws::{Draws, Occupied};
 /// those of the nemesis.
 #[must_use]
 pub fn plan(scenario: &Scenario, seed: u64) -> FaultPlan {
-    let surroundings = scenario.surroundings(&[]);
+    let mut surroundings = scenario.surroundings(&[]);
+    // The sender of the requests is not under test, and would not resume after a kill.
+    surroundings
+        .programs
+        .pop_if(|_| scenario.programs.last().is_some_and(|group| group.is_load));
     let mut plan: FaultPlan = Vec::new();
     let fixed = scenario
         .faults

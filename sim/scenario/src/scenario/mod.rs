@@ -13,6 +13,7 @@ mod consumers;
 pub mod cost;
 mod database;
 mod document;
+mod envelopes;
 mod evidence;
 pub mod examples;
 mod expectation;
@@ -27,6 +28,7 @@ mod invariants;
 pub mod keys;
 mod limits;
 pub mod lint;
+mod listed;
 mod matching;
 pub mod measures;
 mod nemesis;
@@ -44,6 +46,8 @@ mod rate;
 pub mod rate_file;
 mod reading;
 mod record_keys;
+pub mod request_text;
+mod requests;
 mod rewrite;
 mod sample;
 pub mod samples;
@@ -55,6 +59,7 @@ mod seeds;
 mod serializers;
 mod service;
 mod share;
+mod stub;
 mod surroundings;
 mod template;
 mod time;
@@ -88,6 +93,7 @@ pub use authorizer::Authorization;
 pub use cluster::Cluster;
 pub use consumers::ConsumerGroup;
 pub use database::{Database, DatabaseKind};
+pub use envelopes::{Envelope, Envelopes};
 pub use evidence::Evidence;
 pub use expectation::{Bounds, Expectation};
 pub use failure::Failure;
@@ -97,11 +103,12 @@ pub use hardware::{Hardware, Network};
 pub use injected::parse_fault;
 pub use invariants::Invariant;
 pub use limits::Limits;
+pub use listed::{DatabaseQuery, Listed, Selection};
 pub use matching::Match;
 pub use measures::Measure;
 pub use nemesis::{NemesisSpec, Weights};
 pub use parse::Cases;
-pub use pipelines::{Guarantee, OutputOrder, Pipeline};
+pub use pipelines::{Guarantee, OutputOrder, Pipeline, origin_of_ids};
 pub use producers::{Backpressure, OddRecords, ProducerGroup, Timestamps};
 pub use profiles::Profile;
 pub use programs::{Command, MainCommand, ProgramGroup, Ready, Restart};
@@ -109,12 +116,14 @@ pub use queries::Query;
 pub use quotas::ClientQuota;
 pub use rate::{RateChange, RateCurve};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
+pub use requests::{Capture, Request};
 pub use rewrite::Role;
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
 pub use service::Service;
 pub use share::{OnFailure, ShareMember};
+pub use stub::{Stub, StubKind, StubResponse};
 pub use template::{Template, TemplateError};
 pub use time::Time;
 pub use topic::Topic;
@@ -243,7 +252,9 @@ section! {
     services: Vec<Service> => tables(|table| Some(Service::read(table)), Service::write),
         key("services", Tables(&service::SERVICE), Value("[]"),
             "simulated dependencies of workers; also written `simulated_services`. Real services go in `programs`");
-    programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
+    requests: Vec<Request> => tables(|table| Some(Request::read(table)), Request::write),
+        key("requests", Tables(&requests::REQUEST), Value("[]"), "HTTP requests to the real programs, once or as a load");
+    programs: Vec<ProgramGroup> => requests::programs(&requests),
         key("programs", Tables(&programs::PROGRAM), Value("[]"),
             "groups of identical real processes, which only `--exec` starts");
     command: Option<MainCommand> => optional(MainCommand::read, MainCommand::write),

@@ -5,10 +5,11 @@ use broker_core::protocol::ApiKey;
 use super::clients::CLIENTS_NAME;
 use super::database::{DATABASE, Database, DatabaseKind};
 use super::hosts::{self, HOST_NAME};
+use super::stub::{STUB, Stub, StubKind};
 use crate::faults::api;
 use crate::toml_file::keys::{self, Rule, Section, Type, key};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{section, together, value};
+use crate::toml_file::section::{derived, section, together, value};
 use crate::toml_file::writer::{inline, quoted, text, texts};
 
 section! {
@@ -16,7 +17,7 @@ section! {
     pub struct ProgramGroup is PROGRAM {
         name: "programs",
         meaning: "a group of identical long-running processes with real Kafka clients; only `--exec` starts them",
-        rules: &[Rule::ExactlyOne(&["command", "database"])],
+        rules: &[Rule::ExactlyOne(&["command", "database", "stub"])],
     }
 
     name: String,
@@ -28,9 +29,12 @@ section! {
         => value(|value| Database::from_value(value).map(Some), |database| database.as_ref().map(Database::to_toml)),
         key("database", Either(&[Word(&DatabaseKind::WORDS), Table(&DATABASE)]), Words("none"),
             "instead of a `command`: an installed server, which starts each trial on fresh state");
-    /// Empty for a database.
+    stub: Option<Stub> => value(|value| Stub::from_value(value).map(Some), |stub| stub.as_ref().map(Stub::to_toml)),
+        key("stub", Either(&[Word(&StubKind::WORDS), Table(&STUB)]), Words("none"),
+            "instead of a `command`: a built-in HTTP or mail server, which records what it receives");
+    /// Empty for a database or a stub.
     command: Command => together(read_command, |command, written| {
-        written.put_some("command", database.is_none().then(|| command.write()));
+        written.put_some("command", (database.is_none() && stub.is_none()).then(|| command.write()));
     }),
         key("command", Either(&[String, NonEmpty(&String)]), Words("none"),
             "a command line for `sh -c`, or a list of the executable and its arguments");
@@ -40,8 +44,8 @@ section! {
         key("restart", Word(&["never", "on-failure", "always"]), Words("`never`, but `on-failure` under derived faults"),
             "whether an instance that exits by itself is started again, after 1 s and up to 16 s if it keeps exiting");
     ready: Option<Ready> => value(|value| Ready::read(value).map(Some), |ready| ready.as_ref().map(Ready::write))
-        .or(database.as_ref().map(|database| Ready::Output(database.kind.ready_line().to_owned()))),
-        key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it, unless it is a `database`"),
+        .or(default_ready(database.as_ref(), stub.as_ref())),
+        key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it, unless it is a `database` or a `stub`"),
             "how Trial tells that an instance is ready: a command that then succeeds, or a table with an event to \
              wait for. Producers, faults, the scenario's `command` and its `duration` begin when all instances are \
              ready");
@@ -53,15 +57,31 @@ section! {
             "the programs that must be ready before these start, and that stop after them");
     aliases: Vec<String> => value(hosts::read_names, |names| (!names.is_empty()).then(|| texts(names))),
         key("aliases", List(&Form(&HOST_NAME)), Value("[]"), "their host names in virtual time, besides `name`");
+    ports: Vec<(u16, u16)> => value(hosts::read_ports, |ports| hosts::write_ports(ports)),
+        key("ports", List(&Form(&hosts::PORT_MAPPING)), Value("[]"),
+            "in virtual time, the ports of `localhost` and `host.docker.internal` that lead to theirs, as in Compose");
     killable: Option<bool>,
         key("killable", Boolean, Words("yes, except for load generators and servers that keep nothing on disk"),
             "whether derived faults may kill and stop them");
     capture: bool => value(|value| value.boolean(), |capture| capture.then(|| true.to_string())),
         key("capture", Boolean, Value("false"),
             "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
+    /// It is not in the file, and sends the scenario's `requests`.
+    is_load: bool => derived(false);
+}
+
+fn default_ready(database: Option<&Database>, stub: Option<&Stub>) -> Option<Ready> {
+    let line = database.map(|database| database.kind.ready_line());
+    Some(Ready::Output(line.or(stub.map(|_| Stub::READY_LINE))?.to_owned()))
 }
 
 fn read_command(table: &Table<'_>) -> Option<Command> {
+    if let Some(stub) = table.get("stub") {
+        for (other, _) in table.given(&["command", "database"]) {
+            stub.problem(format!("`{other}` and `stub` exclude each other"), "remove one");
+        }
+        return None;
+    }
     if table.get("database").is_none() {
         return Command::read(&table.required("command")?);
     }

@@ -12,6 +12,7 @@ pub(super) const MOST_RATE: f64 = 1e9;
 
 section! {
     /// A change of the rate of producers.
+    #[derive(serde::Serialize, serde::Deserialize)]
     pub struct RateChange is RATE_CHANGE {
         name: "producers.schedule",
         meaning: "a change of the rate: a step, with `over` a ramp, with `for` a burst",
@@ -21,7 +22,7 @@ section! {
     at: Duration,
         key("at", Duration, Required, "when it begins");
     rate: f64,
-        key("rate", Number(0.0, MOST_RATE), Required, "the new rate, in records per second, per producer");
+        key("rate", Number(0.0, MOST_RATE), Required, "the new rate: records per second and producer, or requests per second");
     over: Option<Duration>,
         key("over", PositiveDuration, Words("none: at once"),
             "the length of a linear ramp to the new rate; a later step or ramp interrupts it");

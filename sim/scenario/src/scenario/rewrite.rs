@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::{Command, Ready, Scenario};
+use super::request_text::Url;
+use super::{Command, Listed, Ready, Request, Scenario};
 
 /// What a text is to the program that gets it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,8 +56,15 @@ impl Scenario {
                 commands.push(command);
             }
         }
+        for request in &mut self.requests {
+            visit_request(request, visit);
+        }
         for pipeline in &mut self.pipelines {
-            commands.extend(pipeline.source.iter_mut().chain(&mut pipeline.sink));
+            for listed in pipeline.source.iter_mut().chain(&mut pipeline.sink) {
+                if let Listed::Command(command) = listed {
+                    commands.push(command);
+                }
+            }
         }
         commands.extend(self.invariants.iter_mut().map(|invariant| &mut invariant.command));
         commands.extend(self.command.iter_mut().map(|command| &mut command.run));
@@ -83,5 +91,26 @@ fn visit_arguments(arguments: &mut [String], visit: &mut impl FnMut(Role, &mut S
             },
             argument,
         );
+    }
+}
+
+/// A URL and a body count as scripts, since they have a syntax that a pasted value could change.
+fn visit_request(request: &mut Request, visit: &mut impl FnMut(Role, &mut String)) {
+    let mut visit_from = |start: usize, role: Role, text: &mut String| {
+        let mut tail = text.split_off(start);
+        visit(role, &mut tail);
+        text.push_str(&tail);
+    };
+    let target_length = Url::parse(&request.url).map_or(0, |url| url.target.len());
+    visit_from(request.url.len() - target_length, Role::Script, &mut request.url);
+    for (name, value) in &mut request.headers {
+        // A server logs a token without the scheme before it.
+        let scheme_end = value.find(' ').filter(|_| name.eq_ignore_ascii_case("authorization"));
+        let is_cookie = name.eq_ignore_ascii_case("cookie");
+        let role = Role::Variable(if is_cookie { "COOKIE_SECRET" } else { name }.to_owned());
+        visit_from(scheme_end.map_or(0, |end| end + 1), role, value);
+    }
+    if let Some(body) = &mut request.body {
+        visit_from(0, Role::Script, body);
     }
 }

@@ -2,10 +2,12 @@
 
 mod authorizer;
 mod groups;
+mod listed;
 mod measures;
 mod programs;
 mod quotas;
 mod rates;
+mod requests;
 mod security;
 mod share;
 mod transactions;
@@ -57,6 +59,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.transactions();
     judge.services();
     judge.programs();
+    judge.requests();
     judge.pipelines();
     judge.invariants();
     judge.backpressure();
@@ -214,7 +217,9 @@ impl Judge<'_> {
             let compacted = topics
                 .clone()
                 .find(|topic| topic.config.cleanup_policy.compacts() && group.topics.contains(&topic.name));
-            if let Some(topic) = compacted.filter(|_| group.keys.distribution == Keys::None) {
+            if let Some(topic) =
+                compacted.filter(|_| group.keys.distribution == Keys::None && group.envelopes.is_none())
+            {
                 self.add(
                     &format!("{path}.keys"),
                     format!("`{}` is compacted and rejects records without a key", topic.name),

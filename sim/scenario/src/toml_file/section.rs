@@ -122,6 +122,16 @@ impl<'a, T: 'a> Binding<'a, T> {
         Binding::new(read, write)
     }
 
+    /// The same for a field that holds more than its keys say.
+    #[must_use]
+    pub fn map(self, after_read: impl FnOnce(T) -> T + 'a, before_write: impl FnOnce(&T) -> T + 'a) -> Binding<'a, T> {
+        let Binding { read, write } = self;
+        Binding::new(
+            |table, names| after_read(read(table, names)),
+            |field, written, names| write(&before_write(field), written, names),
+        )
+    }
+
     /// Reads the field whose keys have these names.
     pub fn read(self, table: &Table<'_>, names: Names) -> T {
         (self.read)(table, names)

@@ -464,7 +464,7 @@ impl<'a> World<'a> {
             match self.wind_down() {
                 // The gateway kills those that take too long.
                 true => self.queue.push((at.time + SETTLE_INTERVAL).0, WorldEvent::Settle),
-                false => self.end = Some(End::Settled),
+                false => self.end = Some(self.unaccepted_load().map_or(End::Settled, End::Limit)),
             }
         } else if at.time < self.settle_by {
             self.ask_later();

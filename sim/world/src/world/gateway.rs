@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::{NodeId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sim_history::requests::RequestResult;
 use sim_schemas::Registration;
 use wire::{Absences, Catalog, Session};
 
@@ -92,6 +93,8 @@ pub enum Arrival {
     /// Only with real Kafka nodes. Such a trial is not recorded.
     #[serde(skip)]
     Broker(BrokerEvent),
+    /// One of the scenario's HTTP requests has ended.
+    RequestEnded(Box<RequestResult>),
 }
 
 /// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
@@ -207,6 +210,8 @@ pub(super) struct External<'a> {
     /// By client.
     pub restarts: BTreeMap<usize, Restarts>,
     pub queries: Vec<QueryRun>,
+    /// The HTTP requests that have ended, with the time, by their numbers. Of a sequence, the last one is kept.
+    pub requests: BTreeMap<u64, (SimTime, RequestResult)>,
     pub catalog: Catalog,
     pub absences: Absences,
     pub connections: BTreeMap<u64, Connection>,

@@ -49,6 +49,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         time: None,
         origin: None,
         directory: None,
+        requests: Vec::new(),
         programs: Vec::new(),
         command: None,
         pipelines: Vec::new(),

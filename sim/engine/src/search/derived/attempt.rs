@@ -53,15 +53,21 @@ pub(super) enum Importance {
     Primary = 8,
 }
 
-/// Records that a group of producers sends at once.
+/// A load, by its index in the scenario.
+#[derive(Clone, Copy)]
+pub(super) enum Sender {
+    Producers(usize),
+    Requests(usize),
+}
+
+/// Records or requests that a load sends at once.
 #[derive(Clone, Copy)]
 pub(super) struct Burst {
-    /// The group's index in the scenario.
-    pub producers: usize,
+    pub sender: Sender,
     pub at: Duration,
     pub length: Duration,
     pub records: u32,
-    /// How long the producers usually take for as many. The programs are known to keep up with that.
+    /// How long the load usually takes for as many. The programs are known to keep up with that.
     pub usual_time: Duration,
     /// The work of processing them, in seconds of the usual load.
     pub cost: f64,

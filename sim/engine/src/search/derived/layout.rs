@@ -8,7 +8,7 @@ use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::trigger::Counted;
 use sim_scenario::scenario::{RateChange, Scenario};
 
-use super::attempt::Attempt;
+use super::attempt::{Attempt, Sender};
 use super::subjects::with_second_instances;
 use super::{Derived, Search, seconds, with_restarts, with_spare_broker};
 
@@ -98,18 +98,33 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
         ..RateChange::step(origin + at, rate)
     };
     if let Some((at, length)) = attempt.thinned() {
-        for group in &mut scenario.producers {
-            if group.rate > 1.0 && group.schedule.is_empty() {
-                group.schedule.push(change(at, length, (group.rate / 10.0).max(1.0)));
+        let producers = scenario
+            .producers
+            .iter_mut()
+            .map(|group| (group.rate, &mut group.schedule));
+        let loads = scenario
+            .requests
+            .iter_mut()
+            .filter_map(|load| Some((load.rate?, &mut load.schedule)));
+        for (rate, schedule) in producers.chain(loads) {
+            if rate > 1.0 && schedule.is_empty() {
+                schedule.push(change(at, length, (rate / 10.0).max(1.0)));
             }
         }
     }
     if let Some(burst) = attempt.burst {
-        let group = &mut scenario.producers[burst.producers];
-        let rate = f64::from(burst.records) / f64::from(group.count) / burst.length.as_secs_f64();
-        group
-            .schedule
-            .push(change(burst.at, burst.length, rate.ceil().max(group.rate)));
+        let (count, usual_rate, schedule) = match burst.sender {
+            Sender::Producers(index) => {
+                let group = &mut scenario.producers[index];
+                (group.count, group.rate, &mut group.schedule)
+            }
+            Sender::Requests(index) => {
+                let load = &mut scenario.requests[index];
+                (1, load.rate.unwrap_or_default(), &mut load.schedule)
+            }
+        };
+        let rate = f64::from(burst.records) / f64::from(count) / burst.length.as_secs_f64();
+        schedule.push(change(burst.at, burst.length, rate.ceil().max(usual_rate)));
     }
     if let Some(odd) = attempt.odd {
         odd.apply(&mut scenario);
@@ -139,5 +154,8 @@ fn resize(scenario: &mut Scenario, duration: Duration, settle: Duration) {
     scenario.warm_up = Duration::ZERO;
     for group in &mut scenario.producers {
         group.stop = group.stop.filter(|stop| *stop < duration);
+    }
+    for load in &mut scenario.requests {
+        load.stop = load.stop.filter(|stop| *stop < duration);
     }
 }

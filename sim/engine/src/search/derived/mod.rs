@@ -86,7 +86,7 @@ impl Search {
             let running = command.end.saturating_sub(subjects.begin);
             if !command.is_load {
                 room.to_end = room.to_end.min(running);
-            } else if scenario.producers.is_empty() {
+            } else if !subjects::has_load(scenario) {
                 room.to_begin = running;
             }
         }

@@ -9,7 +9,7 @@ use sim_history::history::SimTime;
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::DatabaseKind;
-use sim_scenario::scenario::{ProgramGroup, Scenario};
+use sim_scenario::scenario::{ProgramGroup, Request, Scenario};
 
 use super::seconds;
 use crate::observers::observation::{Client, Observation, Step};
@@ -24,7 +24,7 @@ pub(super) struct Subjects {
     /// When faults begin, in the scenario's time.
     pub begin: Duration,
     pub command: Option<CommandRun>,
-    /// How many records the scenario's producers sent.
+    /// How many records and requests the scenario's loads sent.
     pub inputs: f64,
 }
 
@@ -56,6 +56,8 @@ pub(super) struct Subject {
     pub startup: Duration,
     /// Whether another program calls it.
     pub is_server: bool,
+    /// Whether the scenario's requests go to it.
+    pub takes_requests: bool,
     /// The server that Trial has started, if it is one.
     pub database: Option<DatabaseKind>,
     /// Why it must not be killed or stopped, if it must not.
@@ -70,7 +72,12 @@ impl Subjects {
     /// `None` if no real client spoke to the cluster.
     pub fn of(scenario: &Scenario, observation: &Observation) -> Option<Subjects> {
         let healed = observation.healed?;
-        let groups = scenario.programs.iter().map(Some).chain([None]);
+        let groups = scenario
+            .programs
+            .iter()
+            .filter(|group| !group.is_load)
+            .map(Some)
+            .chain([None]);
         let all = Vec::from_iter(groups.filter_map(|group| Subject::of(group, scenario, observation)));
         let clients = || all.iter().filter(|subject| subject.uses_kafka());
         let working = clients().map(|subject| subject.working).max()?;
@@ -83,7 +90,8 @@ impl Subjects {
             SimTime::after(healed.since(SimTime::after(scenario.duration)))
         };
         let working = Duration::from_millis(working.since(origin).as_millis() as u64);
-        let load_start = scenario.producers.iter().map(|group| group.start).max();
+        let starts = scenario.producers.iter().map(|group| group.start);
+        let load_start = starts.chain(scenario.requests.iter().map(|load| load.start)).max();
         let warm = seconds(working.as_secs()).max(load_start.unwrap_or_default()) + WARM_UP;
         let end = seconds(healed.since(origin).as_secs()).min(scenario.duration);
         let command = scenario.command.as_ref().map(|_| CommandRun {
@@ -92,7 +100,7 @@ impl Subjects {
                 && !clients().any(|subject| subject.is_command() && !subject.client.reads.is_empty()),
             is_brief: end < warm + WARM_UP,
         });
-        let has_time_to_warm_up = !scenario.producers.is_empty() || command.is_none_or(|command| !command.is_brief);
+        let has_time_to_warm_up = has_load(scenario) || command.is_none_or(|command| !command.is_brief);
         Some(Subjects {
             begin: if has_time_to_warm_up {
                 warm
@@ -104,6 +112,7 @@ impl Subjects {
                 .producers
                 .iter()
                 .map(|group| group.records(Duration::ZERO, end))
+                .chain(scenario.requests.iter().map(|load| load.count(end)))
                 .sum(),
             all,
         })
@@ -161,6 +170,7 @@ impl Subject {
             .max(has_brokers_session.then_some(brokers_session))
             .max(share_groups().map(|config| millis(config.session_timeout_ms)).max());
         let mut calls = observation.clients.values().flat_map(|client| client.calls.keys());
+        let load = observation.clients.get(&format!("{}/1", Request::HOST));
         let mut subject = Subject {
             name: group.map_or(EXTERNAL, |group| &group.name).to_owned(),
             instance: instance.clone(),
@@ -173,6 +183,7 @@ impl Subject {
             lock: lock.unwrap_or_default(),
             startup: seconds(working.since(first).as_secs()),
             is_server: calls.any(|call| instances.contains(&call.server)),
+            takes_requests: load.is_some_and(|load| load.calls.keys().any(|call| instances.contains(&call.server))),
             database: group.and_then(|group| Some(group.database.as_ref()?.kind)),
             spared: None,
             working,
@@ -200,7 +211,7 @@ impl Subject {
             .iter()
             .any(|time| (self.middle..healed).contains(&(*time + seconds(1))));
         // The arguments of Redis can turn its persistence off.
-        let is_durable = self.database.is_some_and(|kind| kind != DatabaseKind::Redis);
+        let is_durable = group.stub.is_some() || self.database.is_some_and(|kind| kind != DatabaseKind::Redis);
         if self.uses_kafka() || is_durable || self.is_server && (is_caller || writes_files) {
             return None;
         }
@@ -248,6 +259,11 @@ impl Subject {
     pub fn handover(&self) -> Duration {
         self.startup + seconds(7)
     }
+}
+
+/// Whether Trial itself feeds the programs.
+pub(super) fn has_load(scenario: &Scenario) -> bool {
+    !scenario.producers.is_empty() || scenario.requests.iter().any(|request| request.rate.is_some())
 }
 
 fn share_config(scenario: &Scenario, name: &str) -> ShareGroupConfig {

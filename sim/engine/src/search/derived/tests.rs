@@ -114,6 +114,42 @@ fn every_attempt_is_tried_alone_in_a_valid_scenario() {
 }
 
 #[test]
+fn an_http_load_builds_backlogs_behind_its_server_and_is_never_a_target() {
+    let producers = SCENARIO.lines().find(|line| line.starts_with("producers")).unwrap();
+    let text = SCENARIO.replace(
+        producers,
+        "requests = [{ name = 'checkout', url = 'http://api', rate = 10 }]",
+    );
+    let base = scenario(&text.replace("programs = [", "programs = [{ name = 'api', command = 'api' }, "));
+    let call = Call {
+        server: "api/1".to_owned(),
+        label: None,
+    };
+    let mut observation = observation();
+    let clients = &mut observation.clients;
+    clients.entry("api/1".into()).or_default().steps = [(ApiKey::Produce, step(20, 200))].into();
+    clients.entry("requests/1".into()).or_default().calls = [(call, step(20, 200))].into();
+    let search = Search::new(&base, &observation, &Options::default()).unwrap();
+
+    let backlog = trial_with(
+        &search,
+        &format!("{} at billing: a backlog", Kind::BacklogFillsPoll.name()),
+    );
+    assert!(backlog.requests[0].count(backlog.duration) > 1_800.0);
+    assert!(
+        search
+            .attempts
+            .iter()
+            .all(|attempt| !attempt.name().contains("api: a backlog"))
+    );
+    for derived in trials(&search) {
+        let text = to_toml(&derived.scenario);
+        assert_eq!(scenario(&text), derived.scenario, "{text}");
+        assert!(!text.contains("requests/1"), "{text}");
+    }
+}
+
+#[test]
 fn names_are_unique_and_reach_every_partition_and_call() {
     let search = seeded(0);
     let names: BTreeSet<String> = search.attempts.iter().map(Attempt::name).collect();

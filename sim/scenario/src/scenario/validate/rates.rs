@@ -1,7 +1,7 @@
 //! Validates load that changes.
 
 use super::{Judge, show_count, show_duration};
-use crate::scenario::ProducerGroup;
+use crate::scenario::RateChange;
 
 /// The most bursts of one group of producers, with their repetitions.
 const MOST_BURSTS: u64 = 100_000;
@@ -13,7 +13,7 @@ impl Judge<'_> {
     pub(super) fn rates(&mut self) -> bool {
         let before = self.found.len();
         for (index, group) in self.scenario.producers.iter().enumerate() {
-            self.bursts(&format!("producers.{index}.schedule"), group);
+            self.bursts(&format!("producers.{index}.schedule"), &group.schedule);
             let start = group.keys.start.unwrap_or_default();
             if let Some(stop) = group.keys.stop.filter(|stop| *stop <= start) {
                 self.add(
@@ -26,9 +26,9 @@ impl Judge<'_> {
         self.found.len() == before
     }
 
-    fn bursts(&mut self, path: &str, group: &ProducerGroup) {
+    pub(super) fn bursts(&mut self, path: &str, schedule: &[RateChange]) {
         let mut repetitions = 0.0;
-        for (index, change) in group.schedule.iter().enumerate() {
+        for (index, change) in schedule.iter().enumerate() {
             let (Some(length), Some(every)) = (change.length, change.every) else {
                 continue;
             };
@@ -45,7 +45,7 @@ impl Judge<'_> {
             let message = format!("the schedule has more than {} bursts", show_count(MOST_BURSTS));
             self.add(path, message, "raise `every`, or lower `duration`");
         }
-        if group.schedule.iter().filter(|change| change.length.is_some()).count() > MOST_BURST_ENTRIES {
+        if schedule.iter().filter(|change| change.length.is_some()).count() > MOST_BURST_ENTRIES {
             let message = format!("the schedule lists more than {MOST_BURST_ENTRIES} bursts");
             self.add(path, message, "repeat one with `every`, or write steps without `for`");
         }

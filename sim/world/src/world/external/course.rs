@@ -14,7 +14,7 @@ use crate::history::{Environment, SimTime};
 use crate::program::Role;
 use crate::scenario::{Query, parse_fault};
 use crate::world::event::WorldEvent;
-use crate::world::node;
+use crate::world::{End, node};
 
 /// A cluster that is not up by then is served as it is.
 const LONGEST_BOOT: Duration = Duration::from_secs(30);
@@ -91,6 +91,12 @@ impl World<'_> {
         let Some(program) = node.and_then(|node| self.headed_by(node)) else {
             return;
         };
+        if let Some(failure) = failure.as_ref().filter(|_| node == self.running_load()) {
+            // Its last line says why.
+            let reason = failure.lines().last().unwrap_or_default();
+            self.end = Some(End::Limit(format!("the load could not run: {reason}")));
+            return;
+        }
         if self
             .external
             .as_ref()
@@ -124,6 +130,7 @@ impl World<'_> {
                 _ => {}
             }
         }
+        self.stop_requests();
         self.station.is_load_over = true;
     }
 
@@ -161,6 +168,11 @@ impl World<'_> {
     /// write when they shut down.
     pub(in crate::world) fn wind_down(&mut self) -> bool {
         let (now, is_sink) = (SimTime(self.now), |query: Query| matches!(query, Query::Sink(_)));
+        if self.running_load().is_some() {
+            // Its last requests have until their timeouts.
+            self.settle_by = self.settle_by.max(now + SHUTDOWN);
+            return true;
+        }
         let live = self.live_clients();
         let at = self.at();
         let Some(external) = &mut self.external else {
@@ -191,7 +203,14 @@ impl World<'_> {
             self.settle_by = self.settle_by.max(now + SHUTDOWN);
         }
         match stage {
-            Stage::ReadingSources => self.start_queries(|query| matches!(query, Query::Source(_))),
+            Stage::ReadingSources => {
+                self.start_queries(|query| matches!(query, Query::Source(_)));
+                if !self.scenario.requests.is_empty() {
+                    self.list_requests();
+                    // The checks may now wait for more outputs.
+                    return true;
+                }
+            }
             Stage::ReadingSinks | Stage::ReadingSinksAgain => self.start_queries(is_sink),
             // An invariant runs only once: without its database it might pass on an empty result.
             Stage::CheckingInvariants => self.start_queries(|query| matches!(query, Query::Invariant(_))),

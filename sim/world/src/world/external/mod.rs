@@ -7,7 +7,7 @@
 //! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
 //! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
 //! `dependencies` decides the order in which programs start and stop, and `streams` carries bytes between them.
-//! `brokers` puts real Kafka nodes in the place of the model.
+//! `brokers` puts real Kafka nodes in the place of the model. `requests` follows the HTTP load.
 
 mod brokers;
 mod connections;
@@ -16,6 +16,7 @@ mod dependencies;
 mod logins;
 mod programs;
 mod queries;
+mod requests;
 mod streams;
 
 use core::time::Duration;
@@ -85,6 +86,7 @@ pub fn run<O: Observer>(
             is_running: false,
             output: None,
         })),
+        requests: BTreeMap::new(),
         catalog: Catalog::new(setup.seed).with_authorizer(scenario.node_authorizer()),
         absences: Absences::new(scenario.cluster.config.version),
         connections: BTreeMap::new(),
@@ -182,6 +184,7 @@ impl World<'_> {
             Arrival::Printed { client, run, output } => self.query_printed(client, run, output),
             Arrival::SchemaRegistered(schema) => self.note_everywhere(Environment::SchemaRegistered(schema)),
             Arrival::Stream { id, event } => self.on_stream(id, event),
+            Arrival::RequestEnded(result) => self.request_ended(result),
             Arrival::Control(control) => self.control(control),
             Arrival::Lagged(lag) => self.note_everywhere(Environment::HostLagged(lag)),
             Arrival::Abort(reason) => self.end = Some(super::End::Limit(reason)),

@@ -10,7 +10,7 @@ use sim_scenario::faults::stop::Stop;
 use sim_scenario::scenario::ProducerGroup;
 
 use super::{Catalog, LONGEST, NOW, SECOND, lasting};
-use crate::search::derived::attempt::{Attempt, Burst};
+use crate::search::derived::attempt::{Attempt, Burst, Sender};
 use crate::search::derived::kinds::Kind;
 use crate::search::derived::odd::ODD_SPAN;
 use crate::search::derived::seconds;
@@ -29,6 +29,8 @@ const BATCHING: f64 = 0.3;
 /// The cost of a record in a backlog, in seconds of the usual load, with and without batching.
 const BATCHED_COST: f64 = 0.003;
 const UNBATCHED_COST: f64 = 0.05;
+/// The same for a request, which passes through at least one more program.
+const REQUEST_COST: f64 = 0.1;
 /// No trial waits longer for a backlog.
 const LONGEST_DRAIN: Duration = seconds(4 * 3_600);
 
@@ -50,14 +52,19 @@ impl Catalog<'_> {
             let faults = subject.targets().map(|instance| lasting(NOW, length, halt(instance)));
             Attempt::new(kind, &target, faults.collect()).recovering(subject.startup)
         };
-        if self.batch(subject, NOW).is_none() {
+        let sender = self.batch(subject, NOW).map(|batch| batch.sender);
+        if subject.takes_requests && matches!(sender, Some(Sender::Requests(_))) {
+            // Requests are refused while their server is away, and do not pile up.
+            return;
+        }
+        if sender.is_none() {
             self.add(Attempt {
                 settle: LONGEST,
                 ..away(Kind::ServiceStaysDown, LONGEST)
             });
             return self.omit(
                 &format!("bursts of records for {}", subject.name),
-                "no `[[producers]]` feed it throughout",
+                "no `[[producers]]` or `[[requests]]` feed it throughout",
             );
         }
         for (kind, records) in [(Kind::BacklogFillsPoll, POLL), (Kind::BacklogFillsBuffer, BUFFER)] {
@@ -107,7 +114,9 @@ impl Catalog<'_> {
 
     /// The largest backlog that takes a program little CPU time.
     pub(super) fn affordable_backlog(&self, subject: &Subject) -> Option<Burst> {
-        let large = self.backlog(subject, BUFFER).filter(|_| self.works_in_batches(subject));
+        let large = self
+            .backlog(subject, BUFFER)
+            .filter(|burst| matches!(burst.sender, Sender::Producers(_)) && self.works_in_batches(subject));
         large.or_else(|| self.backlog(subject, POLL))
     }
 
@@ -115,7 +124,7 @@ impl Catalog<'_> {
         self.burst(subject, records, SECOND * 2, SECOND)
     }
 
-    /// A burst from the producers of a topic that the subject reads, or else from any: it may be a later stage.
+    /// A burst from the producers of a topic that the subject reads, or else from any load: it may be a later stage.
     fn burst(&self, subject: &Subject, records: u32, at: Duration, length: Duration) -> Option<Burst> {
         let feeds = |group: &ProducerGroup| {
             subject
@@ -126,17 +135,32 @@ impl Catalog<'_> {
         };
         let groups = self.scenario.producers.iter().enumerate();
         let steady = groups.filter(|(_, group)| group.stop.is_none() && group.rate > 0.0);
-        let (producers, group) = steady.min_by_key(|(_, group)| !feeds(group))?;
-        let sizes = group.templates().iter().map(|template| template.to_string().len());
-        let size = sizes.max().unwrap_or(group.record_size as usize);
-        let usual_seconds = f64::from(records) / (group.rate * f64::from(group.count));
-        let cost = if self.works_in_batches(subject) {
-            BATCHED_COST
-        } else {
-            UNBATCHED_COST
+        let loads = self.scenario.requests.iter().enumerate();
+        let load = loads
+            .rev()
+            .find(|(_, load)| load.stop.is_none() && load.rate > Some(0.0));
+        let producers = steady.min_by_key(|(_, group)| !feeds(group));
+        let (sender, size, rate) =
+            if let Some((index, group)) = producers.filter(|(_, group)| feeds(group) || load.is_none()) {
+                let sizes = group.templates().iter().map(|template| template.to_string().len());
+                let size = sizes.max().unwrap_or(group.record_size as usize);
+                (Sender::Producers(index), size, group.rate * f64::from(group.count))
+            } else {
+                let (index, load) = load?;
+                (
+                    Sender::Requests(index),
+                    load.body.as_ref().map_or(0, String::len),
+                    load.rate?,
+                )
+            };
+        let usual_seconds = f64::from(records) / rate;
+        let cost = match sender {
+            Sender::Requests(_) => REQUEST_COST,
+            Sender::Producers(_) if self.works_in_batches(subject) => BATCHED_COST,
+            Sender::Producers(_) => UNBATCHED_COST,
         };
         (size * records as usize <= MOST_BYTES).then(|| Burst {
-            producers,
+            sender,
             at,
             length,
             records,

@@ -1,0 +1,66 @@
+//! One request on a connection of its own. On a reused one, a server's idle timeout would make outcomes unknown.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::SocketAddr;
+
+use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
+
+use super::response::Response;
+
+const LARGEST_RESPONSE: u64 = 4 << 20;
+
+pub(super) struct Exchange {
+    socket: TcpStream,
+    request: Vec<u8>,
+    /// How many bytes of the request have been sent.
+    pub sent: usize,
+    received: Vec<u8>,
+}
+
+impl Exchange {
+    pub fn open(address: SocketAddr, request: String, registry: &Registry, token: Token) -> io::Result<Exchange> {
+        let mut socket = TcpStream::connect(address)?;
+        registry.register(&mut socket, token, Interest::READABLE | Interest::WRITABLE)?;
+        Ok(Exchange {
+            socket,
+            request: request.into_bytes(),
+            sent: 0,
+            received: Vec::new(),
+        })
+    }
+
+    /// Does what the socket is ready for, and returns the response once it is complete.
+    pub fn advance(&mut self, method: &str) -> io::Result<Option<Response>> {
+        if self.sent == 0
+            && let Some(error) = self.socket.take_error()?
+        {
+            return Err(error);
+        }
+        let written = self.write();
+        let room = LARGEST_RESPONSE - self.received.len() as u64;
+        let read = (&self.socket).take(room).read_to_end(&mut self.received);
+        if self.received.len() as u64 == LARGEST_RESPONSE {
+            return Err(io::Error::other(format!(
+                "the response exceeds {} MiB",
+                LARGEST_RESPONSE >> 20
+            )));
+        }
+        // A server may answer and close before it has read the whole request, so errors count only without a response.
+        if let Some(response) = Response::parse(&self.received, method, read.is_ok())? {
+            return Ok(Some(response));
+        }
+        match written.and(read) {
+            Ok(_) => Err(io::Error::other("the server closed the connection")),
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotConnected) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        while self.sent < self.request.len() {
+            self.sent += self.socket.write(&self.request[self.sent..])?;
+        }
+        Ok(())
+    }
+}

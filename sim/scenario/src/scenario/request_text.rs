@@ -1,0 +1,114 @@
+//! The URLs, headers and bodies of `[[requests]]`, and their placeholders.
+
+use super::hosts;
+use super::template::{Template, TemplateError};
+
+/// A part of such a text.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Piece {
+    /// Sent as it is written.
+    Text(String),
+    /// One of the producers' placeholders. Its values need no escaping anywhere.
+    Generated(Template),
+    /// `${lower_case}`: a value from a response.
+    Captured(String),
+    /// `${UPPER_CASE}`: an environment variable.
+    Variable(String),
+}
+
+/// Splits a text at its placeholders. A lone `$` is text, since GraphQL and OData are full of them.
+///
+/// # Errors
+/// When a placeholder is not closed, or has no valid name.
+pub fn pieces(mut rest: &str) -> Result<Vec<Piece>, TemplateError> {
+    let mut pieces = Vec::new();
+    while let Some((before, after)) = rest.split_once('$') {
+        if let Some(opened) = after.strip_prefix('{') {
+            let (name, after) = opened.split_once('}').ok_or(TemplateError::Unclosed)?;
+            pieces.extend([Piece::Text(before.to_owned()), placeholder(name)?]);
+            rest = after;
+        } else {
+            pieces.push(Piece::Text(format!("{before}$")));
+            rest = after.strip_prefix('$').unwrap_or(after);
+        }
+    }
+    pieces.push(Piece::Text(rest.to_owned()));
+    Ok(pieces)
+}
+
+pub(super) fn placeholder(name: &str) -> Result<Piece, TemplateError> {
+    let written = format!("${{{name}}}");
+    // Trial puts these into the files that it derives, and replaces them before a run.
+    if name.starts_with("secret:") || name == "origin" {
+        return Ok(Piece::Text(written));
+    }
+    let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    match (written.parse(), name.bytes().next()) {
+        (Ok(template), _) if name != "key" => Ok(Piece::Generated(template)),
+        (_, Some(b'a'..=b'z')) if is_name => Ok(Piece::Captured(name.to_owned())),
+        (_, Some(b'A'..=b'Z')) if is_name => Ok(Piece::Variable(name.to_owned())),
+        _ => Err(TemplateError::Unknown(name.to_owned())),
+    }
+}
+
+/// The first word of a text that is unique to each request, such as `ORD-${id:6}`.
+pub(super) fn unique_word(text: &str) -> Option<String> {
+    let is_boundary = |character: char| !character.is_alphanumeric() && !"-_.@".contains(character);
+    pieces(text).ok()?.windows(3).find_map(|window| match window {
+        [Piece::Text(before), Piece::Generated(id), Piece::Text(after)] if id.has_id() => {
+            let prefix = before.rsplit(is_boundary).next()?;
+            let suffix = after.split(is_boundary).next()?;
+            Some(format!("{prefix}{id}{suffix}"))
+        }
+        _ => None,
+    })
+}
+
+/// The parts of a URL. Only its target can have placeholders, so no value decides where a request goes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Url<'a> {
+    /// The host and the port as they are written.
+    pub authority: &'a str,
+    /// A name or an IP address.
+    pub host: &'a str,
+    /// 80 unless it is written.
+    pub port: u16,
+    /// All that follows them.
+    pub target: &'a str,
+}
+
+impl<'a> Url<'a> {
+    /// Splits a URL.
+    ///
+    /// # Errors
+    /// What is wrong with it, and the way out.
+    pub fn parse(url: &'a str) -> Result<Url<'a>, (&'static str, &'static str)> {
+        let rest = url.strip_prefix("http://").ok_or((
+            "the URL must start with `http://`",
+            "write `http://api:8080/orders`; requests are sent without TLS",
+        ))?;
+        let (authority, target) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        if authority.contains('$') {
+            return Err((
+                "a URL's host and port cannot have placeholders",
+                "write them out, followed by `/`",
+            ));
+        }
+        if authority.contains('@') {
+            return Err(("the URL has a login", "move it to an `Authorization` header"));
+        }
+        let address = match authority.strip_prefix("[::1]:") {
+            Some(port) => port.parse().ok().map(|port| ("::1", port)),
+            None if hosts::is_host_name(authority) => Some((authority, 80)),
+            None => hosts::split_address(authority),
+        };
+        let (host, port) = address.ok_or(("the URL has no valid host and port", "write `http://api:8080/orders`"))?;
+        Ok(Url {
+            authority,
+            host,
+            port,
+            target,
+        })
+    }
+}

@@ -1,0 +1,247 @@
+//! `[[requests]]`: HTTP requests to the real programs.
+
+use core::fmt;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::clients::CLIENTS_NAME;
+use super::programs::{PROGRAM, ProgramGroup, Ready, Restart};
+use super::rate::{self, RATE_CHANGE, RateChange, RateCurve, nanos};
+use super::request_text::{self, Piece, Url};
+use crate::toml_file::keys::Section;
+use crate::toml_file::reader::Value;
+use crate::toml_file::section::{Binding, section, tables, value};
+use crate::toml_file::writer::{inline, list, quoted};
+
+const SCHEDULE: Section = Section {
+    name: "requests.schedule",
+    ..RATE_CHANGE
+};
+
+section! {
+    /// An HTTP request, which is sent once or at a rate.
+    #[derive(Serialize, Deserialize)]
+    #[non_exhaustive]
+    pub struct Request is REQUEST {
+        name: "requests",
+        meaning: "an HTTP request to a real program: a load if it has a `rate`, and otherwise sent once before the load",
+        rules: &[],
+    }
+
+    name: String,
+        key("name", Form(&CLIENTS_NAME), Required, "its name, for a pipeline's `source` and for reports");
+    url: String => value(read_url, |url| Some(quoted(url))),
+        key("url", String, Required, "such as `http://api:8080/orders`. Its path and query are a template like `body`");
+    body: Option<String> => value(|value| read_text(value).map(Some), |body| body.as_deref().map(quoted)),
+        key("body", String, Words("none"),
+            "a template: `${id}`, `${id:6}`, `${uuid}`, `${time}` and `${random}` are as for producers, `${name}` is a \
+             value that an earlier request has captured, `${NAME}` an environment variable, and `$$` a dollar \
+             sign");
+    method: String => value(read_method, |method| Some(quoted(method)))
+        .or(if body.is_some() { "POST" } else { "GET" }.to_owned()),
+        key("method", String, Words("`POST` with a `body`, else `GET`"), "the HTTP method");
+    headers: Vec<(String, String)> => value(read_headers, |headers| write_named(headers)),
+        key("headers", Strings, Value("{}"), "headers by name, each a template like `body`");
+    capture: Vec<(String, Capture)> => value(read_captures, |captures| write_named(captures)),
+        key("capture", Strings, Value("{}"),
+            "values to take from the response, by name: `json:FIELD.PATH`, `header:NAME`, `cookie:NAME`, the whole \
+             `body`, or the last segment of its `location`");
+    accept: Vec<u16> => value(
+        |value| value.list()?.iter().map(Value::count).collect(),
+        |statuses: &Vec<u16>| (!statuses.is_empty()).then(|| list(statuses.iter().map(u16::to_string))),
+    ),
+        key("accept", List(&Whole(200, 599)), Words("200 to 299, and also 301 to 303 without a `rate`"),
+            "the statuses with which the service accepts it");
+    timeout: Duration,
+        key("timeout", PositiveDuration, Value("\"15s\""), "how long to wait for a response");
+    before_each: bool => value(|value| value.boolean(), |is_set| is_set.then(|| true.to_string())),
+        key("before_each", Boolean, Value("false"),
+            "instead of once, send it before each request of the next load, with the same `${id}`");
+    rate: Option<f64>,
+        key("rate", Number(0.0, 100_000.0), Words("none: it is sent once"), "requests per second, evenly spaced");
+    schedule: Vec<RateChange> => value(rate::read, |changes| rate::write(changes)),
+        key("schedule", Tables(&SCHEDULE), Value("[]"), "how the rate changes: steps, ramps and bursts");
+    concurrency: Option<u32>,
+        key("concurrency", Whole(1, 512), Words("64"), "the most requests in flight; the next one waits its turn");
+    start: Duration,
+        key("start", Duration, Value("\"0s\""), "when the load begins");
+    stop: Option<Duration>,
+        key("stop", Duration, Words("the end of the scenario's duration"), "when it stops");
+}
+
+impl Request {
+    /// The name of the program that sends all of a scenario's requests.
+    pub const HOST: &str = "requests";
+
+    /// Whether it is sent once, before any load.
+    #[must_use]
+    pub fn is_one_off(&self) -> bool {
+        self.rate.is_none() && !self.before_each
+    }
+
+    /// About how many requests its load sends in a scenario of this duration.
+    #[must_use]
+    pub fn count(&self, duration: Duration) -> f64 {
+        let until = self.stop.map_or(duration, |stop| stop.min(duration));
+        RateCurve::new(self.rate.unwrap_or_default(), &self.schedule).records(nanos(self.start), nanos(until))
+    }
+
+    /// Each of its templates, with the key that has it.
+    pub fn texts(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let body = self.body.iter().map(|body| ("body", body));
+        let headers = self.headers.iter().map(|(_, value)| ("headers", value));
+        body.chain([("url", &self.url)]).chain(headers)
+    }
+
+    /// The template of its ids, for a pipeline that names none.
+    #[must_use]
+    pub fn default_id(&self) -> Option<String> {
+        match &self.capture[..] {
+            [(name, _)] => Some(format!("${{{name}}}")),
+            _ => self.texts().find_map(|(_, text)| request_text::unique_word(text)),
+        }
+    }
+}
+
+/// Where a response has a value.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Capture {
+    /// The whole body.
+    Body,
+    /// The field at this dotted path of a JSON body.
+    Json(String),
+    /// The header of this name.
+    Header(String),
+    /// The cookie of this name that it sets.
+    Cookie(String),
+    /// The last segment of the path in its `Location` header.
+    Location,
+}
+
+impl Capture {
+    fn read(value: &Value<'_>) -> Option<Capture> {
+        let text = value.text()?;
+        match text.split_once(':').filter(|(_, name)| !name.is_empty()) {
+            None if text == "body" => Some(Capture::Body),
+            None if text == "location" => Some(Capture::Location),
+            Some(("json", path)) => Some(Capture::Json(path.to_owned())),
+            Some(("header", name)) => Some(Capture::Header(name.to_owned())),
+            Some(("cookie", name)) => Some(Capture::Cookie(name.to_owned())),
+            _ => {
+                let hint = "write `json:order.id`, `header:NAME`, `cookie:NAME`, `body` or `location`";
+                value.problem(format!("`{text}` is not a part of a response"), hint);
+                None
+            }
+        }
+    }
+}
+
+impl fmt::Display for Capture {
+    /// As in a scenario file: `json:order.id`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Capture::Body => f.write_str("body"),
+            Capture::Json(path) => write!(f, "json:{path}"),
+            Capture::Header(name) => write!(f, "header:{name}"),
+            Capture::Cookie(name) => write!(f, "cookie:{name}"),
+            Capture::Location => f.write_str("location"),
+        }
+    }
+}
+
+/// The key `programs`. The program that sends the `requests` follows those of the file, and is never written.
+pub(super) fn programs(requests: &[Request]) -> Binding<'static, Vec<ProgramGroup>> {
+    let has_requests = !requests.is_empty();
+    let add = move |mut programs: Vec<ProgramGroup>| {
+        programs.extend(has_requests.then(|| host(&programs)));
+        programs
+    };
+    let remove = |programs: &Vec<ProgramGroup>| programs.iter().filter(|group| !group.is_load).cloned().collect();
+    tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write).map(add, remove)
+}
+
+/// It is the last to become ready, so its load and the scenario's faults count time from the same moment.
+fn host(programs: &[ProgramGroup]) -> ProgramGroup {
+    ProgramGroup {
+        name: Request::HOST.to_owned(),
+        restart: Some(Restart::Never),
+        ready: Some(Ready::Output("Ready".to_owned())),
+        depends_on: programs.iter().map(|group| group.name.clone()).collect(),
+        is_load: true,
+        ..PROGRAM.defaults(ProgramGroup::read)
+    }
+}
+
+fn read_text(value: &Value<'_>) -> Option<String> {
+    let text = value.text_such_as("put it in quotes; JSON goes in single quotes, as in `'{\"id\": ${id}}'`")?;
+    if let Err(error) = request_text::pieces(text) {
+        let hint =
+            "write `${id}`, `${uuid}`, a captured `${name}` or a variable's `${NAME}`, and `$$` for a dollar sign";
+        value.problem(error.to_string(), hint);
+    }
+    Some(text.to_owned())
+}
+
+fn read_url(value: &Value<'_>) -> Option<String> {
+    let url = read_text(value)?;
+    if let Err((message, hint)) = Url::parse(&url) {
+        value.problem(message, hint);
+    }
+    Some(url)
+}
+
+/// Whether HTTP allows a text as a method or as the name of a header.
+fn is_token(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+    !text.is_empty() && text.bytes().all(is_allowed)
+}
+
+fn read_method(value: &Value<'_>) -> Option<String> {
+    let method = value.text()?;
+    if !is_token(method) {
+        value.problem(format!("`{method}` is not an HTTP method"), "write one such as `PUT`");
+    }
+    Some(method.to_ascii_uppercase())
+}
+
+fn read_headers(value: &Value<'_>) -> Option<Vec<(String, String)>> {
+    let mut headers = Vec::new();
+    for header in value.named("Authorization = \"Bearer ${token}\"")? {
+        if !is_token(header.name) {
+            let message = format!("`{}` is not the name of a header", header.name);
+            header.problem(message, "use letters, digits and `-`");
+        }
+        let text = read_text(&header.value)?;
+        if text.contains(['\r', '\n', '\0']) {
+            header
+                .value
+                .problem("a header cannot contain a line break or NUL", "remove it");
+        }
+        headers.push((header.name.to_owned(), text));
+    }
+    headers.sort();
+    Some(headers)
+}
+
+/// In the order of their names, which a file keeps when it is rewritten.
+fn read_captures(value: &Value<'_>) -> Option<Vec<(String, Capture)>> {
+    let mut captures = Vec::new();
+    for entry in value.named("order = \"json:id\"")? {
+        if !matches!(request_text::placeholder(entry.name), Ok(Piece::Captured(_))) {
+            let hint =
+                "choose a lower-case name such as `order_id`; `id`, `uuid`, `time`, `random` and `origin` are taken";
+            entry.problem(format!("a captured value cannot be named `{}`", entry.name), hint);
+        }
+        captures.push((entry.name.to_owned(), Capture::read(&entry.value)?));
+    }
+    captures.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Some(captures)
+}
+
+fn write_named(entries: &[(String, impl ToString)]) -> Option<String> {
+    let written = entries
+        .iter()
+        .map(|(name, value)| format!("{} = {}", quoted(name), quoted(&value.to_string())));
+    (!entries.is_empty()).then(|| inline(written))
+}

@@ -1,0 +1,116 @@
+//! The HTTP load: keeps the outcomes that its process reports, and lists them for the pipelines whose source it is.
+
+use serde_json::json;
+use sim_history::requests::{RequestOutcome, RequestResult};
+
+use super::{Order, World};
+use crate::history::{Environment, Listing, SimTime};
+use crate::scenario::request_text::{Piece, pieces};
+use crate::scenario::{Listed, Request};
+
+impl World<'_> {
+    /// The node that sends the requests, until the last one has ended.
+    pub(super) fn running_load(&self) -> Option<usize> {
+        let instance = self.scenario.instances().position(|(group, _)| group.is_load)?;
+        self.node_of(1 + instance).filter(|node| self.nodes[*node].is_alive())
+    }
+
+    /// Stops the load if the trial ends early. Otherwise it ends by itself, after its last response.
+    pub(super) fn stop_requests(&mut self) {
+        let end = self.station.load_origin.unwrap_or_default() + self.scenario.duration;
+        if let Some(node) = self.running_load().filter(|_| SimTime(self.now) < SimTime::after(end)) {
+            self.order_process(node, Order::Stop);
+        }
+    }
+
+    pub(super) fn request_ended(&mut self, result: Box<RequestResult>) {
+        if let Some(external) = &mut self.external {
+            external
+                .requests
+                .insert(result.number, (SimTime(self.now), (*result).clone()));
+        }
+        self.note_everywhere(Environment::RequestEnded(result));
+    }
+
+    pub(super) fn list_requests(&mut self) {
+        let scenario = self.scenario;
+        for (pipeline, spec) in scenario.pipelines.iter().enumerate() {
+            if let Some(Listed::Requests { name, id }) = &spec.source
+                && let Some(load) = scenario.requests.iter().find(|load| load.name == *name)
+            {
+                let id = id.clone().or_else(|| load.default_id()).unwrap_or_default();
+                self.note_everywhere(Environment::Listed(Box::new(Listing {
+                    pipeline,
+                    is_source: true,
+                    output: listing(load, &id, &self.results_of(load)),
+                })));
+            }
+        }
+    }
+
+    /// Why the trial cannot pass, if a load had no request accepted. A pipeline says that of its own source.
+    pub(in crate::world) fn unaccepted_load(&self) -> Option<String> {
+        let is_source = |load: &Request| {
+            let mut sources = self.scenario.pipelines.iter().map(|pipeline| &pipeline.source);
+            sources.any(|source| matches!(source, Some(Listed::Requests { name, .. }) if *name == load.name))
+        };
+        let mut loads = self
+            .scenario
+            .requests
+            .iter()
+            .filter(|load| load.rate.is_some() && !is_source(load));
+        loads.find_map(|load| {
+            let results = self.results_of(load);
+            // `trial serve` sends none.
+            let why = check_accepted(&results).err().filter(|_| !results.is_empty())?;
+            Some(format!("the load {why}"))
+        })
+    }
+
+    fn results_of(&self, load: &Request) -> Vec<&(SimTime, RequestResult)> {
+        let results = self.external.iter().flat_map(|external| external.requests.values());
+        results.filter(|(_, result)| result.name == load.name).collect()
+    }
+}
+
+fn check_accepted(results: &[&(SimTime, RequestResult)]) -> Result<(), String> {
+    let (_, last) = results.last().ok_or("sent no request")?;
+    if results
+        .iter()
+        .all(|(_, result)| result.outcome != RequestOutcome::Accepted)
+    {
+        return Err(format!("had no request accepted: {last}; see {}-1.log", Request::HOST));
+    }
+    Ok(())
+}
+
+/// A line of JSON for each request that has an id, or why the load is of no use as a source.
+fn listing(load: &Request, template: &str, results: &[&(SimTime, RequestResult)]) -> Result<String, String> {
+    check_accepted(results)?;
+    let pieces = pieces(template).map_err(|error| error.to_string())?;
+    let mut lines = String::new();
+    for (time, result) in results {
+        if let Some(id) = id_of(&pieces, result) {
+            let line = json!({ "id": id, "outcome": result.outcome, "note": format!("{result} at {time}") });
+            lines.extend([line.to_string(), "\n".to_owned()]);
+        } else if result.outcome == RequestOutcome::Accepted {
+            let name = &load.name;
+            return Err(format!(
+                "lacks an id: {result} without `{template}`; check the `capture` of {name}"
+            ));
+        }
+    }
+    Ok(lines)
+}
+
+fn id_of(pieces: &[Piece], result: &RequestResult) -> Option<String> {
+    let parts = pieces.iter().map(|piece| match piece {
+        Piece::Text(text) => Some(text.clone()),
+        Piece::Generated(template) => String::from_utf8(template.render(result.number, b"", 0, 0)).ok(),
+        Piece::Captured(name) | Piece::Variable(name) => {
+            let (_, value) = result.captured.iter().find(|(captured, _)| captured == name)?;
+            Some(value.clone())
+        }
+    });
+    parts.collect()
+}
