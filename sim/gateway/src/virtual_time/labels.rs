@@ -10,10 +10,14 @@ const SQL_VERBS: [&str; 23] = [
     "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE", "WITH", "COPY", "CALL", "BEGIN", "START", "COMMIT",
     "ROLLBACK", "SAVEPOINT", "RELEASE", "CREATE", "ALTER", "DROP", "TRUNCATE", "LOCK", "SET", "SHOW", "LISTEN",
 ];
+const SMTP_VERBS: [&str; 9] = [
+    "EHLO", "HELO", "STARTTLS", "MAIL", "RCPT", "DATA", "RSET", "NOOP", "QUIT",
+];
 const LOGIN: &str = "login";
-const ERROR: &str = "error";
+pub(super) const ERROR: &str = "error";
 /// A longer word is more likely a value than a name.
 const MAX_WORD: usize = 24;
+const MAX_GRPC_METHOD: usize = 128;
 /// Further prepared statements of a connection are not remembered.
 const MAX_STATEMENTS: usize = 1_000;
 
@@ -24,6 +28,7 @@ enum Protocol {
     Mysql,
     Redis,
     Mongo,
+    Smtp,
     Unknown,
 }
 
@@ -34,6 +39,8 @@ pub(super) struct Labeller {
     protocol: Option<Protocol>,
     /// The verbs of PostgreSQL's prepared statements, by name.
     statements: BTreeMap<Vec<u8>, Option<&'static str>>,
+    /// What a mail server's last reply has asked for, if not a command.
+    prompted: Option<&'static str>,
 }
 
 impl Labeller {
@@ -44,11 +51,12 @@ impl Labeller {
             Protocol::Mysql => mysql_request(bytes).map(str::to_owned),
             Protocol::Redis => redis_request(bytes),
             Protocol::Mongo => mongo_request(bytes).map(str::to_owned),
+            Protocol::Smtp => self.prompted.or_else(|| smtp_command(bytes)).map(str::to_owned),
             Protocol::Unknown => None,
         }
     }
 
-    pub fn status(&self, bytes: &[u8]) -> Option<String> {
+    pub fn status(&mut self, bytes: &[u8]) -> Option<String> {
         let is_error = match self.protocol? {
             Protocol::Http => {
                 let code = str::from_utf8(bytes.strip_prefix(b"HTTP/1.")?.get(2..5)?).ok()?;
@@ -57,6 +65,14 @@ impl Labeller {
             Protocol::Postgres => postgres_messages(bytes).any(|(tag, _)| tag == b'E'),
             Protocol::Mysql => matches!(bytes, [_, _, 0, _, 0xff, ..]),
             Protocol::Redis => bytes.starts_with(b"-"),
+            Protocol::Smtp => {
+                self.prompted = match bytes.first_chunk() {
+                    Some(b"334") => Some(LOGIN),
+                    Some(b"354") => Some("message"),
+                    _ => None,
+                };
+                matches!(bytes, [b'4' | b'5', b'0'..=b'9', ..])
+            }
             Protocol::Mongo | Protocol::Unknown => false,
         };
         is_error.then(|| ERROR.to_owned())
@@ -99,12 +115,13 @@ fn recognise(bytes: &[u8]) -> Protocol {
         // OP_QUERY or OP_MSG.
         _ if matches!(bytes.get(8..16), Some([0, 0, 0, 0, 0xd4 | 0xdd, 0x07, 0, 0])) => Protocol::Mongo,
         _ if http_request(bytes).is_some() => Protocol::Http,
+        _ if matches!(smtp_command(bytes), Some("EHLO" | "HELO")) => Protocol::Smtp,
         _ => Protocol::Unknown,
     }
 }
 
 /// The method, and the path up to its first name of a resource. What follows that is often an id.
-fn http_request(bytes: &[u8]) -> Option<String> {
+pub(super) fn http_request(bytes: &[u8]) -> Option<String> {
     let mut parts = bytes.splitn(3, |byte| *byte == b' ');
     let first = parts.next()?;
     let method = HTTP_METHODS.into_iter().find(|method| method.as_bytes() == first)?;
@@ -119,6 +136,19 @@ fn http_request(bytes: &[u8]) -> Option<String> {
         label += &String::from_utf8_lossy(segment);
     }
     Some(label)
+}
+
+/// `shop.Payments/Charge`.
+pub(super) fn grpc_method(path: &str) -> Option<String> {
+    let method = path.strip_prefix('/')?;
+    let is_name = method
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"._/".contains(&byte));
+    (is_name && (1..=MAX_GRPC_METHOD).contains(&method.len())).then(|| method.to_owned())
+}
+
+fn smtp_command(bytes: &[u8]) -> Option<&'static str> {
+    leading_verb(bytes, &SMTP_VERBS).or(leading_verb(bytes, &["AUTH"]).and(Some(LOGIN)))
 }
 
 /// The tag and the body of each message. The last body may be cut short.
@@ -156,13 +186,25 @@ fn mongo_request(bytes: &[u8]) -> Option<&str> {
     word(key.split(|byte| *byte == 0).next()?)
 }
 
-fn sql_verb(sql: &[u8]) -> Option<&'static str> {
-    let first = sql
-        .trim_ascii_start()
-        .split(|byte| !byte.is_ascii_alphabetic())
-        .next()?;
-    SQL_VERBS
-        .into_iter()
+/// Query generators and tracers put comments before a statement.
+fn sql_verb(mut sql: &[u8]) -> Option<&'static str> {
+    let mut depth = 0_usize;
+    loop {
+        (sql, depth) = match (sql.trim_ascii_start(), depth) {
+            ([b'/', b'*', rest @ ..], _) => (rest, depth + 1),
+            ([b'*', b'/', rest @ ..], 1..) => (rest, depth - 1),
+            ([_, rest @ ..], 1..) | ([b'(', rest @ ..], 0) => (rest, depth),
+            ([b'-', b'-', rest @ ..] | [b'#', rest @ ..], 0) => (rest.splitn(2, |byte| *byte == b'\n').nth(1)?, 0),
+            (statement, _) => return leading_verb(statement, &SQL_VERBS),
+        };
+    }
+}
+
+fn leading_verb(bytes: &[u8], verbs: &[&'static str]) -> Option<&'static str> {
+    let first = bytes.split(|byte| !byte.is_ascii_alphabetic()).next()?;
+    verbs
+        .iter()
+        .copied()
         .find(|verb| verb.as_bytes().eq_ignore_ascii_case(first))
 }
 
@@ -228,6 +270,36 @@ mod tests {
             &postgres(&[(b'Q', "secret\0")]),
         ];
         assert_eq!(labels(&requests), "login, login, INSERT, INSERT, COMMIT, -");
+    }
+
+    #[test]
+    fn sql_after_comments_keeps_its_verb() {
+        for (sql, verb) in [
+            ("-- name: Add :exec\r\n-- delete\nINSERT INTO t", Some("INSERT")),
+            ("/* select /* a */ -- */update t", Some("UPDATE")),
+            ("# a\n (SELECT 1) UNION (SELECT 2)", Some("SELECT")),
+            ("-- COMMIT", None),
+            ("/* COMMIT", None),
+        ] {
+            assert_eq!(sql_verb(sql.as_bytes()), verb, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_mail_and_a_password_are_not_taken_for_commands() {
+        let mut labeller = Labeller::default();
+        for (request, label, reply) in [
+            ("ehlo me", "EHLO", "250 OK"),
+            ("AUTH PLAIN", "login", "334 "),
+            ("QUIT", "login", "235 OK"),
+            ("DATA", "DATA", "354 Go on"),
+            ("Mail-Reply-To: a", "message", "250 OK"),
+            ("QUIT", "QUIT", "221 Bye"),
+        ] {
+            assert_eq!(labeller.request(request.as_bytes()).as_deref(), Some(label));
+            assert_eq!(labeller.status(reply.as_bytes()), None);
+        }
+        assert_eq!(labeller.status(b"421 Closing").as_deref(), Some(ERROR));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! event, or until they have sent something. Everything happens on the world's thread, so a seed repeats the trial.
 
 mod brokers;
+mod http2;
 mod labels;
 mod output;
 mod programs;

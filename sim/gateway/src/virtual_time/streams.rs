@@ -10,8 +10,12 @@ use sim_history::history::SimTime;
 use sim_supervisor::{ConnectionId, Delivery, HostId, Side, Supervisor, Traffic};
 use sim_world::world::external::{Arrival, Direction, Payload, StreamEvent, StreamOrder};
 
+use super::http2::{Call, Http2, PREFACE};
 use super::labels::Labeller;
 use crate::command::{Command, MAX_LOG, Watch};
+
+/// Enough for the settings that an HTTP/2 server may send before its client has spoken.
+const MAX_GREETING: usize = 1 << 10;
 
 pub(super) struct Streams {
     streams: BTreeMap<ConnectionId, Stream>,
@@ -29,6 +33,9 @@ struct Stream {
     /// The side that has sent the latest bytes. A server's greeting is thus no reply.
     speaker: Side,
     labeller: Labeller,
+    /// What the server has sent, until the client speaks.
+    greeting: Option<Vec<u8>>,
+    http2: Option<Box<Http2>>,
     is_between_nodes: bool,
     fins: u8,
 }
@@ -57,20 +64,23 @@ impl Streams {
 
     /// What programs have done on their connections since the last call.
     pub fn arrivals(&mut self, supervisor: &mut Supervisor) -> Vec<Arrival> {
-        let traffic = supervisor.take_traffic().into_iter();
-        let events = traffic.filter_map(|(id, traffic)| Some((id, self.translate(id, traffic, supervisor)?)));
-        events
-            .map(|(ConnectionId(id), event)| Arrival::Stream { id, event })
-            .collect()
+        let mut arrivals = Vec::new();
+        for (id, traffic) in supervisor.take_traffic() {
+            let events = self.translate(id, traffic, supervisor).into_iter();
+            arrivals.extend(events.map(|event| Arrival::Stream { id: id.0, event }));
+        }
+        arrivals
     }
 
-    fn translate(&mut self, id: ConnectionId, traffic: Traffic, supervisor: &mut Supervisor) -> Option<StreamEvent> {
-        Some(match traffic {
+    fn translate(&mut self, id: ConnectionId, traffic: Traffic, supervisor: &mut Supervisor) -> Vec<StreamEvent> {
+        let event = match traffic {
             Traffic::Connecting { client, server, port } => {
                 let stream = Stream {
                     hosts: [client, server],
                     speaker: Side::Server,
                     labeller: Labeller::default(),
+                    greeting: Some(Vec::new()),
+                    http2: None,
                     is_between_nodes: self.nodes.contains(&server),
                     fins: 0,
                 };
@@ -87,27 +97,11 @@ impl Streams {
             Traffic::Sent(from, bytes) => {
                 supervisor.note(&"bytes for another program", digest_of(&bytes));
                 self.capture(id, from, &bytes, SimTime(supervisor.now()));
-                let stream = self.streams.get_mut(&id)?;
-                let size = bytes.len() as u32;
-                if std::mem::replace(&mut stream.speaker, from) == from {
-                    return Some(StreamEvent::Sent(direction(from), Payload::Bytes(size)));
-                }
-                // A node has at most one request in flight to another, so each begins an exchange.
-                if stream.is_between_nodes && from == Side::Client {
-                    let api = sim_kafka::api_of(&bytes);
-                    return Some(StreamEvent::KafkaRequest { api, size });
-                }
-                let label = match from {
-                    Side::Client => stream.labeller.request(&bytes),
-                    Side::Server => stream.labeller.status(&bytes),
-                };
-                StreamEvent::Began {
-                    direction: direction(from),
-                    size,
-                    label,
-                }
+                let stream = self.streams.get_mut(&id);
+                return stream.map_or_else(Vec::new, |stream| stream.split(from, &bytes));
             }
-        })
+        };
+        vec![event]
     }
 
     fn capture(&self, id: ConnectionId, from: Side, bytes: &[u8], now: SimTime) {
@@ -145,6 +139,63 @@ impl Streams {
                 self.streams.remove(&id);
             }
         }
+    }
+}
+
+impl Stream {
+    /// Cuts `bytes` where requests or replies begin.
+    fn split(&mut self, from: Side, bytes: &[u8]) -> Vec<StreamEvent> {
+        self.detect_http2(from, bytes);
+        let Some(http2) = &mut self.http2 else {
+            return vec![self.take_turn(from, bytes)];
+        };
+        let direction = direction(from);
+        let mut events = Vec::new();
+        let mut end = bytes.len();
+        for (start, Call { label, status, .. }) in http2.read(from, bytes).into_iter().rev() {
+            let size = (end - start) as u32;
+            events.push(match from {
+                Side::Client => StreamEvent::Began { direction, size, label },
+                Side::Server => StreamEvent::Replied { size, label, status },
+            });
+            end = start;
+        }
+        if end > 0 {
+            events.push(StreamEvent::Sent(direction, Payload::Bytes(end as u32)));
+        }
+        events.reverse();
+        events
+    }
+
+    fn detect_http2(&mut self, from: Side, bytes: &[u8]) {
+        let Some(mut greeting) = self.greeting.take() else {
+            return;
+        };
+        if from == Side::Server && greeting.len() + bytes.len() <= MAX_GREETING {
+            greeting.extend(bytes);
+            self.greeting = Some(greeting);
+        } else if from == Side::Client && bytes.starts_with(PREFACE) {
+            self.http2.insert(Box::new(Http2::new())).read(Side::Server, &greeting);
+        }
+    }
+
+    /// In other protocols, a request or a reply begins whenever the speaker changes.
+    fn take_turn(&mut self, from: Side, bytes: &[u8]) -> StreamEvent {
+        let direction = direction(from);
+        let size = bytes.len() as u32;
+        if std::mem::replace(&mut self.speaker, from) == from {
+            return StreamEvent::Sent(direction, Payload::Bytes(size));
+        }
+        // A node has at most one request in flight to another, so each begins an exchange.
+        if self.is_between_nodes && from == Side::Client {
+            let api = sim_kafka::api_of(bytes);
+            return StreamEvent::KafkaRequest { api, size };
+        }
+        let label = match from {
+            Side::Client => self.labeller.request(bytes),
+            Side::Server => self.labeller.status(bytes),
+        };
+        StreamEvent::Began { direction, size, label }
     }
 }
 

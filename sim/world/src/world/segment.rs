@@ -35,6 +35,12 @@ pub enum StreamEvent {
     /// The first `size` bytes of a request between two real Kafka nodes are sent, with its `api` if the core has it.
     #[serde(skip)]
     KafkaRequest { api: Option<ApiKey>, size: u32 },
+    /// The first `size` bytes of a reply are sent where exchanges overlap, with its request's `label` and its `status`.
+    Replied {
+        size: u32,
+        label: Option<String>,
+        status: Option<String>,
+    },
 }
 
 /// What one end of a connection sends.

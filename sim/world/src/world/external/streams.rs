@@ -34,6 +34,12 @@ impl World<'_> {
                 }
                 self.begin_message(connection, Direction::ToServer, size, None);
             }
+            (StreamEvent::Replied { size, label, status }, Some(connection)) => {
+                if let Some(stream) = self.stream(connection) {
+                    stream.label = label.map(Arc::from);
+                }
+                self.begin_message(connection, Direction::ToClient, size, status.map(Arc::from));
+            }
             (StreamEvent::Sent(direction, payload), Some(connection)) => {
                 self.send_payload(connection, direction, payload)
             }

@@ -184,8 +184,10 @@ impl Catalog<'_> {
 /// A call that is not known to be a read may change something.
 fn importance_of_call(label: &str) -> Importance {
     match label.split(' ').next() {
-        Some("PING" | "BEGIN" | "hello") => Importance::Minor,
+        Some("PING" | "BEGIN" | "hello" | "EHLO" | "HELO" | "MAIL" | "RCPT" | "DATA" | "NOOP") => Importance::Minor,
         Some("GET" | "HEAD" | "SELECT" | "HGET" | "MGET" | "EXISTS" | "SISMEMBER" | "find") => Importance::Secondary,
+        // A client may take a failure after its mail for a failure of the mail.
+        Some("QUIT" | "RSET") => Importance::Secondary,
         _ => Importance::Primary,
     }
 }
