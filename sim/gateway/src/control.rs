@@ -8,14 +8,9 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use sim_hosts::server::http::{Rejection, Request, Response};
 use sim_world::world::external::{Control, State};
 use subtle::ConstantTimeEq;
-
-/// The most bytes of a request.
-pub(crate) const MAX_REQUEST: usize = 64 << 10;
-
-/// A status code and what is wrong.
-pub(crate) type Rejection = (u16, String);
 
 /// The environment variable with the token. A flag would show it to every user of the machine.
 pub const TOKEN_VARIABLE: &str = "TRIAL_CONTROL_TOKEN";
@@ -33,57 +28,32 @@ impl Token {
         (text.len() >= 16 && text.bytes().all(|byte| byte.is_ascii_graphic())).then_some(Token(text))
     }
 
-    fn is_in(&self, header: &httparse::Header<'_>) -> bool {
-        const SCHEME: &[u8] = b"Bearer ";
-        let (scheme, secret) = header.value.split_at_checked(SCHEME.len()).unwrap_or_default();
-        header.name.eq_ignore_ascii_case("authorization")
-            && scheme.eq_ignore_ascii_case(SCHEME)
-            && secret.trim_ascii().ct_eq(self.0.as_bytes()).into()
+    fn is_in(&self, request: &Request) -> bool {
+        let authorization = request.header("authorization").unwrap_or_default();
+        let (scheme, secret) = authorization.split_once(' ').unwrap_or_default();
+        scheme.eq_ignore_ascii_case("Bearer") && secret.trim_ascii().as_bytes().ct_eq(self.0.as_bytes()).into()
     }
 }
 
-/// Reads a request; `None` while it is incomplete.
-pub(crate) fn parse(bytes: &[u8], token: Option<&Token>) -> Option<Result<Control, Rejection>> {
-    let reject = |status, why: &str| Some(Err((status, why.to_owned())));
-    let mut headers = [httparse::EMPTY_HEADER; 64];
-    let mut request = httparse::Request::new(&mut headers);
-    let start = match request.parse(bytes) {
-        _ if bytes.len() > MAX_REQUEST => return reject(413, "the request is larger than 64 KiB"),
-        Ok(httparse::Status::Complete(start)) => start,
-        Ok(httparse::Status::Partial) => return None,
-        Err(_) => return reject(400, "this is the HTTP control endpoint, not a broker"),
-    };
-    let header = |name: &str| {
-        let header = request
-            .headers
-            .iter()
-            .find(|header| header.name.eq_ignore_ascii_case(name))?;
-        Some(String::from_utf8_lossy(header.value).trim().to_ascii_lowercase())
-    };
-    if token.is_some_and(|token| !request.headers.iter().any(|header| token.is_in(header))) {
-        return reject(
-            401,
-            "send the server's TRIAL_CONTROL_TOKEN as `Authorization: Bearer TOKEN`",
-        );
+/// What a request asks of the world.
+pub(crate) fn parse(request: &Request, token: Option<&Token>) -> Result<Control, Rejection> {
+    if token.is_some_and(|token| !token.is_in(request)) {
+        let why = "send the server's TRIAL_CONTROL_TOKEN as `Authorization: Bearer TOKEN`";
+        return Err((401, why.to_owned()));
     }
-    let is_host_allowed = token.is_some() || header("host").is_some_and(|host| is_loopback(&host));
-    if header("origin").or(header("sec-fetch-site")).is_some() || !is_host_allowed {
-        return reject(
-            403,
-            "requests from web pages, or for another host than loopback, are refused",
-        );
+    refuse_web_pages(request, token)?;
+    let Request {
+        method, target, body, ..
+    } = request;
+    let media_type = request.header("content-type").and_then(|kind| kind.split(';').next());
+    if method == "POST" && media_type.is_none_or(|kind| !kind.eq_ignore_ascii_case("application/json")) {
+        return Err((415, "send `Content-Type: application/json`".to_owned()));
     }
-    let (method, path) = (request.method.unwrap_or_default(), request.path.unwrap_or_default());
-    if method == "POST" && header("content-type").is_none_or(|kind| kind.split(';').next() != Some("application/json"))
-    {
-        return reject(415, "send `Content-Type: application/json`");
-    }
-    let length = match header("content-length").map_or(Ok(0), |length| length.parse::<usize>()) {
-        Ok(length @ ..=MAX_REQUEST) if header("transfer-encoding").is_none() => length,
-        _ => return reject(411, "send a `Content-Length` of at most 64 KiB"),
-    };
-    let body = bytes.get(start..start + length)?;
-    Some(match (method, path, path.strip_prefix("/faults/").map(str::parse)) {
+    match (
+        method.as_str(),
+        target.as_str(),
+        target.strip_prefix("/faults/").map(str::parse),
+    ) {
         ("GET", "/state", _) => Ok(Control::State),
         ("POST", "/faults", _) => fault_text(body).map(Control::Inject).map_err(|why| (400, why)),
         ("POST", "/heal", _) => Ok(Control::Heal(None)),
@@ -92,15 +62,25 @@ pub(crate) fn parse(bytes: &[u8], token: Option<&Token>) -> Option<Result<Contro
             404,
             "use GET /state, POST /faults, DELETE /faults/ID or POST /heal".to_owned(),
         )),
-    })
+    }
 }
 
-pub(crate) fn is_loopback(host: &str) -> bool {
+/// A port that requires a `token` may be reached under any host name.
+pub(crate) fn refuse_web_pages(request: &Request, token: Option<&Token>) -> Result<(), Rejection> {
+    let is_host_allowed = token.is_some() || request.header("host").is_some_and(is_loopback);
+    if request.header("origin").or(request.header("sec-fetch-site")).is_some() || !is_host_allowed {
+        let why = "requests from web pages, or for another host than loopback, are refused";
+        return Err((403, why.to_owned()));
+    }
+    Ok(())
+}
+
+fn is_loopback(host: &str) -> bool {
     let name = host
         .rsplit_once(':')
         .filter(|(_, port)| port.parse::<u16>().is_ok())
         .map_or(host, |(name, _)| name);
-    name == "localhost"
+    name.eq_ignore_ascii_case("localhost")
         || name
             .trim_matches(['[', ']'])
             .parse()
@@ -120,22 +100,17 @@ fn fault_text(body: &[u8]) -> Result<String, String> {
     Ok(lines.collect())
 }
 
-pub(crate) fn response(result: Result<State, Rejection>) -> Vec<u8> {
+pub(crate) fn response(result: Result<State, Rejection>) -> Response {
     let (status, body) = match result {
         Ok(state) => (200, describe(&state)),
         Err((status, error)) => (status, json!({ "error": error })),
     };
-    let (reason, body) = (if status == 200 { "OK" } else { "Refused" }, format!("{body}\n"));
-    let challenge = if status == 401 {
-        "WWW-Authenticate: Bearer\r\n"
+    let response = Response::new(status, format!("{body}\n")).with("Content-Type", "application/json");
+    if status == 401 {
+        response.with("WWW-Authenticate", "Bearer")
     } else {
-        ""
-    };
-    let headers = format!(
-        "{challenge}Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close",
-        body.len()
-    );
-    format!("HTTP/1.1 {status} {reason}\r\n{headers}\r\n\r\n{body}").into_bytes()
+        response
+    }
 }
 
 fn describe(state: &State) -> Value {

@@ -1,6 +1,7 @@
 //! The brokers' ports, the control endpoint and the schema registry. The time is an argument, so it may be virtual.
 
 mod controls;
+mod endpoint;
 mod schemas;
 mod sockets;
 
@@ -43,7 +44,8 @@ impl Server {
     ) -> io::Result<Server> {
         let poll = Poll::new()?;
         control.set_open(true, poll.registry(), token(CONTROL, 0))?;
-        schemas.listener.set_open(true, poll.registry(), token(CONTROL, 0))?;
+        let registry_port = &mut schemas.endpoint.listener;
+        registry_port.set_open(true, poll.registry(), token(CONTROL, 0))?;
         Ok(Server {
             poll,
             schemas,
