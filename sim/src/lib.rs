@@ -134,9 +134,9 @@ pub mod scenario {
         Invariant, KeyStrategy, Keys, Limits, MainCommand, Match, Measure, Mechanism, NemesisSpec, Network, OddRecords,
         OnFenced, OutputOrder, Pipeline, ProducerGroup, Profile, ProgramGroup, Query, RateChange, RateCurve, Ready,
         RecordKeys, RecordSchema, Restart, Scenario, ScheduledStep, Security, SecurityProtocol, SeekTarget, Service,
-        TOP, Template, Time, Timestamps, Topic, TransactionalIds, Transactions, User, Weights, WorkerGroup,
-        WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault, rate_file, samples, schema,
-        validate, write,
+        Stub, StubKind, StubResponse, TOP, Template, Time, Timestamps, Topic, TransactionalIds, Transactions, User,
+        Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault,
+        rate_file, samples, schema, validate, write,
     };
 
     pub mod shipped {

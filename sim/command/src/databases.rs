@@ -1,5 +1,6 @@
 //! The database servers among a scenario's programs.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -7,9 +8,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use reports::escape::terminal;
 use sim_databases::Prepared;
+use sim_databases::query::Plan;
 use sim_gateway::expand;
 use sim_history::clocks::EPOCH;
-use sim_scenario::scenario::{ProgramGroup, Scenario, Time};
+use sim_scenario::scenario::{DatabaseQuery, ProgramGroup, Scenario, Time};
 
 use super::{portable, temporary};
 
@@ -24,9 +26,7 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
     for (group, attached) in scenario.programs.iter().zip(&attached.programs) {
         if let Some(database) = &attached.database {
             temporary::check_room()?;
-            let variables = expand::variables(&[], &attached.env)?.into_iter();
-            let variables = variables.map(|(name, value)| (name.display().to_string(), value.display().to_string()));
-            let prepared = sim_databases::prepare(database, &variables.collect(), &directory, start);
+            let prepared = sim_databases::prepare(database, &variables(attached)?, &directory, start);
             servers.push((
                 group.name.as_str(),
                 prepared.map_err(|cause| failure(group, &cause.to_string()))?,
@@ -36,12 +36,36 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
     Ok(servers)
 }
 
+/// How a source or a sink reads its database. The `scenario` has its secrets.
+pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery) -> io::Result<Plan> {
+    let mut named = scenario.programs.iter().filter(|group| group.name == query.program);
+    let (group, mut database) = named
+        .find_map(|group| Some((group, group.database.clone()?)))
+        .expect("a valid query names a database");
+    let arguments = Vec::from_iter(database.args.iter().map(Into::into));
+    let arguments = expand::arguments(&arguments, &expand::variables(&[], &group.env)?)?;
+    database.args = arguments.iter().map(|word| word.display().to_string()).collect();
+    let host = if scenario.time == Some(Time::Virtual) {
+        group.host_name()
+    } else {
+        Ipv4Addr::LOCALHOST.to_string()
+    };
+    Plan::new(query, &database, &variables(group)?, &host).map_err(|cause| failure(group, &cause.to_string()))
+}
+
+fn variables(group: &ProgramGroup) -> io::Result<BTreeMap<String, String>> {
+    let variables = expand::variables(&[], &group.env)?.into_iter();
+    Ok(variables
+        .map(|(name, value)| (name.display().to_string(), value.display().to_string()))
+        .collect())
+}
+
 /// When a trial in virtual time starts, in nanoseconds since the Unix epoch.
 pub fn wall_clock(scenario: &Scenario) -> u64 {
     scenario.wall_clock.map_or(EPOCH, |millis| millis * 1_000_000)
 }
 
-/// In real time the servers listen on the host's ports, so their trials take turns by holding the guard.
+/// In real time the servers and the stubs listen on the host's ports, so their trials take turns by holding the guard.
 ///
 /// # Errors
 /// When a port is taken. The programs would otherwise write to whatever database listens there.
@@ -49,19 +73,23 @@ pub fn reserve_ports(scenario: &Scenario) -> io::Result<Option<MutexGuard<'stati
     static TURN: Mutex<()> = Mutex::new(());
     let mut guard = None;
     for group in &scenario.programs {
-        let Some(database) = &group.database else { continue };
+        let (ports, way_out) = match (&group.database, &group.stub) {
+            (Some(database), _) => (vec![database.port], "give the database another `port`"),
+            (_, Some(stub)) => (stub.ports.clone(), "give the stub other `ports`"),
+            _ => continue,
+        };
         guard.get_or_insert_with(|| TURN.lock().unwrap_or_else(PoisonError::into_inner));
-        TcpListener::bind((Ipv4Addr::LOCALHOST, database.port)).map_err(|cause| {
-            let hint = "give the database another `port`, or use virtual time, where a trial has all ports to itself";
-            failure(group, &format!("port {}: {cause}\n  hint: {hint}", database.port))
-        })?;
+        for port in ports {
+            TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|cause| {
+                let hint = format!("{way_out}, or use virtual time, where a trial has all ports to itself");
+                failure(group, &format!("port {port}: {cause}\n  hint: {hint}"))
+            })?;
+        }
     }
     Ok(guard)
 }
 
 fn failure(group: &ProgramGroup, cause: &str) -> io::Error {
-    io::Error::other(format!(
-        "cannot start the database `{}`: {cause}",
-        terminal(&group.name)
-    ))
+    let kind = if group.stub.is_some() { "stub" } else { "database" };
+    io::Error::other(format!("cannot start the {kind} `{}`: {cause}", terminal(&group.name)))
 }

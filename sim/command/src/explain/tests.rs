@@ -370,7 +370,8 @@ fn every_word_behind_a_key_is_explained() {
         assert!(example.contains(&format!("\"{word}\"")), "{example}");
         match *key {
             "expect" | "evidence" | "time" => is_read(&with("", example)),
-            "programs.database" => is_read(&format!("[[programs]]\nname = 'db'\n{example}")),
+            "programs.stub.kind" => is_read(&format!("[[programs]]\nname = 'api'\nstub = {{ {example} }}")),
+            "programs.database" | "programs.stub" => is_read(&format!("[[programs]]\nname = 'db'\n{example}")),
             "programs.database.kind" => is_read(&format!("[[programs]]\nname = 'db'\ndatabase = {{ {example} }}")),
             "programs.restart" => {
                 is_read(&with(

@@ -349,3 +349,21 @@ fn mistakes_in_a_deployment_are_named() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn a_stub_refuses_what_it_cannot_serve() {
+    let program = |keys: &str| format!("[[programs]]\nname = 'api'\n{keys}");
+    let response = |keys: &str| format!("stub = {{ kind = 'http', responses = [{{ {keys} }}] }}");
+    reads_back(&read(&program("stub = 'smtp'")));
+    reads_back(&read(&program(&response(r#"body = "a\n'b'""#))));
+    for (keys, expected) in [
+        ("stub = 'http'\ncommand = 'api'", "exclude each other"),
+        ("stub = 'http'\ncount = 2", "one instance"),
+        ("stub = { kind = 'http', ports = [] }", "names no port"),
+        ("stub = { kind = 'smtp', responses = [] }", "only for an `http` stub"),
+        (&response("path = 'charges'"), "starts with `/`"),
+        (&response(r#"headers = { A = "b\nC: d" }"#), "one line"),
+    ] {
+        assert!(refused(&program(keys)).contains(expected), "{keys}");
+    }
+}
