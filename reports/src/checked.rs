@@ -25,9 +25,24 @@ pub struct Comparison {
     /// How much of it.
     #[serde(flatten)]
     pub counts: Counts,
+    /// Where a pipeline stands in the flow. It is absent for an invariant, and in older files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<Route>,
 }
 
-/// What was compared. An `input` is a topic or `accepted ids`, and an `output` is a name such as `payments.order_id`.
+/// The ends of a pipeline. One follows another if its `from` is in the other's `to`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Route {
+    /// The input topic, or a name for the source.
+    pub from: String,
+    /// The output topics, and a name for the sink.
+    pub to: Vec<String>,
+    /// As in a scenario file: `at-least-once`.
+    pub guarantee: String,
+}
+
+/// What was compared. An `input` is a topic or a source, and an `output` is a name such as `payments.order_id`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 #[non_exhaustive]
@@ -54,6 +69,8 @@ pub struct Counts {
     pub dead_letters: u64,
     /// Further inputs, which could not be compared because they have no id.
     pub without_id: u64,
+    /// The ids that have more outputs than inputs.
+    pub repeated: u64,
 }
 
 impl Checked {
@@ -65,22 +82,30 @@ impl Checked {
 
     /// Adds to the counts of a subject.
     pub fn add(&mut self, subject: Subject, counts: Counts) {
+        self.add_with_route(subject, counts, None);
+    }
+
+    /// The same for a subject that may have a route.
+    pub fn add_with_route(&mut self, subject: Subject, counts: Counts, route: Option<Route>) {
         match self.comparisons.binary_search_by(|known| known.subject.cmp(&subject)) {
             Ok(index) => {
-                let sum = &mut self.comparisons[index].counts;
+                let known = &mut self.comparisons[index];
+                known.route = known.route.take().or(route);
+                let sum = &mut known.counts;
                 sum.total += counts.total;
                 sum.matched += counts.matched;
                 sum.dead_letters += counts.dead_letters;
                 sum.without_id += counts.without_id;
+                sum.repeated += counts.repeated;
             }
-            Err(index) => self.comparisons.insert(index, Comparison { subject, counts }),
+            Err(index) => self.comparisons.insert(index, Comparison { subject, counts, route }),
         }
     }
 
     /// Adds other trials of the same scenario.
     pub fn merge(&mut self, other: Checked) {
-        for Comparison { subject, counts } in other.comparisons {
-            self.add(subject, counts);
+        for Comparison { subject, counts, route } in other.comparisons {
+            self.add_with_route(subject, counts, route);
         }
     }
 }
@@ -114,6 +139,7 @@ impl fmt::Display for Comparison {
             matched,
             dead_letters,
             without_id,
+            ..
         } = self.counts;
         let matched = thousands(matched);
         match &self.subject {

@@ -353,6 +353,16 @@ fn inputs_with_one_key_each_need_an_output_unless_they_are_merged() {
 }
 
 #[test]
+fn among_inputs_with_one_id_the_lost_one_is_named() {
+    run(
+        &[BY_KEY],
+        &[Drops(40)],
+        Word::Violation,
+        "the input at offset 40 of orders/0",
+    );
+}
+
+#[test]
 fn a_group_with_work_to_commit_does_not_pass() {
     for keys in [BY_ID, NO_PIPELINE] {
         let says = "group billing has committed offset 30 of orders/0";

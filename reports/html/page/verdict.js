@@ -95,5 +95,5 @@ function verdictView() {
     report.links.some((link) => link.kind === "file") && folded("Files", linksTo("file")));
   const overlay = report.kafka_plot &&
     html("img", { alt: "Throughput and lag on Kafka, over the model's band", src: `data:image/svg+xml,${encodeURIComponent(report.kafka_plot)}` });
-  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), measures, overlay), side);
+  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), measures, overlay), side, flowView());
 }

@@ -20,6 +20,7 @@ const SCRIPTS: &str = files![
     "state.js",
     "plot.js",
     "sequence.js",
+    "flow.js",
     "verdict.js",
     "scenario.js",
     "lanes.js",

@@ -83,6 +83,7 @@ pub use contract::{Contract, TopicContract};
 pub use external::causes::error_line;
 pub use model::external::Derived;
 #[doc(hidden)]
+pub use model::external::id_set::IdSet;
 pub use model::external::ids::id_of;
 #[doc(hidden)]
 pub use policy::MODEL_DEFECT;

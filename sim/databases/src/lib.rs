@@ -1,16 +1,19 @@
 //! Starts installed database servers, and reads the rows that their shells print.
 //!
-//! Only the `trial` command enables `servers`. The checks need just [`rows`], which does no I/O.
+//! Only the `trial` command enables `servers`. The checks need just [`rows`] and [`contents`], which do no I/O.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
+pub mod contents;
 #[cfg(feature = "servers")]
 mod error;
 #[cfg(feature = "servers")]
 mod installation;
 #[cfg(feature = "servers")]
 mod launch;
+#[cfg(feature = "servers")]
+pub mod query;
 pub mod rows;
 #[cfg(feature = "servers")]
 mod scripts;
@@ -24,6 +27,6 @@ mod template;
 #[cfg(feature = "servers")]
 pub use {
     error::Error,
-    launch::{Prepared, check_installed, check_scripts, prepare},
+    launch::{Prepared, check_installed, check_scripts, prepare, usable_scripts},
     template::cache_folder,
 };

@@ -26,7 +26,7 @@ mod tail;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;
 
-pub use command::{Addresses, Command, Echo, SEED_VARIABLE, Secrets, Watch};
+pub use command::{Addresses, Command, Echo, SEED_VARIABLE, SHORTEST_SECRET_IN_LISTING, Secrets, Watch};
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};

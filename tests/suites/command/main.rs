@@ -91,6 +91,7 @@ fn main() -> ExitCode {
         live::admin::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::checked::TESTS,
+        live::matching::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,
         live::findings::TESTS,

@@ -1,5 +1,6 @@
 //! The data that a report's scripts read, as `page/data.d.ts` describes it.
 
+use reports::checked::{Checked, Comparison};
 use reports::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use reports::escape::relative_path;
 use reports::numbers::{counted, thousands};
@@ -31,6 +32,7 @@ pub(crate) struct Data<'a> {
     pub signature: Option<&'a str>,
     pub evidence: &'a str,
     checked: Option<String>,
+    flow: Vec<&'a Comparison>,
     duration: f64,
     healed_at: Option<f64>,
     recovered_at: Option<f64>,
@@ -150,6 +152,13 @@ impl<'a> Data<'a> {
             signature: record.title.as_deref().or(record.signature.as_deref()),
             evidence: &record.evidence,
             checked: record.details.checked_line(),
+            flow: record
+                .details
+                .checked
+                .iter()
+                .flat_map(Checked::comparisons)
+                .filter(|comparison| comparison.route.is_some())
+                .collect(),
             duration: rounded(record.sim_seconds),
             healed_at: record.healed_at.map(rounded),
             recovered_at: record.recovered_at().map(rounded),

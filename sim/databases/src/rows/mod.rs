@@ -7,6 +7,7 @@
 mod aligned;
 mod columns;
 mod delimited;
+pub mod documents;
 mod field;
 mod html;
 mod json;
@@ -31,7 +32,7 @@ pub fn read(command: &str, output: &str, columns: &[&Match]) -> Result<Vec<Vec<I
     let paths = Vec::from_iter(columns.iter().map(|column| match column {
         Match::Json(path) => path.clone(),
         Match::Header(name) => vec![name.clone()],
-        Match::Key | Match::Value => vec![column.to_string()],
+        Match::Key | Match::Value | Match::Contains(_) => vec![column.to_string()],
     }));
     // SQLite's `ascii` mode ends its rows with a record separator.
     let output = without_colors(output.trim_start_matches('\u{feff}')).replace('\x1e', "\n");

@@ -1,12 +1,14 @@
 //! The server of `database = "mongodb"`.
 
 use std::ffi::OsString;
-use std::io::{self, Read, Write};
+use std::io;
 use std::os::unix::net::UnixStream;
 
+use serde_json::json;
 use sim_scenario::scenario::DatabaseKind;
 
 use super::Server;
+use crate::query::mongodb::call;
 use crate::setup::{Recipe, Setup, TIMEOUT, argv};
 use crate::{Error, installation};
 
@@ -15,6 +17,7 @@ pub(super) const SERVER: Server = Server {
     executables: &["mongod"],
     package: "MongoDB (`mongodb-org-server` from its makers, or `mongodb` from conda-forge)",
     extension: "js",
+    log_options: &[],
     set_up,
     command,
 };
@@ -61,39 +64,15 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
 
 /// Sends `createUser` itself, because the server's packages come without a client.
 fn create_root(socket: &str, user: &str, password: &str) -> io::Result<()> {
-    const OP_MSG: u32 = 2013;
-    let roles = [b"\x04roles\0".to_vec(), bson_document(&[bson_string("0", "root")])].concat();
-    let body = bson_document(&[
-        bson_string("createUser", user),
-        bson_string("pwd", password),
-        roles,
-        bson_string("$db", "admin"),
-    ]);
-    // The length, the request's id, the id that it responds to, the opcode and the flags. A section of kind 0 follows.
-    let header = [21 + body.len() as u32, 1, 0, OP_MSG, 0].map(u32::to_le_bytes);
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(&[header.as_flattened(), &[0], &body].concat())?;
-
-    let mut length = [0; 4];
-    stream.read_exact(&mut length)?;
-    let mut reply = vec![0; u32::from_le_bytes(length).saturating_sub(4) as usize];
-    stream.read_exact(&mut reply)?;
-    let success = [&b"\x01ok\0"[..], &1_f64.to_le_bytes()].concat();
-    if reply.windows(success.len()).any(|field| field == success) {
-        return Ok(());
-    }
-    Err(io::Error::other(
-        "the server refused the user\n  hint: set both MONGO_INITDB_ROOT_USERNAME and MONGO_INITDB_ROOT_PASSWORD",
-    ))
-}
-
-fn bson_string(name: &str, value: &str) -> Vec<u8> {
-    let length = (value.len() as u32 + 1).to_le_bytes();
-    [&[2], name.as_bytes(), &[0], &length, value.as_bytes(), &[0]].concat()
-}
-
-fn bson_document(fields: &[Vec<u8>]) -> Vec<u8> {
-    let fields = fields.concat();
-    [&(fields.len() as u32 + 5).to_le_bytes()[..], &fields, &[0]].concat()
+    let command = [
+        ("createUser", json!(user)),
+        ("pwd", json!(password)),
+        ("roles", json!(["root"])),
+    ];
+    call(&mut stream, "admin", &command).map(drop).map_err(|cause| {
+        let hint = "set both MONGO_INITDB_ROOT_USERNAME and MONGO_INITDB_ROOT_PASSWORD";
+        io::Error::other(format!("the server refused the user: {cause}\n  hint: {hint}"))
+    })
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::source_file::{read_any_encoding, show};
 use crate::scenario::parse::Parsed;
-use crate::scenario::samples::shaped_templates;
+use crate::scenario::samples;
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
@@ -13,13 +13,10 @@ pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -
     for (index, group) in parsed.scenario.producers.iter_mut().enumerate() {
         let Some(name) = &group.values_file else { continue };
         let path = file.parent().unwrap_or(Path::new("")).join(name);
-        let values = read_any_encoding(&path)
+        let loaded = read_any_encoding(&path)
             .map_err(|error| error.to_string())
-            .and_then(|text| {
-                shaped_templates(&text, group.id_field.as_deref(), group.id_template.as_ref())
-                    .map_err(|why| format!("cannot use {}: {why}", show(&path)))
-            });
-        group.take_samples(values.map_err(|message| {
+            .and_then(|text| samples::load(group, &text).map_err(|why| format!("cannot use {}: {why}", show(&path))));
+        loaded.map_err(|message| {
             let span = parsed
                 .marks
                 .get(&format!("producers.{index}.values_file"))
@@ -30,7 +27,7 @@ pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -
                 sources: sources.clone(),
                 problems: vec![Problem::new(span, message).hint(hint)],
             }
-        })?);
+        })?;
     }
     Ok(parsed)
 }

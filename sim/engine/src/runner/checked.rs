@@ -1,25 +1,31 @@
 //! Names what a trial's pipelines and invariants have compared.
 
-use reports::checked::{Checked, Counts, Subject};
+use reports::checked::{Checked, Counts, Route, Subject};
 use sim_check::Judged;
 
-use crate::scenario::{Match, Pipeline, Scenario};
+use crate::scenario::{DatabaseQuery, Listed, Match, Pipeline, Scenario, Selection};
 
 pub(super) fn checked(scenario: &Scenario, judged: &Judged) -> Checked {
     let mut checked = Checked::default();
     for (index, (pipeline, counts)) in scenario.pipelines.iter().zip(&judged.compared).enumerate() {
-        let input = if pipeline.source.is_some() {
-            "accepted ids"
-        } else {
-            &pipeline.input
+        let input = match &pipeline.source {
+            Some(Listed::Requests { name, .. }) => format!("{name} requests"),
+            Some(Listed::Database(query)) => place(query),
+            Some(_) => "accepted ids".to_owned(),
+            None => pipeline.input.clone(),
         };
-        let input = input.to_owned();
-        let output = output(pipeline, (scenario.pipelines.len() > 1).then_some(index + 1));
+        let number = (scenario.pipelines.len() > 1).then_some(index + 1);
+        let sink = pipeline.sink.as_ref().map(|sink| sink_name(sink, number));
+        let mut route = Route::default();
+        route.from.clone_from(&input);
+        route.to = pipeline.outputs.iter().chain(&sink).cloned().collect();
+        route.guarantee = pipeline.guarantee.to_string();
+        let output = output(pipeline, sink);
         let subject = match pipeline.aggregate {
             Some(_) => Subject::Aggregate { input, output },
             None => Subject::Pipeline { input, output },
         };
-        checked.add(subject, *counts);
+        checked.add_with_route(subject, *counts, Some(route));
     }
     for (index, invariant) in scenario.invariants.iter().enumerate() {
         let mut counts = Counts::default();
@@ -33,25 +39,50 @@ pub(super) fn checked(scenario: &Scenario, judged: &Judged) -> Checked {
     checked
 }
 
-/// Where a pipeline's results are looked for. It has a `number` if there are several.
-fn output(pipeline: &Pipeline, number: Option<usize>) -> String {
+/// Where a pipeline's results are looked for.
+fn output(pipeline: &Pipeline, sink: Option<String>) -> String {
     let compared = pipeline
         .aggregate
         .as_ref()
         .map_or(pipeline.result_match(), |aggregate| &aggregate.result);
-    let topics = pipeline.outputs.iter().map(|topic| match compared {
+    let topics = pipeline.outputs.iter().map(|topic| match compared.part() {
+        _ if *compared == Match::Contains(None) => topic.clone(),
         Match::Json(path) => format!("{topic}.{}", path.join(".")),
         part => format!("{topic} ({part})"),
     });
-    let sink = pipeline
-        .sink
-        .as_ref()
-        .map(|command| match (selected_column(&command.argv().join(" ")), number) {
+    let places = Vec::from_iter(topics.chain(sink)).join(" or ");
+    match &pipeline.only_outputs {
+        Some(filter) if !filter.keep.is_empty() => format!("{places} as {}", filter.keep.join(" or ")),
+        _ => places,
+    }
+}
+
+/// The pipeline has a `number` if there are several.
+fn sink_name(sink: &Listed, number: Option<usize>) -> String {
+    match sink {
+        Listed::Database(query) => place(query),
+        Listed::Stub(name) | Listed::Requests { name, .. } => name.clone(),
+        Listed::Command(command) => match (selected_column(&command.argv().join(" ")), number) {
             (Some(column), _) => column,
             (None, Some(number)) => format!("the sink of pipeline {number}"),
             (None, None) => "the sink".to_owned(),
-        });
-    Vec::from_iter(topics.chain(sink)).join(" or ")
+        },
+    }
+}
+
+/// `payments.order_id in postgres`.
+fn place(query: &DatabaseQuery) -> String {
+    let names = match (&query.selection, &query.field) {
+        (Selection::Everything, _) => return query.program.clone(),
+        (Selection::Sql(sql), _) => {
+            let plain = sql.replace(['`', '"'], "").replace("::text", "");
+            let columns: Option<Vec<_>> = plain.split(" UNION ALL ").map(selected_column).collect();
+            columns.unwrap_or_else(|| vec![format!("`{:.60}`", Vec::from_iter(plain.split_whitespace()).join(" "))])
+        }
+        (Selection::Collections(names), Some(field)) => names.iter().map(|name| format!("{name}.{field}")).collect(),
+        (Selection::Collections(names) | Selection::Keys(names), _) => names.clone(),
+    };
+    format!("{} in {}", names.join(" or "), query.program)
 }
 
 /// `TABLE.COLUMN`, if a command's only query begins with `SELECT COLUMN FROM TABLE`.

@@ -1,8 +1,9 @@
 //! `filter`: the inputs of a pipeline that have a result.
 
 use super::matching::{MATCH, Match};
-use crate::toml_file::reader::Value;
-use crate::toml_file::section::{section, value};
+use crate::toml_file::keys::Section;
+use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::section::{Binding, section, value};
 use crate::toml_file::writer::texts;
 
 section! {
@@ -15,7 +16,7 @@ section! {
     }
 
     by: Match => value(Match::read, |by| Some(by.write())),
-        key("by", Form(&MATCH), Required, "the part of the input that decides, written like `match`");
+        key("by", Form(&MATCH), Required, "the part that decides, written like `match`");
     keep: Vec<String> => value(read_texts, |values| write_texts(values)),
         key("keep", List(&String), Words("any"), "that part has one of these values");
     drop: Vec<String> => value(read_texts, |values| write_texts(values)),
@@ -26,7 +27,38 @@ section! {
         key("below", Number(-1e18, 1e18), Words("no bound"), "that part is a number, and less than this");
 }
 
+pub(super) const ONLY_INPUTS: Section = Section {
+    name: "pipelines.only_inputs",
+    meaning: "the conditions that a record or a row must meet to be an input",
+    ..FILTER
+};
+
+pub(super) const ONLY_OUTPUTS: Section = Section {
+    name: "pipelines.only_outputs",
+    meaning: "the conditions that a record or a row must meet to be a result",
+    ..FILTER
+};
+
+/// A filter under another key than `filter`.
+pub(super) fn selection<'a>() -> Binding<'a, Option<Filter>> {
+    value(
+        |value| Some(Some(Filter::read_checked(&value.table()?))),
+        |filter: &Option<Filter>| Some(filter.as_ref()?.write().inline()),
+    )
+}
+
 impl Filter {
+    pub(super) fn read_checked(table: &Table<'_>) -> Filter {
+        let filter = Filter::read(table);
+        if filter.by.is_search() && filter.at_least.or(filter.below).is_some() {
+            table.problem(
+                "`contains` gives no number to compare",
+                "name the number's field in `by`",
+            );
+        }
+        filter
+    }
+
     /// Whether an input with this part has a result.
     #[must_use]
     pub fn accepts(&self, part: &[u8]) -> bool {

@@ -7,8 +7,8 @@ use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
 pub(super) const MATCH: Form = Form {
-    words: "`key`, `value`, `header:NAME` or `json:FIELD.PATH`",
-    pattern: r"^(key|value|header:[\s\S]+|json:[^.]+(\.[^.]+)*)$",
+    words: "`key`, `value`, `header:NAME`, `json:FIELD.PATH`, `contains` or `contains:PART`",
+    pattern: r"^(contains|(contains:)?(key|value|header:[\s\S]+|json:[^.]+(\.[^.]+)*))$",
 };
 
 /// What an input record and its result have in common.
@@ -23,15 +23,45 @@ pub enum Match {
     Json(Vec<String>),
     /// The whole value.
     Value,
+    /// A known id anywhere in this part, or else in the key, the value and the headers.
+    Contains(Option<Box<Match>>),
 }
 
 impl Match {
+    /// Whether ids are searched for, rather than read from their place.
+    #[must_use]
+    pub fn is_search(&self) -> bool {
+        matches!(self, Match::Contains(_))
+    }
+
+    /// The same without `contains`. That alone gives the value.
+    #[must_use]
+    pub fn part(&self) -> &Match {
+        match self {
+            Match::Contains(part) => part.as_deref().unwrap_or(&Match::Value),
+            _ => self,
+        }
+    }
+
     pub(super) fn write(&self) -> String {
         text(&self.to_string())
     }
 
     pub(super) fn read(value: &Value<'_>) -> Option<Match> {
         let text = value.text()?;
+        let matches = match text.strip_prefix("contains:") {
+            Some(part) => Match::parse_part(part).map(|part| Match::Contains(Some(Box::new(part)))),
+            None if text == "contains" => Some(Match::Contains(None)),
+            None => Match::parse_part(text),
+        };
+        if matches.is_none() {
+            let hint = r#"write `"key"`, `"value"`, `"header:order-id"`, `"json:order.id"` or `"contains"`"#;
+            value.problem(format!("records cannot be matched by `{text}`"), hint);
+        }
+        matches
+    }
+
+    fn parse_part(text: &str) -> Option<Match> {
         match text.split_once(':') {
             None if text == "key" => Some(Match::Key),
             None if text == "value" => Some(Match::Value),
@@ -39,11 +69,7 @@ impl Match {
             Some(("json", path)) if !path.split('.').any(str::is_empty) => {
                 Some(Match::Json(path.split('.').map(str::to_owned).collect()))
             }
-            _ => {
-                let hint = "write `\"key\"`, `\"value\"`, `\"header:order-id\"` or `\"json:order.id\"`";
-                value.problem(format!("records cannot be matched by `{text}`"), hint);
-                None
-            }
+            _ => None,
         }
     }
 }
@@ -54,6 +80,8 @@ impl fmt::Display for Match {
         match self {
             Match::Key => f.write_str("key"),
             Match::Value => f.write_str("value"),
+            Match::Contains(None) => f.write_str("contains"),
+            Match::Contains(Some(part)) => write!(f, "contains:{part}"),
             Match::Header(name) => write!(f, "header:{name}"),
             Match::Json(path) => write!(f, "json:{}", path.join(".")),
         }

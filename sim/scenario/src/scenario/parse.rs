@@ -242,6 +242,7 @@ impl Scenario {
         for (group, loaded) in case.producers.iter_mut().zip(&self.producers) {
             if group.values_file.is_some() && loaded.values_file.is_none() {
                 group.take_samples(loaded.values.clone());
+                group.envelopes.clone_from(&loaded.envelopes);
             }
         }
         if case.schemas.iter().any(|schema| schema.file.is_some()) {

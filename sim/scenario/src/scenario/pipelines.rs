@@ -3,12 +3,12 @@
 use core::fmt;
 
 use super::aggregate::{AGGREGATE, Aggregate};
-use super::filter::{FILTER, Filter};
+use super::filter::{FILTER, Filter, ONLY_INPUTS, ONLY_OUTPUTS, selection};
+use super::listed::{Listed, SINK, SOURCE};
 use super::matching::{MATCH, Match};
-use super::programs::Command;
-use crate::toml_file::keys::Rule;
+use crate::toml_file::keys::{Rule, Section};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{optional, section, together, value};
+use crate::toml_file::section::{Binding, optional, section, together, value};
 use crate::toml_file::writer::{text, texts};
 
 section! {
@@ -29,25 +29,26 @@ section! {
         written.put_some("input", (!input.is_empty()).then(|| text(input)));
     }),
         key("input", String, Words("none: it or `source` must be given"), "the topic that it reads");
-    source: Option<Command> => value(read_command, |command| command.as_ref().map(Command::write)),
-        key("source", Either(&[String, NonEmpty(&String)]), Words("none"),
-            "instead of `input`, a command that prints the ids that the service has accepted, as JSON, CSV, a table or one a \
-             line. Each is owed a result");
+    source: Option<Listed> => listed(&SOURCE),
+        key("source", Either(&[String, NonEmpty(&String), Table(&SOURCE)]), Words("none"),
+            "instead of `input`, the ids that the service has accepted: a load, a query of a built-in database, or a \
+             command that prints JSON, CSV, a table or one id a line. Each is owed a result");
     outputs: Vec<String> => together(read_outputs, |outputs: &Vec<String>, written| {
         written.put_some("outputs", write_topics(outputs));
     }),
         key("outputs", NonEmpty(&String), Words("none: it or `sink` must be given"),
             "the topics that it writes; a result in any of them counts");
-    sink: Option<Command> => value(read_command, |command| command.as_ref().map(Command::write)),
-        key("sink", Either(&[String, NonEmpty(&String)]), Words("none"),
-            "a command that prints what the service has stored, as JSON, CSV, a table or one id a line. Each row is a result");
+    sink: Option<Listed> => listed(&SINK),
+        key("sink", Either(&[String, NonEmpty(&String), Table(&SINK)]), Words("none"),
+            "what the service has stored or sent: a query of a built-in database, a stub, or a command that prints \
+             JSON, CSV, a table or one id a line. Each row is a result");
     dead_letters: Vec<String> => value(read_topics, |topics| write_topics(topics)),
         key("dead_letters", NonEmpty(&String), Words("none"),
             "the topics for inputs that it gives up on. A dead letter counts as a result, and need not be in order");
     matches: Match => value(Match::read, |matches| Some(matches.write())),
         key("match", Form(&MATCH), Required,
             "what an input and its result have in common: the `key`, the whole `value`, a header (`header:order-id`), or \
-             a field of a JSON value (`json:order.id`)");
+             a field of a JSON value (`json:order.id`). `contains` searches for the known ids instead");
     output_match: Option<Match> => value(|value| Match::read(value).map(Some), |matches| matches.as_ref().map(Match::write)),
         key("output_match", Form(&MATCH), Words("as `match`"),
             "where a result has that id, if not in the same place. `json:NAME` also names a column of the sink");
@@ -63,9 +64,17 @@ section! {
         key("order", Word(&["key", "partition"]), Words("any order"),
             "results must follow the order of their inputs within each `key` or `partition`. Duplicates from a replay \
              are ignored");
-    filter: Option<Filter> => optional(Filter::read, Filter::write),
+    filter: Option<Filter> => optional(Filter::read_checked, Filter::write),
         key("filter", Table(&FILTER), Words(
             "none: every input needs a result"), "which inputs have a result; the others must have none");
+    only_inputs: Option<Filter> => selection(),
+        key("only_inputs", Table(&ONLY_INPUTS), Words("all"),
+            "which records or rows are inputs, where there are several kinds; the others are ignored");
+    only_outputs: Option<Filter> => selection(),
+        key("only_outputs", Table(&ONLY_OUTPUTS), Words("all"), "the same for results");
+    shared: Option<bool>,
+        key("shared", Boolean, Words("false; always true with `contains`"),
+            "`outputs` and `sink` also hold what belongs to no input, such as rows that were there before");
     aggregate: Option<Aggregate> => optional(Aggregate::read, Aggregate::write),
         key("aggregate", Table(&AGGREGATE), Words("none: only ids are compared"),
             "a count, a sum or the last value of the inputs that have the same `match`");
@@ -78,15 +87,34 @@ impl Pipeline {
         self.output_match.as_ref().unwrap_or(&self.matches)
     }
 
-    /// Its input in a sentence: the topic, or `its source`.
+    /// Whether records and rows that belong to no input are ignored.
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        self.shared == Some(true) || self.result_match().is_search()
+    }
+
+    /// Its input in a sentence: the topic, the load, or `its source`.
     #[must_use]
     pub fn origin(&self) -> &str {
-        if self.source.is_some() {
-            "its source"
-        } else {
-            &self.input
+        match &self.source {
+            Some(Listed::Requests { name, .. }) => name,
+            Some(_) => "its source",
+            None => &self.input,
         }
     }
+}
+
+/// The pipeline whose inputs give the ids of this one. That is itself, unless it searches its input topic for the ids
+/// of an earlier pipeline. `None` if no earlier one writes that topic.
+#[must_use]
+pub fn origin_of_ids(pipelines: &[Pipeline], mut index: usize) -> Option<usize> {
+    while pipelines[index].source.is_none() && pipelines[index].matches.is_search() {
+        let input = &pipelines[index].input;
+        index = pipelines[..index]
+            .iter()
+            .position(|earlier| earlier.outputs.contains(input))?;
+    }
+    Some(index)
 }
 
 fn read_input(table: &Table<'_>) -> Option<String> {
@@ -107,8 +135,11 @@ fn read_outputs(table: &Table<'_>) -> Option<Vec<String>> {
     }
 }
 
-fn read_command(value: &Value<'_>) -> Option<Option<Command>> {
-    Command::read(value).map(Some)
+fn listed<'a>(section: &'static Section) -> Binding<'a, Option<Listed>> {
+    value(
+        move |value| Listed::read(value, section).map(Some),
+        |listed: &Option<Listed>| listed.as_ref().map(Listed::to_toml),
+    )
 }
 
 pub(super) fn write_topics(topics: &[String]) -> Option<String> {

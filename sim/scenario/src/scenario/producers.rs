@@ -6,6 +6,7 @@ use broker_core::config::ProducerConfig;
 use sim_schemas::Serializer;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
+use super::envelopes::{ENVELOPE, Envelope, Envelopes};
 use super::rate::{self, MOST_RATE, RATE_CHANGE, RateChange, RateCurve, nanos};
 use super::rate_file::{RATE_FILE, RateFile};
 use super::record_keys::{KEYS, Keys, RecordKeys};
@@ -74,6 +75,14 @@ section! {
             "the field of those values that is replaced with the record's unique number: `order.id`");
     id_template: Option<Template>,
         key("id_template", String, Words("`${id}`"), "the shape of that field where it is a string: `${uuid}`, `ORD-${id:6}`");
+    other_ids: Vec<(String, Template)> => binding(template::read_named, |named| template::write_named(named)),
+        key("other_ids", Strings, Value("{}"), "more fields like `id_field`, each with a template like `id_template`");
+    envelopes: Option<Envelopes> => binding(|value| Some(Envelopes::read(value)), |all: &Option<Envelopes>| {
+        all.as_ref().map(Envelopes::write)
+    }),
+        key("envelopes", Either(&[Boolean, Tables(&ENVELOPE)]), Words("false"),
+            "`true` if `values_file` has whole records with keys and headers, as `kcat -J` prints them; or keys and \
+             headers to use in turn with `values`");
     value_schema: Option<String>,
         key("value_schema", String, Words("none: values are sent as text"),
             "the name of a schema in `[[schemas]]`. Values are given as JSON, and sent in that schema's format with \
@@ -176,6 +185,16 @@ impl ProducerGroup {
     pub fn take_samples(&mut self, values: Vec<Template>) {
         (self.values, self.values_file, self.id_field) = (values, None, None);
         self.id_template = None;
+        self.other_ids.clear();
+    }
+
+    /// The keys and headers that it uses in turn.
+    #[must_use]
+    pub fn given_envelopes(&self) -> &[Envelope] {
+        match &self.envelopes {
+            Some(Envelopes::Given(envelopes)) => envelopes,
+            Some(Envelopes::InFile) | None => &[],
+        }
     }
 
     /// How long before its send the timestamp of a record may be.
@@ -269,6 +288,23 @@ fn read_values(table: &Table<'_>) -> Option<Vec<Template>> {
     }
     if let Some(template) = table.get("id_template").filter(|_| table.get("id_field").is_none()) {
         template.problem("`id_template` needs `id_field`", "name the field that it replaces");
+    }
+    if let Some(ids) = table.get("other_ids").filter(|_| table.get("values_file").is_none())
+        && ids.is_table()
+        && ids.named("").is_some_and(|ids| !ids.is_empty())
+    {
+        ids.problem(
+            "`other_ids` are fields of `values_file`, which is missing",
+            "in a template, write `${id}`",
+        );
+    }
+    if let Some(envelopes) = table.get("envelopes").filter(|_| table.get("values_file").is_none())
+        && (given.is_empty() || !envelopes.is_list())
+    {
+        envelopes.problem(
+            "`envelopes` has no values to go with",
+            "add `values_file`, or list them beside `values`",
+        );
     }
     if let Some(odd) = table.get("odd").filter(|_| given.is_empty()) {
         odd.problem(

@@ -1,6 +1,6 @@
 //! The commands with which Trial asks about a scenario's programs: readiness probes, sources, sinks and invariants.
 
-use super::{Command, ProgramGroup, Ready, Scenario};
+use super::{Command, Listed, ProgramGroup, Ready, Scenario};
 
 /// What a command is run for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,6 +22,17 @@ impl Scenario {
         groups.flat_map(|group| (1..=group.count).map(move |number| (group, number)))
     }
 
+    /// The source or the sink that a query reads.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn listed_by(&self, query: Query) -> Option<&Listed> {
+        match query {
+            Query::Source(pipeline) => self.pipelines[pipeline].source.as_ref(),
+            Query::Sink(pipeline) => self.pipelines[pipeline].sink.as_ref(),
+            Query::Ready(_) | Query::Invariant(_) => None,
+        }
+    }
+
     /// Every query with its command.
     pub fn queries(&self) -> impl Iterator<Item = (Query, &Command)> {
         let probes = self
@@ -32,11 +43,12 @@ impl Scenario {
                 _ => None,
             });
         let listings = self.pipelines.iter().enumerate().flat_map(|(index, pipeline)| {
-            let source = pipeline
-                .source
-                .iter()
-                .map(move |command| (Query::Source(index), command));
-            source.chain(pipeline.sink.iter().map(move |command| (Query::Sink(index), command)))
+            let ends = [
+                (Query::Source(index), &pipeline.source),
+                (Query::Sink(index), &pipeline.sink),
+            ];
+            ends.into_iter()
+                .filter_map(|(query, listed)| Some((query, listed.as_ref()?.command()?)))
         });
         let invariants = self.invariants.iter().enumerate();
         probes

@@ -1,14 +1,17 @@
 //! Sample records in a JSON file, as the templates of a producer.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Deserializer, Value};
 
-use super::Template;
+use super::envelopes::Exported;
+use super::{Envelope, Envelopes, ProducerGroup, Template};
 
 /// The largest file. Kept scenarios contain its records, and have a limit themselves.
 pub const MOST_BYTES: usize = 256 << 10;
 
-/// Stands for the id while a record is JSON. Serialising escapes every NUL, so this is not found by chance.
-const MARKER: &str = "\0id\0";
+/// A shorter id may be part of a key or a header by chance.
+const DISTINCTIVE: usize = 6;
 
 /// A template for each of the [`records`]. The `id_field` of each becomes `${id}`, in quotes if it was a string.
 ///
@@ -27,37 +30,136 @@ pub fn shaped_templates(
     id_field: Option<&str>,
     id_template: Option<&Template>,
 ) -> Result<Vec<Template>, String> {
-    let quoted_id = Value::from(id_template.map_or("${id}".to_owned(), Template::to_string)).to_string();
+    let ids = Vec::from_iter(id_field.map(|path| (path, id_template)));
+    Ok(read(text, &ids, false)?.0)
+}
+
+/// Replaces a group's `values_file` with `text`, the file's content.
+///
+/// # Errors
+/// What is wrong, with the line.
+pub fn load(group: &mut ProducerGroup, text: &str) -> Result<(), String> {
+    let first = group.id_field.as_deref().map(|path| (path, group.id_template.as_ref()));
+    let others = group
+        .other_ids
+        .iter()
+        .map(|(path, template)| (path.as_str(), Some(template)));
+    let has_envelopes = group.envelopes == Some(Envelopes::InFile);
+    let (values, envelopes) = read(text, &Vec::from_iter(first.into_iter().chain(others)), has_envelopes)?;
+    group.take_samples(values);
+    if has_envelopes {
+        group.envelopes = Some(Envelopes::Given(envelopes));
+    }
+    Ok(())
+}
+
+/// Whether a file seems to have `envelopes`, and the value of each record. One that is not JSON is a string.
+///
+/// # Errors
+/// Where the text is not JSON.
+pub fn contents(text: &str) -> Result<(bool, Vec<Value>), String> {
+    let all = Vec::from_iter(records(text)?.into_iter().map(|sample| sample.json));
+    if all.is_empty() || !all.iter().all(Exported::is_likely) {
+        return Ok((false, all));
+    }
+    let values = all.iter().filter_map(Exported::read).map(|record| record.value);
+    Ok((
+        true,
+        values
+            .map(|value| serde_json::from_str(&value).unwrap_or(Value::String(value)))
+            .collect(),
+    ))
+}
+
+/// The path of a field to make unique, and its shape if it is a string.
+type IdField<'a> = (&'a str, Option<&'a Template>);
+/// An id of a sample, and the text of the template that takes its place.
+type Replaced = (String, String);
+
+fn read(text: &str, ids: &[IdField<'_>], has_envelopes: bool) -> Result<(Vec<Template>, Vec<Envelope>), String> {
     if text.len() > MOST_BYTES {
         return Err(format!("it is larger than {} KiB", MOST_BYTES >> 10));
     }
-    let template = |Sample {
-                        line: number,
-                        text,
-                        mut json,
-                    }| {
-        let text = match id_field {
-            None => String::from_iter(text.split(['\r', '\n']).map(str::trim)).replace('$', "$$"),
-            Some(path) => {
-                let field = path.split('.').try_fold(&mut json, |value, step| value.get_mut(step));
-                let field = field.ok_or_else(|| format!("line {number} has no field `{path}`"))?;
-                let id = if field.is_string() { &quoted_id } else { "${id}" };
-                *field = MARKER.into();
-                json.to_string()
-                    .replace('$', "$$")
-                    .replace(&Value::from(MARKER).to_string(), id)
+    let mut values = Vec::new();
+    let mut envelopes = Vec::new();
+    for Sample { line, text, json } in records(text)? {
+        let record = if has_envelopes {
+            Exported::read(&json).ok_or_else(|| format!("line {line} has no `payload` or `value`"))?
+        } else {
+            Exported {
+                key: None,
+                headers: BTreeMap::new(),
+                value: text.split(['\r', '\n']).map(str::trim).collect(),
             }
         };
-        Ok(text.parse().expect("its dollar signs are escaped"))
-    };
-    let templates: Vec<Template> = records(text)?
-        .into_iter()
-        .map(template)
-        .collect::<Result<_, String>>()?;
-    if templates.is_empty() {
+        let (value, replaced) =
+            with_ids(&record.value, ids).map_err(|path| format!("line {line} has no field `{path}`"))?;
+        values.push(value);
+        let headers = record.headers.into_iter();
+        envelopes.push(Envelope {
+            key: record.key.map(|key| with_same_id(&key, &replaced)),
+            headers: headers
+                .map(|(name, value)| (name, with_same_id(&value, &replaced)))
+                .collect(),
+        });
+    }
+    if values.is_empty() {
         return Err("it has no records".to_owned());
     }
-    Ok(templates)
+    Ok((values, envelopes))
+}
+
+/// The template of a value, or the path that it lacks.
+fn with_ids<'a>(value: &str, ids: &[IdField<'a>]) -> Result<(Template, Vec<Replaced>), &'a str> {
+    if ids.is_empty() {
+        return Ok((parsed(&escaped(value)), Vec::new()));
+    }
+    let mut json: Value = serde_json::from_str(value).unwrap_or_default();
+    let mut replaced = Vec::new();
+    let mut markers = Vec::new();
+    for (index, (path, template)) in ids.iter().enumerate() {
+        let field = path.split('.').try_fold(&mut json, |value, step| match value {
+            Value::Array(items) => items.get_mut(step.parse::<usize>().ok()?),
+            other => other.get_mut(step),
+        });
+        // Serialising escapes every NUL, so this is not found by chance.
+        let marker = Value::from(format!("\0id{index}\0"));
+        match core::mem::replace(field.ok_or(*path)?, marker.clone()) {
+            Value::String(old) => {
+                let new = template.map_or("${id}".to_owned(), Template::to_string);
+                markers.push((marker, Value::from(new.as_str()).to_string()));
+                replaced.push((old, new));
+            }
+            old => {
+                markers.push((marker, "${id}".to_owned()));
+                replaced.push((old.to_string(), "${id}".to_owned()));
+            }
+        }
+    }
+    let mut text = escaped(&json.to_string());
+    for (marker, id) in markers {
+        text = text.replace(&marker.to_string(), &id);
+    }
+    Ok((parsed(&text), replaced))
+}
+
+/// The template of a key or a header, which may repeat an id of its value.
+fn with_same_id(text: &str, replaced: &[Replaced]) -> Template {
+    let is_in_text =
+        |old: &str| !old.is_empty() && text.trim_matches('"') == old || old.len() >= DISTINCTIVE && text.contains(old);
+    let found = replaced.iter().filter(|(old, _)| is_in_text(old));
+    parsed(&match found.min_by_key(|(old, _)| text.len() - old.len()) {
+        Some((old, new)) => Vec::from_iter(text.split(old).map(escaped)).join(new),
+        None => escaped(text),
+    })
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('$', "$$")
+}
+
+fn parsed(text: &str) -> Template {
+    text.parse().expect("its dollar signs are escaped")
 }
 
 /// A record of a file.
@@ -126,6 +228,29 @@ pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_and_headers_follow_the_ids_of_their_value() {
+        let event: Template = "e-${id}".parse().unwrap();
+        let value = r#"{"event":"abcdef","order":12}"#;
+        let quoted = Value::from(value);
+        for text in [
+            format!(
+                r#"{{"partition":0,"offset":3,"ts":1,"key":"12","headers":["a","$/abcdef","b","120"],"payload":{quoted}}}"#
+            ),
+            format!(
+                r#"{{"key":"12","headers":[{{"key":"a","value":"$/abcdef"}},{{"key":"b","value":"120"}}],"value":{quoted}}}"#
+            ),
+            format!(r#"{{"Key":12,"Headers":{{"a":"$/abcdef","b":120}},"Value":{value}}}"#),
+        ] {
+            assert_eq!(contents(&text), Ok((true, vec![value.parse().unwrap()])));
+            let (values, envelopes) = read(&text, &[("order", None), ("event", Some(&event))], true).unwrap();
+            assert_eq!(values[0].to_string(), r#"{"event":"e-${id}","order":${id}}"#);
+            let expected = r#"{ key = "${id}", headers = { "a" = "$$/e-${id}", "b" = "120" } }"#;
+            assert_eq!(envelopes[0].write().inline(), expected);
+        }
+        assert!(!contents(r#"{"type":"paid","key":"a","payload":{}}"#).unwrap().0);
+    }
 
     #[test]
     fn records_become_templates() {

@@ -11,6 +11,7 @@ pub mod findings;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod hunts;
 pub mod limits;
+pub mod matching;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod portable;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

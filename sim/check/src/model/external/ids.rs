@@ -18,6 +18,7 @@ pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
             header.value.as_deref().map(unquoted)
         }
         Match::Json(path) => json_id(record.value.as_deref()?, path),
+        Match::Contains(_) => None,
     }
 }
 

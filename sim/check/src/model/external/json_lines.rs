@@ -41,7 +41,7 @@ impl Model {
                 .flat_map(RecordBatch::records)
                 .map_while(Result::ok)
             {
-                let line = line(&self.external.registry, topic, partition.id.partition, &record);
+                let line = line(&self.external.matcher.registry, topic, partition.id.partition, &record);
                 lines.extend_from_slice(format!("{line}\n").as_bytes());
                 if lines.len() > MAX_SIZE {
                     return Err(format!(

@@ -7,8 +7,11 @@ mod calls;
 mod claims;
 mod dependencies;
 mod handling;
+pub(crate) mod id_set;
 pub(crate) mod ids;
 mod json_lines;
+mod listings;
+mod matcher;
 mod members;
 mod owed;
 mod pipelines;
@@ -23,7 +26,6 @@ use broker_core::machine::RequestId;
 use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
-use sim_schemas::Registry;
 
 use super::{Model, Scene};
 use crate::contract::Contract;
@@ -32,6 +34,8 @@ pub(crate) use calls::{Call, Ending, Operation, Progress, first_error};
 pub(crate) use claims::{Claim, Claims};
 use dependencies::Dependencies;
 pub(crate) use handling::{Delivery, Handling, Incident};
+pub(crate) use listings::ListedRequest;
+use matcher::Matcher;
 pub(crate) use members::Members;
 pub(crate) use pipelines::{Pipelined, Records, Traced};
 pub(crate) use reads::Reads;
@@ -64,7 +68,7 @@ pub(crate) struct External {
     final_offsets: Option<BTreeMap<TopicPartition, Offset>>,
     /// What leaders have appended to the topics that invariants read, with the index of each partition.
     appended: Vec<(usize, RecordBatch)>,
-    registry: Registry,
+    pub matcher: Matcher,
     resets: Resets,
     transactions: Transactions,
     /// By their numbers.
@@ -97,8 +101,10 @@ impl Output {
 impl External {
     pub fn new(contract: &Contract) -> External {
         External {
-            pipelines: contract.pipelines.iter().map(Pipelined::new).collect(),
-            registry: contract.registry.clone(),
+            pipelines: (0..contract.pipelines.len())
+                .map(|index| Pipelined::new(&contract.pipelines, index))
+                .collect(),
+            matcher: Matcher::new(contract),
             ..External::default()
         }
     }
@@ -106,14 +112,19 @@ impl External {
     pub fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         self.handling.environment_changed(at, node, event);
         match event {
-            Environment::Listed(listing) => self.pipelines[listing.pipeline].listed(at, listing),
+            Environment::Listed(listing) => {
+                self.pipelines[listing.pipeline].listed(&mut self.matcher, at, listing);
+                for pipeline in self.pipelines.iter_mut().filter(|_| listing.is_source) {
+                    pipeline.source_was_read(&mut self.matcher, listing.pipeline);
+                }
+            }
             Environment::Stopping => {
                 for pipeline in &mut self.pipelines {
                     pipeline.last_before_stop = pipeline.last_output.max(pipeline.last_change);
                 }
             }
             // The gateway's registry has accepted it in the same state.
-            Environment::SchemaRegistered(schema) => _ = self.registry.register(schema),
+            Environment::SchemaRegistered(schema) => _ = self.matcher.registry.register(schema),
             _ => {}
         }
     }

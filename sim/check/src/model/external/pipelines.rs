@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::digest::digest_of;
 use broker_core::protocol::Record;
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
-use sim_databases::rows;
 use sim_schemas::Registry;
 
-use super::ids::{Id, id_with, value_with};
+use super::ids::{Id, value_with};
+use super::listings::{self, ListedRequest};
+use super::matcher::{Matcher, ambiguity};
 use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};
-use crate::scenario::{Filter, Pipeline};
+use crate::scenario::{Pipeline, origin_of_ids};
 
 pub(crate) struct Pipelined {
     pub spec: Pipeline,
@@ -36,6 +37,21 @@ pub(crate) struct Pipelined {
     pub source: Option<Result<At, String>>,
     /// The same for the sink.
     pub sink: Option<Result<At, String>>,
+    /// With a load as the source, the request of each row.
+    pub requests: Vec<ListedRequest>,
+    /// Why the ids that were searched for cannot be trusted.
+    pub ambiguity: Option<String>,
+    /// The index of the pipeline whose inputs give its ids.
+    origin: usize,
+    /// What has happened so far, while the ids to search for are in a source that has not been read.
+    deferred: Option<Vec<Deferred>>,
+}
+
+/// The arguments of [`Pipelined::output_sent`], [`Pipelined::appended`] or [`Pipelined::ended`].
+enum Deferred {
+    Sent(String, Uid, Record),
+    Appended(At, String, (usize, Option<ProducerId>), Uid, Record),
+    Ended((usize, ProducerId), bool),
 }
 
 #[derive(Default)]
@@ -50,6 +66,12 @@ pub(crate) struct Records {
     pub rows: Vec<usize>,
     /// Inputs minus outputs. Those of a transaction count from its COMMIT marker on.
     owed: i64,
+}
+
+impl Records {
+    pub fn has_input(&self) -> bool {
+        !self.inputs.is_empty() || !self.accepted.is_empty()
+    }
 }
 
 /// An appended record.
@@ -80,7 +102,10 @@ impl Traced {
 }
 
 impl Pipelined {
-    pub(super) fn new(spec: &Pipeline) -> Pipelined {
+    pub(super) fn new(all: &[Pipeline], index: usize) -> Pipelined {
+        let spec = &all[index];
+        let origin = origin_of_ids(all, index).unwrap_or(index);
+        let searches = spec.matches.is_search() || spec.result_match().is_search();
         Pipelined {
             spec: spec.clone(),
             by_id: BTreeMap::new(),
@@ -94,6 +119,10 @@ impl Pipelined {
             last_before_stop: None,
             source: None,
             sink: None,
+            requests: Vec::new(),
+            ambiguity: None,
+            origin,
+            deferred: (searches && all[origin].source.is_some()).then(Vec::new),
         }
     }
 
@@ -113,17 +142,22 @@ impl Pipelined {
         self.spec.dead_letters.iter().any(|dead| dead == topic)
     }
 
-    /// A dead letter is usually a copy of its input.
-    fn id_in(&self, registry: &Registry, topic: &str, record: &Record) -> Option<Id> {
-        let (as_input, as_result) = (
-            || id_with(registry, &self.spec.matches, record),
-            || id_with(registry, self.spec.result_match(), record),
-        );
-        match (self.spec.input == topic, self.is_dead_letter(topic)) {
-            (true, _) => as_input(),
-            (false, true) => as_input().or_else(as_result),
-            (false, false) => as_result(),
-        }
+    /// The ids of a record, or `None` if the pipeline ignores it. Only a search finds more than one.
+    fn ids_in(&mut self, matcher: &Matcher, topic: &str, record: &Record) -> Option<Vec<Id>> {
+        let spec = &self.spec;
+        let as_input = || matcher.ids(self.origin, &spec.matches, record);
+        let as_result = || matcher.ids(self.origin, spec.result_match(), record);
+        let is_input = spec.input == topic;
+        let ids = if is_input {
+            matcher.accepts(spec.only_inputs.as_ref(), record).then(as_input)?
+        } else if self.is_dead_letter(topic) {
+            // A dead letter is usually a copy of its input.
+            Some(as_input()).filter(|ids| !ids.is_empty()).unwrap_or_else(as_result)
+        } else {
+            matcher.accepts(spec.only_outputs.as_ref(), record).then(as_result)?
+        };
+        self.ambiguity = self.ambiguity.take().or_else(|| ambiguity(&ids));
+        (is_input || !ids.is_empty() || !spec.is_shared()).then_some(ids)
     }
 
     fn note_value(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
@@ -139,40 +173,36 @@ impl Pipelined {
     }
 
     /// Takes what the source or the sink has printed.
-    pub(super) fn listed(&mut self, at: At, listing: &Listing) {
-        let (command, matches) = if listing.is_source {
-            (&self.spec.source, &self.spec.matches)
-        } else {
-            (&self.spec.sink, self.spec.result_match())
-        };
-        let command = command
-            .as_ref()
-            .map(|command| command.argv().join(" "))
-            .unwrap_or_default();
-        let mut columns = vec![matches];
-        columns.extend(self.spec.aggregate.as_ref().map(|aggregate| &aggregate.result));
-        let table = match &listing.output {
-            Ok(output) => rows::read(&command, output, &columns),
-            Err(failure) => {
-                let mut lines = failure.lines();
-                let (how, last) = (lines.next().unwrap_or_default(), lines.next_back());
-                Err(last.map_or(how.to_owned(), |line| format!("{how} after printing `{}`", line.trim())))
-            }
-        };
+    pub(super) fn listed(&mut self, matcher: &mut Matcher, at: At, listing: &Listing) {
+        let table = listings::read(&self.spec, listing);
         let read = table.as_ref().map(|_| at).map_err(Clone::clone);
         let mut rows: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
         let mut values = Vec::new();
-        for (mut cells, number) in table.into_iter().flatten().zip(1..) {
-            rows.entry(cells.remove(0)).or_default().push(number);
-            values.extend(cells);
+        for (row, number) in table.into_iter().flatten().zip(1..) {
+            let ids = if row.is_searched {
+                matcher.search(self.origin, &row.parts)
+            } else {
+                row.parts
+            };
+            self.ambiguity = self.ambiguity.take().or_else(|| ambiguity(&ids));
+            for id in ids {
+                rows.entry(id).or_default().push(number);
+            }
+            values.extend(row.value);
+            self.requests.extend(row.request);
         }
         if listing.is_source {
             self.source = Some(read);
             for (id, numbers) in rows {
-                self.count(id.clone(), 1);
+                matcher.learn(self.origin, &id);
+                let owed = self.owed_rows(&numbers).filter(|is_owed| *is_owed).count();
+                self.count(id.clone(), owed as i64);
                 self.by_id.entry(id).or_default().accepted = numbers;
             }
             return;
+        }
+        if self.spec.is_shared() {
+            rows.retain(|id, _| self.by_id.get(id).is_some_and(Records::has_input));
         }
         // Without the service, a second reading may fail or show less. It counts if it has all that the first had.
         let has_all = |(id, records): (&Id, &Records)| records.rows.len() <= rows.get(id).map_or(0, Vec::len);
@@ -193,15 +223,42 @@ impl Pipelined {
         }
     }
 
+    /// Whether each of these rows of the source, which share an id, is owed an output. A command may list a request
+    /// twice that was retried and stored once, but a load never retries.
+    pub fn owed_rows(&self, numbers: &[usize]) -> impl Iterator<Item = bool> {
+        let owes_each = !self.requests.is_empty() && !self.merges();
+        let mut is_first = true;
+        numbers.iter().map(move |number| {
+            let is_accepted = self.requests.get(number - 1).is_none_or(|request| request.is_accepted);
+            is_accepted && (owes_each || core::mem::take(&mut is_first))
+        })
+    }
+
+    /// Searches the records so far, if they were waiting for the source of the pipeline with this index.
+    pub(super) fn source_was_read(&mut self, matcher: &mut Matcher, index: usize) {
+        for event in self.deferred.take_if(|_| self.origin == index).into_iter().flatten() {
+            match event {
+                Deferred::Sent(topic, uid, record) => self.output_sent(matcher, &topic, uid, &record),
+                Deferred::Appended(at, topic, span, uid, record) => {
+                    self.appended(matcher, at, &topic, span, uid, &record)
+                }
+                Deferred::Ended(span, is_committed) => self.ended(span, is_committed),
+            }
+        }
+    }
+
     pub(super) fn reads(&self, model: &Model, partition: &Partition) -> bool {
         partition
             .topic
             .is_some_and(|topic| model.topics[topic].name == self.spec.input)
     }
 
-    pub fn output_sent(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
-        self.note_value(registry, topic, uid, record);
-        if let Some(id) = self.id_in(registry, topic, record) {
+    pub fn output_sent(&mut self, matcher: &Matcher, topic: &str, uid: Uid, record: &Record) {
+        if let Some(deferred) = &mut self.deferred {
+            return deferred.push(Deferred::Sent(topic.to_owned(), uid, record.clone()));
+        }
+        self.note_value(&matcher.registry, topic, uid, record);
+        for id in self.ids_in(matcher, topic, record).into_iter().flatten() {
             self.by_id.entry(id).or_default().sent.push(uid);
         }
     }
@@ -209,7 +266,7 @@ impl Pipelined {
     /// `producer` is that of the record's transaction.
     pub fn appended(
         &mut self,
-        registry: &Registry,
+        matcher: &mut Matcher,
         at: At,
         topic: &str,
         (partition, producer): (usize, Option<ProducerId>),
@@ -217,40 +274,63 @@ impl Pipelined {
         record: &Record,
     ) {
         let is_input = self.spec.input == topic;
-        let (id, offset) = (self.id_in(registry, topic, record), record.offset);
-        let is_dropped =
-            |filter: &Filter| !id_with(registry, &filter.by, record).is_some_and(|part| filter.accepts(&part));
-        let is_discarded = match is_input {
-            true => self.spec.filter.as_ref().is_some_and(is_dropped),
-            false => self.is_dead_letter(topic),
+        if let Some(deferred) = &mut self.deferred {
+            self.last_output = self.last_output.max((!is_input).then_some(at));
+            return deferred.push(Deferred::Appended(
+                at,
+                topic.to_owned(),
+                (partition, producer),
+                uid,
+                record.clone(),
+            ));
+        }
+        let Some(ids) = self.ids_in(matcher, topic, record) else {
+            return;
         };
-        let matched = match &id {
-            Some(id) => self.by_id.entry(id.clone()).or_default(),
-            None => &mut self.without_id,
+        let is_discarded = if is_input {
+            self.note_value(&matcher.registry, topic, uid, record);
+            !matcher.accepts(self.spec.filter.as_ref(), record)
+        } else {
+            self.last_output = Some(at);
+            self.is_dead_letter(topic)
         };
         let traced = Traced {
             uid,
             partition,
-            offset,
+            offset: record.offset,
             at,
             key: record.key.as_ref().map(digest_of),
             is_discarded,
         };
-        if is_input {
-            matched.inputs.push(traced);
-            self.note_value(registry, topic, uid, record);
-        } else {
-            matched.outputs.push(traced);
-            self.last_output = Some(at);
+        if ids.is_empty() {
+            self.add(None, is_input, traced, producer);
         }
-        let Some(id) = id.filter(|_| !(is_input && is_discarded)) else {
+        for id in ids {
+            if is_input {
+                matcher.learn(self.origin, &id);
+            }
+            self.add(Some(id), is_input, traced, producer);
+        }
+    }
+
+    fn add(&mut self, id: Option<Id>, is_input: bool, record: Traced, producer: Option<ProducerId>) {
+        let matched = match &id {
+            Some(id) => self.by_id.entry(id.clone()).or_default(),
+            None => &mut self.without_id,
+        };
+        if is_input {
+            matched.inputs.push(record);
+        } else {
+            matched.outputs.push(record);
+        }
+        let Some(id) = id.filter(|_| !(is_input && record.is_discarded)) else {
             return;
         };
         let owed = if is_input { 1 } else { -1 };
         match producer {
             Some(producer) => self
                 .undecided
-                .entry((partition, producer))
+                .entry((record.partition, producer))
                 .or_default()
                 .push((id, owed)),
             None => self.count(id, owed),
@@ -259,6 +339,9 @@ impl Pipelined {
 
     /// A leader appended the marker of a producer to a partition.
     pub(super) fn ended(&mut self, span: (usize, ProducerId), is_committed: bool) {
+        if let Some(deferred) = &mut self.deferred {
+            return deferred.push(Deferred::Ended(span, is_committed));
+        }
         for (id, owed) in self
             .undecided
             .remove(&span)

@@ -159,7 +159,7 @@ impl Model {
             let pipelines = self.external.pipelines.iter_mut();
             for pipeline in pipelines.filter(|pipeline| index == next && pipeline.writes(topic.unwrap_or_default())) {
                 for ((record, _), uid) in records(batch).iter().zip(sends.batches[index].uids()) {
-                    pipeline.output_sent(&self.external.registry, topic.unwrap_or_default(), uid, record);
+                    pipeline.output_sent(&self.external.matcher, topic.unwrap_or_default(), uid, record);
                 }
             }
             attempt.batches.push(AttemptedBatch {
@@ -233,7 +233,14 @@ impl Model {
             .filter(|pipeline| pipeline.has(topic))
         {
             for ((record, _), uid) in records(batch).iter().zip((first.0..).map(Uid)) {
-                pipeline.appended(&self.external.registry, scene.at, topic, (index, producer), uid, record);
+                pipeline.appended(
+                    &mut self.external.matcher,
+                    scene.at,
+                    topic,
+                    (index, producer),
+                    uid,
+                    record,
+                );
             }
         }
     }

@@ -1,27 +1,25 @@
 //! Outputs that no input calls for: invented-output.
 
 use super::{Pipeline, read_at};
-use crate::model::external::{Pipelined, Records};
+use crate::model::external::Pipelined;
 use crate::model::{Evidence, Notes, Scene};
+use crate::scenario::Listed;
 use crate::verdict::{Check, Count, Ruling};
 use crate::words;
-
-fn has_input(records: &Records) -> bool {
-    !records.inputs.is_empty() || !records.accepted.is_empty()
-}
 
 /// Why the rows that match no input are more likely a mistake in the command than in the service.
 pub(super) fn misread_sink(pipeline: &Pipelined) -> Option<String> {
     let rows = || pipeline.by_id.iter().filter(|(_, records)| !records.rows.is_empty());
-    let (id, _) = rows().find(|(_, records)| records.rows[0] == 1 && !has_input(records))?;
+    let (id, _) = rows().find(|(_, records)| records.rows[0] == 1 && !records.has_input())?;
     let first = format!("the first row of its sink, `{}`, matches no input", words::key(id));
-    if !rows().any(|(_, records)| has_input(records)) {
+    if !rows().any(|(_, records)| records.has_input()) {
         return Some(format!(
             "{first}, and neither does any other; print the ids that `match` names"
         ));
     }
     let is_word = !id.iter().any(u8::is_ascii_digit);
-    is_word.then(|| format!("{first}; if that is a header, name it in `output_match`"))
+    let may_have_header = matches!(pipeline.spec.sink, Some(Listed::Command(_)));
+    (is_word && may_have_header).then(|| format!("{first}; if that is a header, name it in `output_match`"))
 }
 
 /// Topics may have other writers, and a request that a source does not list may have been stored all the same.

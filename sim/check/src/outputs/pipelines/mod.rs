@@ -5,6 +5,7 @@ mod explanations;
 mod invented;
 pub(super) mod late;
 mod order;
+mod repeated;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use super::{Duty, Fate, Matched, Outputs, Service, judge};
 use crate::Finish;
 use crate::history::{At, Uid};
 use crate::model::external::ids::is_text;
-use crate::model::external::{Pipelined, Records, Traced};
+use crate::model::external::{ListedRequest, Pipelined, Records, Traced};
 use crate::model::share::{Ending, SharePartition};
 use crate::model::transactions::Status;
 use crate::model::witness::{Line, Subject};
@@ -49,6 +50,7 @@ impl Outputs {
             pipeline
                 .by_id
                 .iter()
+                .filter(|(_, records)| records.has_input() || !spec.is_shared())
                 .map(|(id, records)| (id, service.matched(id, records)))
         };
         let stored = |records: &[Traced]| records.iter().filter(|record| record.is_committed(model)).count();
@@ -83,7 +85,9 @@ impl Outputs {
             .filter(|output| output.is_committed(model))
             .map(|output| output.at)
             .collect();
-        for (_, matched) in all() {
+        // Ids that were found by chance would also make up duplicates.
+        for (_, mut matched) in all().filter(|_| pipeline.ambiguity.is_none()) {
+            service.put_unanswered_last(&mut matched);
             let mut doubt = doubt.as_deref();
             if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
                 && let Some(index) = spare.iter().rposition(|at| (input.at..=matched.at).contains(at))
@@ -140,7 +144,7 @@ impl Outputs {
     }
 }
 
-/// Why the source or the sink gave no ids.
+/// Why the source, the sink or a search gave no ids.
 fn unread(pipeline: &Pipelined) -> Option<String> {
     let listings = [
         ("source", &pipeline.spec.source, &pipeline.source),
@@ -153,6 +157,7 @@ fn unread(pipeline: &Pipelined) -> Option<String> {
             (_, Some(Err(why))) => Some(format!("its {role} {why}")),
             (_, None) => Some(format!("its {role} was not read, because the programs never caught up")),
         })
+        .or_else(|| pipeline.ambiguity.clone())
 }
 
 /// Counts over all ids of a pipeline.
@@ -194,6 +199,7 @@ impl Tally {
         let reached = results.count().min(due);
         self.counts.total += due as u64;
         self.counts.matched += reached as u64;
+        self.counts.repeated += u64::from(!matched.inputs.is_empty() && stored > matched.inputs.len());
         self.counts.dead_letters += (stored.min(due) - reached) as u64;
     }
 }
@@ -212,6 +218,7 @@ struct Input<'a> {
     at: At,
     /// `None` for a row of the source.
     record: Option<Traced>,
+    request: Option<&'a ListedRequest>,
     passed: Option<(At, Passed<'a>)>,
 }
 
@@ -265,15 +272,16 @@ impl<'a> Pipeline<'a> {
 
     fn matched(&self, id: &'a [u8], records: &Records) -> Matched<Self> {
         let (mut inputs, outputs) = (self.inputs(id, &records.inputs), self.outputs(records));
-        // A request that was accepted twice may be stored once.
-        let duties = [Duty::Owed].into_iter().chain(core::iter::repeat(Duty::Optional));
-        inputs.extend(duties.take(records.accepted.len()).map(|duty| {
+        let owed = self.pipeline.owed_rows(&records.accepted);
+        inputs.extend(owed.zip(&records.accepted).map(|(is_owed, number)| {
+            let duty = if is_owed { Duty::Owed } else { Duty::Optional };
             let at = read_at(&self.pipeline.source).unwrap_or_default();
             (
                 Input {
                     id,
                     at,
                     record: None,
+                    request: self.pipeline.requests.get(number - 1),
                     passed: None,
                 },
                 duty,
@@ -313,6 +321,8 @@ impl<'a> Pipeline<'a> {
             match passed {
                 _ if committed.status == Status::ABORTED => Duty::Aborted,
                 _ if !is_due || record.is_discarded || partition.deleted.is_some() => Duty::Optional,
+                // An application that feeds itself goes on after its sink was last read.
+                _ if read_at(&self.pipeline.sink).is_some_and(|read| read < record.at) => Duty::Optional,
                 None if model.is_after_stop(partition, record.offset) || model.is_undiscovered(partition) => {
                     Duty::Optional
                 }
@@ -335,6 +345,7 @@ impl<'a> Pipeline<'a> {
                     id,
                     at: record.at,
                     record: Some(record),
+                    request: None,
                     passed,
                 },
                 duty(record, passed),
@@ -468,7 +479,11 @@ impl<'a> Service for Pipeline<'a> {
 
     fn describe_input(&self, input: &Input<'a>) -> Evidence {
         let Some(record) = input.record else {
-            let text = format!("id {}, which the service accepted,", words::key(input.id));
+            let is_accepted = input.request.is_none_or(|request| request.is_accepted);
+            let how = if is_accepted { "accepted" } else { "was sent" };
+            let note = input.request.and_then(|request| request.note.as_ref());
+            let note = note.map(|note| format!(" ({note})")).unwrap_or_default();
+            let text = format!("id {}, which the service {how}{note},", words::key(input.id));
             return Evidence::from(text).because(input.at, "the source listed it");
         };
         let (location, matches) = (self.location(record), &self.pipeline.spec.matches);
@@ -495,7 +510,9 @@ impl<'a> Service for Pipeline<'a> {
     fn explain(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<String> {
         match input.record {
             Some(record) if matched.count(&Fate::Stored) > matched.inputs.len() => self.explain_repeat(record, matched),
-            Some(record) if matched.count(&Fate::Stored) == 0 => self.explain_loss(record, input.passed?, matched),
+            Some(record) if matched.count(&Fate::Stored) == 0 || self.deliveries(record).next().is_none() => {
+                self.explain_loss(record, input.passed?, matched)
+            }
             None if matched.count(&Fate::Stored) == 0 => Some(self.explain_unwritten(input.id, matched)),
             _ => None,
         }

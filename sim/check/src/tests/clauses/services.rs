@@ -73,7 +73,7 @@ fn show_pipelines(checks: &mut Checks, outputs: &BTreeMap<Uid, Transformed>) {
     let model = &mut checks.model;
     let repeats = &mut model.external.sends.repeats;
     repeats.insert(stage::uid("A"), stage::uid("a"));
-    let registry = &model.contract.registry;
+    let matcher = &mut model.external.matcher;
     let mut counts: BTreeMap<Uid, u32> = BTreeMap::new();
     for partition in model.partitions.iter().filter(|partition| !partition.is_internal) {
         for (Offset(offset), stored) in partition.ledger.records.kept() {
@@ -94,9 +94,9 @@ fn show_pipelines(checks: &mut Checks, outputs: &BTreeMap<Uid, Transformed>) {
             };
             for pipeline in &mut model.external.pipelines {
                 if topic == "out" {
-                    pipeline.output_sent(registry, topic, uid, &record);
+                    pipeline.output_sent(matcher, topic, uid, &record);
                 }
-                pipeline.appended(registry, At::default(), topic, (partition.index, None), uid, &record);
+                pipeline.appended(matcher, At::default(), topic, (partition.index, None), uid, &record);
             }
         }
     }

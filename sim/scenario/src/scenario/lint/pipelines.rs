@@ -1,7 +1,7 @@
 //! Warnings about pipelines whose input records cannot be told apart.
 
 use super::Lint;
-use crate::scenario::{Keys, Match, ProducerGroup, Template};
+use crate::scenario::{Envelope, Keys, Match, ProducerGroup, Template};
 
 impl Lint<'_> {
     pub(super) fn pipelines(&mut self) {
@@ -28,8 +28,24 @@ impl Lint<'_> {
 /// Why `matches` does not identify the records of these producers, and the way out.
 fn mismatch(matches: &Match, group: &ProducerGroup) -> Option<(String, String)> {
     const BY_ID: &str = "give the producers `value = '{\"id\": ${id}}'`, and write `match = \"json:id\"`";
+    let envelopes = group.given_envelopes();
+    let has_ids = |has_id: &dyn Fn(&Envelope) -> bool| group.envelopes.is_some() && envelopes.iter().all(has_id);
     match matches {
-        Match::Key if group.keys.distribution == Keys::None => Some(("they have no keys".into(), BY_ID.into())),
+        Match::Contains(_) => None,
+        Match::Key if has_ids(&|envelope| envelope.key.as_ref().is_some_and(Template::has_id)) => None,
+        Match::Header(name)
+            if has_ids(&|envelope| {
+                envelope
+                    .headers
+                    .iter()
+                    .any(|(header, value)| header == name && value.has_id())
+            }) =>
+        {
+            None
+        }
+        Match::Key if group.keys.distribution == Keys::None && envelopes.is_empty() => {
+            Some(("they have no keys".into(), BY_ID.into()))
+        }
         Match::Key => Some((
             "their keys repeat, so one result can hide the loss of another".into(),
             BY_ID.into(),

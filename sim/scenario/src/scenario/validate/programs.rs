@@ -32,6 +32,10 @@ impl Judge<'_> {
                     "lower `count`",
                 );
             }
+            if group.stub.is_some() && group.count > 1 {
+                let hint = "remove `count`; `aliases` gives it more host names";
+                self.add(&format!("programs.{index}.count"), "a stub has one instance", hint);
+            }
             instances += group.count;
             self.dependencies(index, group);
         }
@@ -92,6 +96,7 @@ impl Judge<'_> {
             if pipeline.source.is_none() {
                 self.must(&format!("{path}.input"), valid_topic_name(&pipeline.input));
             }
+            self.pipeline_references(index);
             if index >= MOST_LISTED && (pipeline.source.is_some() || pipeline.sink.is_some()) {
                 let message = format!("only the first {MOST_LISTED} pipelines can have a `source` or a `sink`");
                 self.add(&path, message, "split the scenario");

@@ -55,6 +55,11 @@ impl RecordShape {
         let turn = (self.count % self.topics.len() as u64) as usize;
         let templates = group.templates();
         let template = (!templates.is_empty()).then(|| &templates[(self.count % templates.len() as u64) as usize]);
+        let envelopes = group.given_envelopes();
+        let envelope = self
+            .count
+            .checked_rem(envelopes.len() as u64)
+            .map(|turn| &envelopes[turn as usize]);
         self.count += 1;
         let uid = station.next_uid();
         let (mut headers, mut value) = (Vec::new(), None);
@@ -75,7 +80,9 @@ impl RecordShape {
             let drawn_key = key.clone().unwrap_or_default();
             let render = |template: &Template| Bytes::from(template.render(uid.0, &drawn_key, time, drawn));
             value = value.or_else(|| template.filter(|_| !is_tombstone).map(render));
-            headers.extend(group.header_values.iter().map(|(name, template)| Header {
+            key = envelope.and_then(|envelope| envelope.key.as_ref()).map(render).or(key);
+            let named = envelope.into_iter().flat_map(|envelope| &envelope.headers);
+            headers.extend(named.chain(&group.header_values).map(|(name, template)| Header {
                 key: name.clone().into(),
                 value: Some(render(template)),
             }));

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::{Emission, Order, World};
 use crate::history::{Environment, Listing, SimTime};
-use crate::scenario::Query;
+use crate::scenario::{Listed, Query};
 use crate::world::event::{ProgramTimer, WorldEvent};
 
 /// The time between the runs of a readiness probe.
@@ -27,9 +27,20 @@ impl World<'_> {
 
     pub(super) fn start_queries(&mut self, is_due: impl Fn(Query) -> bool) {
         let scenario = self.scenario;
-        for (index, _) in scenario.queries().enumerate().filter(|(_, (query, _))| is_due(*query)) {
-            self.start_query(index);
+        for (index, (query, _)) in scenario.queries().enumerate().filter(|(_, (query, _))| is_due(*query)) {
+            if !self.is_database_stopped(query) {
+                self.start_query(index);
+            }
         }
+    }
+
+    /// Whether a query reads a built-in database that the end of the trial has stopped. Its last reading then stands.
+    fn is_database_stopped(&self, query: Query) -> bool {
+        let (Some(Listed::Database(query)), Some(external)) = (self.scenario.listed_by(query), &self.external) else {
+            return false;
+        };
+        let mut stopped = external.stopped.iter().filter_map(|client| self.group_of(*client));
+        stopped.any(|group| group.name == query.program)
     }
 
     pub(super) fn start_query(&mut self, query: usize) {

@@ -25,6 +25,8 @@ pub(super) fn add_load(stage: &mut Stage, rate: f64) {
         key_serializer: None,
         id_field: None,
         id_template: None,
+        other_ids: Vec::new(),
+        envelopes: None,
         odd: None,
         header_values: Vec::new(),
         name: "load".to_owned(),

@@ -1,0 +1,113 @@
+//! Reads MongoDB. Each document is a row.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+
+use super::{Plan, bson};
+use crate::contents::Address;
+
+pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
+    let mut server = TcpStream::connect((plan.host.as_str(), plan.port))?;
+    let mut tables = Vec::new();
+    for database in databases(&mut server)? {
+        let command = [("listCollections", json!(1)), ("filter", json!({"type": "collection"}))];
+        let collections = names(&documents(&mut server, &database, &command)?);
+        let of_user = collections.iter().filter(|name| !name.starts_with("system."));
+        tables.extend(of_user.map(|name| plan.address(&database, name)));
+    }
+    Ok(tables)
+}
+
+pub(super) fn select(
+    plan: &Plan,
+    database: Option<&str>,
+    collections: &[String],
+    limit: usize,
+) -> io::Result<Vec<Value>> {
+    let mut server = TcpStream::connect((plan.host.as_str(), plan.port))?;
+    let databases = match database {
+        Some(name) => vec![name.to_owned()],
+        None => databases(&mut server)?,
+    };
+    let limit = i32::try_from(limit).unwrap_or(i32::MAX);
+    let mut rows = Vec::new();
+    for database in &databases {
+        for collection in collections {
+            rows.extend(documents(
+                &mut server,
+                database,
+                &[("find", json!(collection)), ("limit", json!(limit))],
+            )?);
+        }
+    }
+    Ok(rows)
+}
+
+/// `admin` is among them, because an application whose URL names it for the login also writes there.
+fn databases(server: &mut TcpStream) -> io::Result<Vec<String>> {
+    let reply = call(server, "admin", &[("listDatabases", json!(1))])?;
+    let mut all = names(reply["databases"].as_array().map_or(&[], Vec::as_slice));
+    all.retain(|name| name != "config" && name != "local");
+    Ok(all)
+}
+
+fn names(documents: &[Value]) -> Vec<String> {
+    let mut names = Vec::from_iter(
+        documents
+            .iter()
+            .filter_map(|document| Some(document["name"].as_str()?.to_owned())),
+    );
+    names.sort();
+    names
+}
+
+/// Reads the cursor of a command to its end.
+fn documents(server: &mut TcpStream, database: &str, command: &[(&str, Value)]) -> io::Result<Vec<Value>> {
+    let mut all = Vec::new();
+    let mut cursor = call(server, database, command)?["cursor"].take();
+    loop {
+        for batch in ["firstBatch", "nextBatch"] {
+            if let Some(Value::Array(documents)) = cursor.get_mut(batch) {
+                all.append(documents);
+            }
+        }
+        let namespace = cursor["ns"].as_str().and_then(|namespace| namespace.split_once('.'));
+        let Some((_, collection)) = namespace.filter(|_| cursor["id"] != 0) else {
+            return Ok(all);
+        };
+        let more = [("getMore", cursor["id"].clone()), ("collection", json!(collection))];
+        cursor = call(server, database, &more)?["cursor"].take();
+    }
+}
+
+/// Runs a command, whose name is its first field.
+pub(crate) fn call(server: &mut (impl Read + Write), database: &str, command: &[(&str, Value)]) -> io::Result<Value> {
+    const OP_MSG: u32 = 2013;
+    /// The length, the request's id, the id that it responds to, the opcode, the flags, and the kind of the section.
+    const HEADER: u32 = 21;
+    let database = [("$db", json!(database))];
+    let body = bson::encode(
+        command
+            .iter()
+            .chain(&database)
+            .map(|(name, value)| ((*name).to_owned(), value))
+            .collect(),
+    );
+    let header = [HEADER + body.len() as u32, 1, 0, OP_MSG, 0].map(u32::to_le_bytes);
+    server.write_all(&[header.as_flattened(), &[0], &body].concat())?;
+
+    let mut header = [0; HEADER as usize];
+    server.read_exact(&mut header)?;
+    let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]);
+    let mut body = Vec::new();
+    server
+        .take(length.saturating_sub(HEADER).into())
+        .read_to_end(&mut body)?;
+    let reply = bson::decode(&body).ok_or_else(|| io::Error::other("the server's reply is not BSON"))?;
+    match reply["errmsg"].as_str() {
+        Some(message) => Err(io::Error::other(message)),
+        None => Ok(reply),
+    }
+}

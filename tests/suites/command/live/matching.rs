@@ -1,0 +1,134 @@
+//! Ids that are searched for, places that hold more than a pipeline's results, and records from envelopes.
+
+use super::services::{OUTPUTS, exec};
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    ids_are_found_within_rows,
+    a_later_hop_searches_for_the_ids_of_the_source,
+    a_shared_sink_has_other_rows_but_owes_its_own,
+    only_selected_records_and_rows_count,
+    keys_and_headers_come_from_a_file,
+    a_query_must_fit_its_database,
+];
+
+/// A sink that prints each stored id as `row`, in which `&` is the id. `edit` is a script for `sed`.
+fn sink(row: &str, edit: &str) -> String {
+    format!(r#"sink = '''grep -o '[0-9][0-9]*' $TRIAL_STATE/rows | sed 's/.*/{row}/' | sed '{edit}' '''"#)
+}
+
+fn ids_are_found_within_rows(place: &Place) {
+    let run = |row, edit| {
+        exec(
+            place,
+            "stores",
+            &[(OUTPUTS, &format!("{}, output_match = 'contains'", sink(row, edit)))],
+        )
+    };
+    let row = "Order &: your order & has shipped";
+    run(row, "1i Welcome").ended(0);
+    run(row, "4d").ended(1).prints("offset 3 of orders/0");
+    run(row, "4p").ended(1).prints("duplicate-output");
+    run("Welcome", "").ended(1).prints("missing-output");
+    run("Order & has 4 items", "4d")
+        .ended(2)
+        .prints("may be there by chance");
+}
+
+fn a_later_hop_searches_for_the_ids_of_the_source(place: &Place) {
+    let first = "pipelines = [{ source = 'seq 1 30', outputs = ['orders'], match = 'contains' }, ";
+    let search = ("json:order.id", "contains:value");
+    let run = |mode| exec(place, mode, &[("pipelines = [", first), search]);
+    run("correct")
+        .ended(0)
+        .prints("30 of 30 accepted ids reached orders; 30 of 30 orders reached");
+    run("drops").ended(1).prints("29 of 30 orders reached");
+    exec(place, "correct", &[search])
+        .ended(64)
+        .prints("which ids to search for");
+}
+
+fn a_shared_sink_has_other_rows_but_owes_its_own(place: &Place) {
+    let run = |edit, shared| {
+        exec(
+            place,
+            "stores",
+            &[(OUTPUTS, &format!("{}, shared = {shared}", sink("&", edit)))],
+        )
+    };
+    run("1i 77777", true).ended(0);
+    run("1i 77777", false).ended(1).prints("invented-output");
+    run("s/^/77777/", true).ended(1).prints("missing-output");
+}
+
+fn only_selected_records_and_rows_count(place: &Place) {
+    let rows = r#"{"id": &, "kind": "seen"}\n{"id": &, "kind": "paid"}"#;
+    let run = |edit, keys: &str| {
+        exec(
+            place,
+            "stores",
+            &[(
+                OUTPUTS,
+                &format!("{}, output_match = 'json:id', {keys}", sink(rows, edit)),
+            )],
+        )
+    };
+    for by in ["json:kind", "contains"] {
+        let paid = format!("only_outputs = {{ by = '{by}', keep = ['paid'] }}");
+        run("", &paid).ended(0);
+        run("8d", &paid).ended(1).prints("offset 3 of orders/0");
+    }
+    let below = |bound| {
+        let keys = format!(
+            "{}, shared = true, only_inputs = {{ by = 'json:order.id', below = {bound} }}",
+            sink("&", "/^9$/d")
+        );
+        exec(place, "stores", &[(OUTPUTS, &keys)])
+    };
+    below(9).ended(0);
+    below(10).ended(1).prints("missing-output");
+}
+
+fn keys_and_headers_come_from_a_file(place: &Place) {
+    let record =
+        r#"{"key": "17", "headers": ["event", "e"], "payload": "{\"order\": {\"id\": 17}, \"event\": \"e\"}"}"#;
+    place.write("orders.jsonl", record);
+    let file = "values_file = 'orders.jsonl', envelopes = true, id_field = 'order.id', other_ids = { event = '${id}' }";
+    for part in ["key", "header:event"] {
+        let matches = format!("match = '{part}', output_match =");
+        exec(
+            place,
+            "correct",
+            &[(r#"value = '{"order": {"id": ${id}}}'"#, file), ("match =", &matches)],
+        )
+        .ended(0);
+    }
+    place.write("orders.jsonl", "");
+    place.real("replay out/billing/0 --exec").ended(0);
+}
+
+fn a_query_must_fit_its_database(place: &Place) {
+    for (keys, message) in [
+        (
+            "database = 'billing', query = 'SELECT 1'",
+            "`billing` is not a built-in database",
+        ),
+        (
+            "database = 'cache', query = 'SELECT 1'",
+            "a redis server, which needs `keys`",
+        ),
+        ("database = 'cache'", "a redis server, which needs `keys`"),
+        (
+            "database = 'cache', keys = 'a', field = 'id'",
+            "a row of Redis has no `id`",
+        ),
+        ("database = 'cache', keys = 'a', collection = 'a'", "exclude each other"),
+        ("keys = 'a'", "needs either `database` or `stub`"),
+    ] {
+        let cache = ("programs = [", "programs = [{ name = 'cache', database = 'redis' }, ");
+        exec(place, "correct", &[cache, (OUTPUTS, &format!("sink = {{ {keys} }}"))])
+            .ended(64)
+            .prints(message);
+    }
+}
