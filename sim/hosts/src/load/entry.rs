@@ -41,7 +41,11 @@ impl<'a> Entry<'a> {
         let mut addresses = Vec::from_iter(resolved.map_err(|_| failure("has an unknown host"))?);
         // IPv4 comes first, whatever this machine's resolver prefers.
         addresses.sort();
-        let listens = |address: &&SocketAddr| TcpStream::connect_timeout(address, request.timeout).is_ok();
+        let listens = |address: &&SocketAddr| {
+            // In virtual time, only `SO_ERROR` shows that a non-blocking connect has failed.
+            let socket = TcpStream::connect_timeout(address, request.timeout);
+            matches!(socket.and_then(|socket| socket.take_error()), Ok(None))
+        };
         let address = loop {
             match addresses.iter().find(listens) {
                 Some(address) => break *address,
