@@ -84,21 +84,19 @@ pub fn check_installed(kind: DatabaseKind) -> Result<(), Error> {
     Installation::find(server.executables, server.package).map(drop)
 }
 
-/// Reads an entry of `init` without running it.
-///
-/// # Errors
-/// Why it cannot be used.
-pub fn check_scripts(kind: DatabaseKind, path: &str) -> Result<(), Error> {
-    scripts::read(&[path.to_owned()], Path::new(""), servers::of(kind).extension).map(drop)
-}
-
 /// The entries of `init` for those scripts at `path` that can run, and the reason for each that cannot.
 #[must_use]
 pub fn usable_scripts(kind: DatabaseKind, path: &str) -> (Vec<String>, Vec<Error>) {
-    let files = scripts::files(Path::new(path), servers::of(kind).extension).unwrap_or_else(|_| vec![path.into()]);
-    let mut usable = Vec::from_iter(files.iter().map(|file| file.display().to_string()));
+    let extension = servers::of(kind).extension;
+    let mut usable = Vec::new();
     let mut errors = Vec::new();
-    usable.retain(|file| check_scripts(kind, file).map_err(|error| errors.push(error)).is_ok());
+    for file in scripts::files(Path::new(path), extension).unwrap_or_else(|_| vec![path.into()]) {
+        let entry = [file.display().to_string()];
+        match scripts::read(&entry, Path::new(""), extension) {
+            Ok(_) => usable.extend(entry),
+            Err(error) => errors.push(error),
+        }
+    }
     // The folder itself also covers scripts that are added later.
     (
         if errors.is_empty() {

@@ -27,6 +27,6 @@ mod template;
 #[cfg(feature = "servers")]
 pub use {
     error::Error,
-    launch::{Prepared, check_installed, check_scripts, prepare, usable_scripts},
+    launch::{Prepared, check_installed, prepare, usable_scripts},
     template::cache_folder,
 };

@@ -22,6 +22,7 @@ mod placeholders;
 mod placement;
 mod properties;
 mod replicas;
+mod request;
 mod security;
 mod source;
 mod spring;
@@ -44,8 +45,9 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
-pub use deployment::{Deployment, Program, deployment, is_host_name};
+pub use deployment::{Deployment, Port, Program, TopicSettings, deployment, is_docker_host, is_host_name, publisher};
 pub use message::Message;
+pub use request::{SampleRequest, requests};
 pub use source::{Options, Source};
 
 /// A scenario, and how it was made.

@@ -30,7 +30,8 @@ pub(super) enum Error {
     #[error("failed to {0} {1}: {2}")]
     Io(&'static str, String, io::Error),
     #[error(
-        "the service never reached the cluster: {0}\n  hint: it finds the brokers in the variable KAFKA_BOOTSTRAP_SERVERS"
+        "the service exited before the cluster served any of its requests: {0}\n  \
+         hint: unless a warning above gives the cause, make it read the brokers from KAFKA_BOOTSTRAP_SERVERS"
     )]
     Silent(String),
     #[error("cannot send the request: {0}\n  hint: {1}")]

@@ -204,7 +204,8 @@ impl Hosts {
                     .map_or(restart_line(Restart::OnFailure) + " # assumed", restart_line),
             );
             lines.push(match (&program.health_check, fetch, program.port) {
-                (_, Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
+                (Some(_), Some(api), _) => format!("ready = {{ request = \"{api:?}\" }} # replaces its health check"),
+                (None, Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
                 _ if program.is_job => "ready = { exit = 0 }".to_owned(),
                 (Some(Ready::Command(probe)), ..) => format!("ready = {}", strings(&probe.argv())),
                 (&Some(Ready::Port(port)), ..) | (.., Some(port)) => format!("ready = {{ port = {port} }}"),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
 use sim_engine::observers::observation::Client;
+use sim_import::TopicSettings;
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::Request;
 
@@ -31,7 +32,8 @@ pub(super) fn refined(draft: &Draft, run: &Run, survey: &Survey) -> Draft {
         if let Some(fetch) = fetches.find(|api| client.steps.contains_key(api))
             && client.reads.iter().any(|(topic, _)| is_early(topic))
         {
-            next.consumers.insert(name.to_owned(), fetch);
+            let api = standby_request(draft, name, client).unwrap_or(fetch);
+            next.consumers.insert(name.to_owned(), api);
         }
     }
     if let Some(load) = &mut next.load {
@@ -46,6 +48,27 @@ pub(super) fn refined(draft: &Draft, run: &Run, survey: &Survey) -> Draft {
         next.records.learn(&failures, unmatched_fields(survey));
     }
     next
+}
+
+/// The heartbeat of a program that has more instances than partitions. Some of them never fetch.
+fn standby_request(draft: &Draft, name: &str, client: &Client) -> Option<ApiKey> {
+    let count = draft
+        .hosts
+        .programs
+        .iter()
+        .find(|program| program.name == name)?
+        .count?;
+    let partitions = |topic: &str| {
+        draft
+            .topic_settings
+            .partitions(topic)
+            .unwrap_or(TopicSettings::ASSUMED_PARTITIONS)
+    };
+    if client.reads.iter().any(|(topic, _)| partitions(topic) >= count) {
+        return None;
+    }
+    let mut heartbeats = [ApiKey::ConsumerGroupHeartbeat, ApiKey::Heartbeat].into_iter();
+    heartbeats.find(|api| client.steps.contains_key(api))
 }
 
 /// The topics that programs have read or written, and which therefore existed.

@@ -11,6 +11,7 @@ mod ids;
 mod inference;
 mod load;
 mod names;
+mod omissions;
 mod pipelines;
 mod places;
 mod rate;

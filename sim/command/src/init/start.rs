@@ -12,7 +12,7 @@ use super::draft::Draft;
 use super::error::Error;
 use super::hosts::{Hosts, is_reserved};
 use super::load::Load;
-use super::sources;
+use super::{omissions, sources};
 use crate::args::InitArgs;
 use crate::voice::Voice;
 
@@ -32,6 +32,9 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
     let deployment = sources::read_all(&args.from)
         .and_then(|sources| deployment(&sources, options))
         .map_err(Error::Import)?;
+    for note in &deployment.notes {
+        voice.report(terminal(note));
+    }
     for warning in &deployment.warnings {
         voice.report(format!("warning: {warning}"));
     }
@@ -44,7 +47,7 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
     for argument in &args.program {
         add_program(&mut hosts, argument)?;
     }
-    check_databases(&mut hosts, voice);
+    omissions::check_databases(&mut hosts, voice);
     if let Some(name) = program_name(&command) {
         let service = match chosen(&hosts, args.service.as_deref(), &name, &command)? {
             Some(index) => hosts.programs.remove(index),
@@ -57,6 +60,7 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
     hosts
         .programs
         .sort_by_key(|program| !hosts.commands.contains_key(&program.name));
+    omissions::check_keys(&mut hosts, voice);
     let idle = applications(&hosts).map(|(_, program)| terminal(&program.name));
     let idle = Vec::from_iter(idle).join(", ");
     if !idle.is_empty() {
@@ -122,28 +126,6 @@ fn add_program(hosts: &mut Hosts, argument: &str) -> Result<(), Error> {
     }
     hosts.commands.insert(name.to_owned(), Command::Shell(line.to_owned()));
     Ok(())
-}
-
-/// Leaves out the servers and init scripts that cannot run here. The service may not need them.
-fn check_databases(hosts: &mut Hosts, voice: &mut Voice) {
-    for program in &mut hosts.programs {
-        let Some(database) = &mut program.database else {
-            continue;
-        };
-        let name = terminal(&program.name);
-        if let Err(error) = sim_databases::check_installed(database.kind) {
-            voice.report(format!("warning: the database `{name}` is left as a comment: {error}"));
-            hosts.uninstalled.insert(program.name.clone());
-        }
-        database.init.retain(|path| {
-            let checked = sim_databases::check_scripts(database.kind, path);
-            checked
-                .inspect_err(|error| {
-                    voice.report(format!("warning: `{name}` starts without {}: {error}", terminal(path)))
-                })
-                .is_ok()
-        });
-    }
 }
 
 /// The Compose services that have no command yet, with their indices.

@@ -29,6 +29,9 @@ pub(super) struct Topic {
 }
 
 impl TopicSettings {
+    /// The partitions of a topic that the files say nothing about.
+    pub const ASSUMED_PARTITIONS: u32 = 3;
+
     /// Whether the files create the topic.
     #[must_use]
     pub fn is_created(&self, topic: &str) -> bool {
@@ -47,9 +50,8 @@ impl TopicSettings {
     /// The topic's `[[topics]]` table, for a cluster of three brokers.
     #[must_use]
     pub fn table(&self, topic: &str) -> String {
-        let partitions = self
-            .partitions(topic)
-            .map_or("3 # assumed".to_owned(), |count| count.to_string());
+        let assumed = format!("{} # assumed", Self::ASSUMED_PARTITIONS);
+        let partitions = self.partitions(topic).map_or(assumed, |count| count.to_string());
         let mut config = BTreeMap::from([(MIN_ISR.to_owned(), "2".to_owned())]);
         config.extend(
             self.created

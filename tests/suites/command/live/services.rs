@@ -334,7 +334,7 @@ fn a_hunt_in_real_time_counts_reruns(place: &Place) {
 
 fn init_says_what_it_could_not_infer(place: &Place) {
     let silent = Said::by(real(place, "init --exec -- sh -c").arg("echo no brokers >&2; exit 3")).ended(64);
-    silent.prints("never reached the cluster").prints("no brokers");
+    silent.prints("before the cluster served").prints("no brokers");
     place.real("init --exec").ended(64).prints("no command is given");
     assert_eq!(place.files(), [""; 0]);
 
