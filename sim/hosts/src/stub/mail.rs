@@ -119,6 +119,12 @@ impl Session {
                 self.mail.sender = Some(from.address.into_owned());
                 OK
             }
+            // Settings for development often name a sender without a domain.
+            Err(Error::InvalidSenderAddress) if self.mail.sender.is_none() => {
+                let line = String::from_utf8_lossy(line);
+                self.mail.sender = line.split(['<', '>']).nth(1).map(str::to_owned);
+                OK
+            }
             Ok(Request::Rcpt { .. }) if self.mail.sender.is_none() => "503 Send MAIL first",
             Ok(Request::Rcpt { .. }) if self.mail.recipients.len() >= MAX_RECIPIENTS => "452 Too many recipients",
             Ok(Request::Rcpt { to }) => {
@@ -134,9 +140,7 @@ impl Session {
                 "221 Bye"
             }
             Ok(_) | Err(Error::UnknownCommand) => "502 Command not implemented",
-            Err(Error::InvalidSenderAddress | Error::InvalidRecipientAddress) => {
-                "501 An address has the form name@domain"
-            }
+            Err(Error::InvalidRecipientAddress) => "501 An address has the form name@domain",
             Err(_) => "501 Syntax error",
         };
         (Expected::Command, reply)
@@ -163,8 +167,8 @@ impl Mail {
             _ => None,
         });
         let mut body = Vec::from_iter(texts).join("\n");
-        // Some clients send bare text, without any header.
-        if body.is_empty() && message.parts.first().is_none_or(|part| part.headers.is_empty()) {
+        // Some clients send bare text, which may even look like a header.
+        if body.is_empty() && (message.parts.is_empty() || message.subject().is_none()) {
             body = String::from_utf8_lossy(self.content.trim_ascii()).into_owned();
         }
         let headers = || {
@@ -221,6 +225,7 @@ mod tests {
                 "a\n<p>",
             ),
             ("order 1234", "", "order 1234"),
+            ("Order: 1234", "", "Order: 1234"),
         ] {
             let expected =
                 json!({ "from": "a@x.test", "to": ["b@x.test"], "subject": subject, "headers": {}, "body": body });
@@ -240,6 +245,7 @@ mod tests {
             ("EHLO me|AUTH LOGIN|YQ==|Yg==|QUIT|NOOP|", "250 334 334 235 221"),
             ("AUTH LOGIN YQ==|Yg==|", "334 235"),
             ("AUTH PLAIN AGEAYg==|AUTH PLAIN|AGEAYg==|", "235 334 235"),
+            ("MAIL FROM:<shop>|RCPT TO:<b>|RCPT TO:<b@x.test>|", "250 501 250"),
             ("STARTTLS|NOOP|", "502 250"),
             ("\x16\x03\x01|NOOP|", "502"),
             ("DATA|MAIL FROM:<>|RSET|RCPT TO:<b@x.test>|", "503 250 250 503"),

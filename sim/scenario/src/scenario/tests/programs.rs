@@ -361,6 +361,10 @@ fn a_stub_refuses_what_it_cannot_serve() {
         ("stub = 'http'\ncount = 2", "one instance"),
         ("stub = { kind = 'http', ports = [] }", "names no port"),
         ("stub = { kind = 'smtp', responses = [] }", "only for an `http` stub"),
+        (
+            "command = 'api'\n[[pipelines]]\nsource = 'ls'\nsink = { stub = 'api' }\nmatch = 'value'",
+            "is not a stub",
+        ),
         (&response("path = 'charges'"), "starts with `/`"),
         (&response(r#"headers = { A = "b\nC: d" }"#), "one line"),
     ] {

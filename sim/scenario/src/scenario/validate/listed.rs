@@ -56,7 +56,7 @@ impl Judge<'_> {
                     }
                 }
             }
-            Listed::Stub(name) if program(name).is_none() => {
+            Listed::Stub(name) if program(name).is_none_or(|group| group.stub.is_none()) => {
                 let hint = "write the `name` of a program that has a `stub`";
                 self.add(path, format!("`{name}` is not a stub"), hint);
             }
