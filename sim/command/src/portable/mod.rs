@@ -241,7 +241,19 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             .into_iter()
             .flat_map(|local| local.secrets.0.into_values()),
     );
-    let mut texts = attach(scenario).program_texts();
+    let attached = attach(scenario);
+    // A server logs one cookie, and not the whole header.
+    let headers = attached.requests.iter().flat_map(|request| &request.headers);
+    for (_, header) in headers.filter(|(name, _)| name.eq_ignore_ascii_case("cookie")) {
+        let header = secrets::referenced(header)
+            .and_then(|name| env::var(name).ok())
+            .unwrap_or(header.clone());
+        for (_, value) in header.split(';').filter_map(|cookie| cookie.split_once('=')) {
+            let value = secrets::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok());
+            values.extend(value.filter(|value| !secrets::is_ordinary_word(value)));
+        }
+    }
+    let mut texts = attached.program_texts();
     texts.extend(
         arguments
             .windows(2)

@@ -17,7 +17,7 @@ use super::real_brokers::{BrokerEvent, BrokerOrder, RealBrokers};
 use super::segment::{Stream, StreamEvent, StreamOrder};
 use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
-use crate::history::{Printed, SimTime};
+use crate::history::{At, Printed, SimTime};
 use crate::scenario::Query;
 
 /// The real world as a trial sees it.
@@ -211,7 +211,7 @@ pub(super) struct External<'a> {
     pub restarts: BTreeMap<usize, Restarts>,
     pub queries: Vec<QueryRun>,
     /// The HTTP requests that have ended, with the time, by their numbers. Of a sequence, the last one is kept.
-    pub requests: BTreeMap<u64, (SimTime, RequestResult)>,
+    pub requests: BTreeMap<u64, (At, RequestResult)>,
     pub catalog: Catalog,
     pub absences: Absences,
     pub connections: BTreeMap<u64, Connection>,

@@ -1,12 +1,14 @@
 //! The rows of a pipeline's source and sink.
 
+use core::ops::Range;
+
 use serde_json::Value;
 use sim_databases::contents;
 use sim_databases::rows::{self, documents};
 
 use super::ids::{Id, field_id};
 use super::matcher::accepts;
-use crate::history::Listing;
+use crate::history::{At, Listing, SimTime};
 use crate::scenario::{Filter, Listed, Match, Pipeline, Selection};
 
 /// A client's library fills these in, with numbers that are no ids.
@@ -35,7 +37,9 @@ pub(super) struct Row {
 pub(crate) struct ListedRequest {
     pub is_accepted: bool,
     /// What became of it, in words.
-    pub note: Option<String>,
+    pub note: String,
+    /// From when it was due until it ended.
+    pub period: Range<At>,
 }
 
 /// The parts of a row that a pipeline needs.
@@ -91,11 +95,16 @@ pub(super) fn read(spec: &Pipeline, listing: &Listing) -> Result<Vec<Row>, Strin
 }
 
 fn request(row: &Value) -> Row {
+    let at = |key: &str| At {
+        step: row["step"].as_u64().unwrap_or_default(),
+        time: SimTime(row[key].as_u64().unwrap_or_default()),
+    };
     Row {
         parts: Vec::from_iter(field_id(&row["id"], &[])),
         request: Some(ListedRequest {
             is_accepted: row["outcome"] == "accepted",
-            note: row["note"].as_str().map(str::to_owned),
+            note: row["note"].as_str().unwrap_or_default().to_owned(),
+            period: at("due")..at("ended"),
         }),
         ..Row::default()
     }

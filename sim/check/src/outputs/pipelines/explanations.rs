@@ -76,7 +76,11 @@ impl Pipeline<'_> {
             None => {
                 let (before, after) = self.neighbours(input.id);
                 let last_output = self.pipeline.by_id[input.id].outputs.last().map(|output| output.at);
-                let since = before.unwrap_or_default();
+                let period = input.request.map(|request| &request.period);
+                let since = period.map(|period| period.start).or(before).unwrap_or_default();
+                // The rows of a sink have no times.
+                let is_missing = matched.count(&Fate::Stored) == 0;
+                let after = after.or(period.filter(|_| is_missing).map(|period| period.end));
                 Subject {
                     ids: vec![words::key(input.id)],
                     outputs: self.pipeline.by_id[input.id].sent.clone(),
@@ -395,7 +399,10 @@ impl Pipeline<'_> {
         let mut text = format!("{text}. The last id before it was written at {}", before.time);
         let incident = self.handling().incidents.iter().find(|incident| {
             let began = incident.began.0;
+            // A load or a job that has finished explains nothing.
+            let is_done = incident.began.1 == Environment::Ended && incident.ended.is_none();
             self.model.contract.program_of(incident.node).is_some()
+                && !is_done
                 && began > before
                 && after.is_none_or(|after| began.time < after.time + AFTERMATH)
         });

@@ -481,10 +481,11 @@ impl<'a> Service for Pipeline<'a> {
         let Some(record) = input.record else {
             let is_accepted = input.request.is_none_or(|request| request.is_accepted);
             let how = if is_accepted { "accepted" } else { "was sent" };
-            let note = input.request.and_then(|request| request.note.as_ref());
-            let note = note.map(|note| format!(" ({note})")).unwrap_or_default();
-            let text = format!("id {}, which the service {how}{note},", words::key(input.id));
-            return Evidence::from(text).because(input.at, "the source listed it");
+            let evidence = Evidence::from(format!("id {}, which the service {how},", words::key(input.id)));
+            return match input.request {
+                Some(request) => evidence.because(request.period.end, request.note.clone()),
+                None => evidence.because(input.at, "the source listed it"),
+            };
         };
         let (location, matches) = (self.location(record), &self.pipeline.spec.matches);
         let passed = input.passed.map(|(at, passed)| {

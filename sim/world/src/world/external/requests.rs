@@ -4,7 +4,7 @@ use serde_json::json;
 use sim_history::requests::{RequestOutcome, RequestResult};
 
 use super::{Order, World};
-use crate::history::{Environment, Listing, SimTime};
+use crate::history::{At, Environment, Listing, SimTime};
 use crate::scenario::request_text::{Piece, pieces};
 use crate::scenario::{Listed, Request};
 
@@ -24,10 +24,9 @@ impl World<'_> {
     }
 
     pub(super) fn request_ended(&mut self, result: Box<RequestResult>) {
+        let at = self.at();
         if let Some(external) = &mut self.external {
-            external
-                .requests
-                .insert(result.number, (SimTime(self.now), (*result).clone()));
+            external.requests.insert(result.number, (at, (*result).clone()));
         }
         self.note_everywhere(Environment::RequestEnded(result));
     }
@@ -67,13 +66,13 @@ impl World<'_> {
         })
     }
 
-    fn results_of(&self, load: &Request) -> Vec<&(SimTime, RequestResult)> {
+    fn results_of(&self, load: &Request) -> Vec<&(At, RequestResult)> {
         let results = self.external.iter().flat_map(|external| external.requests.values());
         results.filter(|(_, result)| result.name == load.name).collect()
     }
 }
 
-fn check_accepted(results: &[&(SimTime, RequestResult)]) -> Result<(), String> {
+fn check_accepted(results: &[&(At, RequestResult)]) -> Result<(), String> {
     let (_, last) = results.last().ok_or("sent no request")?;
     if results
         .iter()
@@ -85,13 +84,20 @@ fn check_accepted(results: &[&(SimTime, RequestResult)]) -> Result<(), String> {
 }
 
 /// A line of JSON for each request that has an id, or why the load is of no use as a source.
-fn listing(load: &Request, template: &str, results: &[&(SimTime, RequestResult)]) -> Result<String, String> {
+fn listing(load: &Request, template: &str, results: &[&(At, RequestResult)]) -> Result<String, String> {
     check_accepted(results)?;
     let pieces = pieces(template).map_err(|error| error.to_string())?;
     let mut lines = String::new();
-    for (time, result) in results {
+    for (at, result) in results {
         if let Some(id) = id_of(&pieces, result) {
-            let line = json!({ "id": id, "outcome": result.outcome, "note": format!("{result} at {time}") });
+            let line = json!({
+                "id": id,
+                "outcome": result.outcome,
+                "note": result.to_string(),
+                "step": at.step,
+                "due": at.time.0.saturating_sub(result.latency.as_nanos() as u64),
+                "ended": at.time.0,
+            });
             lines.extend([line.to_string(), "\n".to_owned()]);
         } else if result.outcome == RequestOutcome::Accepted {
             let name = &load.name;
