@@ -98,6 +98,14 @@ def test_a_changed_script_is_run_again_and_its_error_is_shown(tmp_path: Path) ->
     assert "unknown command" in error
 
 
+def test_a_failed_script_says_when_mariadb_stands_in(tmp_path: Path) -> None:
+    (tmp_path / "a.sql").write_text("CREATE DATABASE a COLLATE unknown")
+    keys = 'database = { kind = "mysql", init = ["a.sql"], args = ["--log-error=errors"] }'
+    error = execute(tmp_path, keys, "true", code=64).stderr
+    assert "Unknown collation" in error
+    assert ("MariaDB stands in" in error) == Path("/usr/sbin/mariadbd").exists()
+
+
 def test_real_time_needs_a_free_port(tmp_path: Path) -> None:
     # A bound socket that does not listen keeps the kernel from giving the port to another test.
     with socket.socket() as reservation:

@@ -6,9 +6,9 @@ root=$(cd "$interop/../.." && pwd)
 installed=$root/target/interop
 
 export PATH=$installed/python/bin:$PATH:$installed/openjdk/bin:$installed/maven/bin:$installed/nodejs/bin:$installed/go/bin
-PATH+=:$installed/sqlite/bin:$installed/postgresql/bin
+PATH+=:$installed/curl/bin:$installed/sqlite/bin:$installed/postgresql/bin
 PATH+=:$installed/redis-server/bin:$installed/mysql-server/bin:$installed/mysql-client/bin:$installed/mongodb/bin
-PATH=$installed/mdbook/bin:$installed/lychee/bin:$PATH:$installed/actionlint/bin
+PATH=$installed/docker-compose/bin:$installed/mdbook/bin:$installed/lychee/bin:$PATH:$installed/actionlint/bin
 export PYTHONPATH=$interop:$root/tests/kafka PYTHONDONTWRITEBYTECODE=1
 export NODE_PATH=$installed/node/node_modules
 export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
@@ -129,6 +129,12 @@ install_databases() {
         require mysql mysql-client 9
     fi
     require mongod mongodb 8
+}
+
+# Installs the reference of test_compose.py. The machine's own Compose may be too old for its files.
+install_compose() {
+    [[ -x $installed/docker-compose/bin/docker-compose ]] || from_conda docker-compose 5
+    require curl curl 8
 }
 
 # Builds the Spring service with Tomcat of images/.

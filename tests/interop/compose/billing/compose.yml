@@ -1,0 +1,2 @@
+services:
+  billing: { image: shop/billing, environment: ["LABEL=$OWNER in $TIER"] }

@@ -1,0 +1,4 @@
+services:
+  app:
+    env_file: dev.env
+    ports: !override ["1:2"]

@@ -1,0 +1,140 @@
+"""`trial init --exec --from` reads Compose files as `docker compose config` does. No container engine is needed."""
+
+import json
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness import HERE, TRIAL
+
+Table = dict[str, Any]
+POLICIES = {"no": "never", "unless-stopped": "always"}
+
+
+def init(folder: Path, *arguments: str | Path) -> tuple[Table, str]:
+    """Returns the scenario and the messages."""
+    done = subprocess.run([TRIAL, "init", "--exec", *arguments], cwd=folder, capture_output=True, text=True)
+    assert (folder / "scenario.toml").exists(), done.stderr
+    return tomllib.loads((folder / "scenario.toml").read_text()), done.stderr
+
+
+def facts_of_compose(files: list[Path]) -> dict[str, Table]:
+    # Compose looks for an override file only if it is given no file.
+    flags = [f"--file={file}" for file in files if len(files) > 1]
+    output = subprocess.check_output(["docker-compose", *flags, "config", "--format=json"], cwd=files[0].parent)
+    services = json.loads(output.replace(b"$$", b"$"))["services"]
+    links = [link.split(":") for service in services.values() for link in service.get("links", [])]
+    facts = {}
+    for name, service in services.items():
+        aliases = {service.get("hostname"), service.get("container_name")}
+        aliases.update(link[-1] for link in links if link[0] == name)
+        for network in service.get("networks", {}).values():
+            aliases.update((network or {}).get("aliases", []))
+        ports = [port for port in service.get("ports", []) if "published" in port and port["protocol"] == "tcp"]
+        policy = service.get("restart", "on-failure")
+        facts[name] = {
+            "count": service.get("deploy", {}).get("replicas", service.get("scale", 1)),
+            "restart": POLICIES.get(policy, policy),
+            "env": {key: value for key, value in service.get("environment", {}).items() if value is not None},
+            "aliases": sorted(aliases - {name, None}),
+            "ports": sorted(f"{port['published']}:{port['target']}" for port in ports),
+            "depends_on": sorted(service.get("depends_on", [])),
+        }
+    return {name: service for name, service in facts.items() if service["count"] > 0}
+
+
+def facts_of_program(program: Table) -> Table:
+    defaults = {"count": 1, "restart": None, "env": {}, "aliases": [], "ports": [], "depends_on": []}
+    return {key: program.get(key, default) for key, default in defaults.items()}
+
+
+@pytest.mark.parametrize(
+    ("names", "shell"),
+    [
+        (["compose.yml"], {}),
+        (["compose.yml", "deploy/dev.yml"], {}),
+        (["compose.yml"], {"COMPOSE_PROFILES": "*", "TIER": "exported"}),
+    ],
+)
+def test_programs_are_what_compose_would_start(
+    names: list[str], shell: dict[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, value in shell.items():
+        monkeypatch.setenv(name, value)
+    files = [HERE / "compose" / name for name in names]
+    expected = facts_of_compose(files)
+    # A service that only Trial takes for active would be reported as left out.
+    programs = [f"--program={name}=sleep 600" for name in expected if name != "app"]
+    sources = [f"--from={file}" for file in files]
+    scenario, messages = init(tmp_path, *sources, *programs, "--service=app", "--", "sleep", "600")
+    assert {program["name"]: facts_of_program(program) for program in scenario["programs"]} == expected
+    assert "left as comments" not in messages
+
+
+def test_databases_are_reached_at_published_ports_with_their_scripts(tmp_path: Path) -> None:
+    (tmp_path / "init").mkdir()
+    (tmp_path / "init/1.sql").write_text("CREATE TABLE paid (id int)")
+    (tmp_path / "init/2.sh").write_text("echo ready")
+    (tmp_path / "compose.yml").write_text(
+        """services:
+          db:
+            image: postgres
+            command: [postgres, -c, logging_collector=on, -c, "log_line_prefix=%m [%p] "]
+            ports: ["15432:5432"]
+            volumes: ["./init:/docker-entrypoint-initdb.d"]
+          cache: { image: redis, command: --loglevel warning, ports: ["6379:6379"] }
+          app: { build: ., depends_on: [db, cache], stop_signal: SIGINT }"""
+    )
+    script = """psql -XAt -h host.docker.internal -p 15432 -U postgres -c 'SELECT count(*) FROM paid' > replies
+        redis-cli -h host.docker.internal PING >> replies; sleep 600"""
+    scenario, messages = init(tmp_path, "--from=compose.yml", "--", "sh", "-c", script)
+    assert (tmp_path / "replies").read_text().split() == ["0", "PONG"]
+    assert {program["name"] for program in scenario["programs"]} == {"app", "cache", "db"}
+    assert "init/2.sh" in messages
+    assert "app (stop_signal)" in messages
+
+
+def test_a_service_waits_for_the_health_check(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        """services:
+          app: { build: ., depends_on: { api: { condition: service_healthy } } }
+          api:
+            image: shop/api
+            ports: ["7000:7000", "8080:8080"]
+            healthcheck: { test: "wget --spider http://localhost:8080/up" }"""
+    )
+    api = f"api=cd $TRIAL_STATE; (sleep 3; echo healthy > up) & exec {sys.executable} -m http.server -b 127.0.0.1 8080"
+    init(tmp_path, "--from=compose.yml", "--program", api, "--", "sh", "-c", "cat $TRIAL_STATE/up > seen; sleep 600")
+    assert (tmp_path / "seen").read_text() == "healthy\n"
+
+
+def test_an_old_deployment_keeps_its_topic_and_is_told_of_kafka_4(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        """services:
+          kafka: { image: "confluentinc/cp-kafka:5.5.1" }
+          topics: { image: confluentinc/cp-kafka, command: kafka-topics --create --topic orders --partitions 7 }"""
+    )
+    client = """import socket, struct, time
+broker = socket.create_connection(("kafka", 9092))
+broker.sendall(struct.pack(">ihhihii", 18, 19, 0, 1, -1, 0, 5000))
+time.sleep(600)"""
+    scenario, messages = init(tmp_path, "--from=compose.yml", "--", sys.executable, "-c", client)
+    assert [(topic["name"], topic["partitions"]) for topic in scenario["topics"]] == [("orders", 7)]
+    assert "runs Kafka 2.5, but Trial follows Kafka 4" in messages
+    assert "removed version 0 of CreateTopics" in messages
+
+
+def test_a_replica_without_a_partition_becomes_ready(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        """services:
+          topics: { image: apache/kafka, command: kafka-topics.sh --create --topic orders --partitions 1 }
+          billing: { build: ., scale: 3 }"""
+    )
+    scenario, messages = init(tmp_path, "--from=compose.yml", "--", sys.executable, HERE / "init/service.py")
+    assert "without faults" not in messages
+    assert scenario["programs"][0]["count"] == 3
+    assert scenario["pipelines"][0]["outputs"] == ["invoices"]
