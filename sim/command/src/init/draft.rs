@@ -36,6 +36,8 @@ pub(super) struct Draft {
     pub share_groups: BTreeSet<String>,
     /// The programs that are ready once they send this request.
     pub consumers: BTreeMap<String, ApiKey>,
+    /// The programs that do nothing but make up inputs.
+    pub generators: BTreeSet<String>,
     /// The topics that get `records`.
     pub inputs: BTreeSet<String>,
     pub records: Records,
@@ -134,7 +136,11 @@ impl Draft {
         }
         parts.extend(self.share_groups.iter().map(|name| share_group(name)));
         for program in &self.hosts.programs {
-            parts.push(self.hosts.table(program, self.consumers.get(&program.name).copied()));
+            let mut table = self.hosts.table(program, self.consumers.get(&program.name).copied());
+            if self.generators.contains(&program.name) {
+                table += "stops_with_load = true\n";
+            }
+            parts.push(table);
         }
         parts.extend(
             self.load

@@ -23,32 +23,44 @@ const MOST_RUNS: usize = 24;
 const MOST_ADDRESSES: usize = 3;
 const TOO_MANY_REQUESTS: u16 = 429;
 
-/// Refines the draft, and returns its last run.
+/// Refines the draft, and returns the run that shows the most hops. An experiment may also make things worse.
 pub(super) fn explore(draft: &mut Draft, runner: &mut Runner<'_>) -> Result<(Run, Survey), Error> {
     let mut tried = Vec::new();
+    let mut best: Option<(Draft, Run, Survey)> = None;
     loop {
         let run = runner.run(draft, Purpose::Explore, &summary(draft))?;
         let survey = Survey::of(draft, &run);
-        let mut next = refined(draft, &run, &survey);
-        if !lacked_something(draft, &next, &run) && !experiment(draft, &mut next, &run, &survey, runner)? {
-            *draft = next;
-            return Ok((run, survey));
-        }
+        let mut learned = refined(draft, &run, &survey);
+        let has_lacked = lacked_something(draft, &learned, &run);
+        let mut next = learned.clone();
+        let mut goes_on = has_lacked || experiment(draft, &mut next, &run, &survey, runner)?;
+        learned.rate = next.rate;
         tried.push(draft.clone());
-        if tried.contains(&next) || tried.len() == MOST_RUNS {
+        if goes_on && (tried.contains(&next) || tried.len() == MOST_RUNS) {
             runner
                 .voice
-                .report("warning: each run asked for another change, so the file is that of the last run");
-            return Ok((run, survey));
+                .report("warning: each run asked for another change, so the search was cut short");
+            goes_on = false;
         }
         for Refused {
             program, host, port, ..
-        } in run.refusals()
+        } in run.refusals().filter(|_| goes_on)
         {
             runner
                 .voice
                 .remark(terminal(&format!("  {program} was refused at {host}:{port}")));
         }
+        let better = best
+            .take()
+            .filter(|(_, _, other)| other.flow.hops.len() >= survey.flow.hops.len().max(1));
+        if !goes_on {
+            let (chosen, run, survey) = better.unwrap_or((learned, run, survey));
+            *draft = chosen;
+            return Ok((run, survey));
+        }
+        // Only another choice of unique values is taken back. Other runs add knowledge.
+        let is_gamble = next.load != learned.load;
+        best = better.or(is_gamble.then_some((learned, run, survey)));
         *draft = next;
     }
 }
@@ -83,6 +95,9 @@ fn experiment(
         let is_repeat = |result: &&RequestResult| result.status != Some(TOO_MANY_REQUESTS);
         // The sample itself is accepted once if it has an id that was not recognised.
         if accepted.len() == 1 && others.iter().any(is_repeat) && load.widen() {
+            return Ok(true);
+        }
+        if survey.untraced().any(|place| load.trace(place)) {
             return Ok(true);
         }
     }

@@ -36,6 +36,14 @@ pub(super) fn refined(draft: &Draft, run: &Run, survey: &Survey) -> Draft {
             next.consumers.insert(name.to_owned(), api);
         }
     }
+    let first_hops = survey.flow.hops.iter().filter(|hop| hop.is_first);
+    let writers = first_hops.flat_map(|hop| &survey.places[hop.from.place].rows[0].writers);
+    // One that uses a database may be the relay of an outbox, which has to finish its work.
+    let isolated = run.programs(|client| client.reads.is_empty() && client.calls.is_empty());
+    let is_generator = |program: &&String| isolated.contains(*program) && run.callers(program).is_empty();
+    if !draft.is_real_time || draft.load.is_none() {
+        next.generators.extend(writers.filter(is_generator).cloned());
+    }
     if let Some(load) = &mut next.load {
         load.link(&run.observation.requests);
     }

@@ -82,10 +82,22 @@ impl Survey {
 
     /// The places that the programs have written to.
     pub fn written(&self) -> impl Iterator<Item = &Place> {
-        let is_input = |place: &Place| place.kind == Kind::Load || place.ids.is_some();
         self.places
             .iter()
-            .filter(move |place| !is_input(place) && !place.rows.is_empty())
+            .filter(|place| !place.is_fed() && !place.rows.is_empty())
+    }
+
+    /// The places that may have a row for each input, but in which no hop ends.
+    pub fn untraced(&self) -> impl Iterator<Item = &Place> {
+        let origins = self.places.iter().filter(|place| place.is_fed());
+        let inputs = origins.map(|place| place.rows.len()).min().unwrap_or(usize::MAX);
+        let ends = self.flow.hops.iter().flat_map(|hop| &hop.to).map(|end| end.place);
+        let traced = BTreeSet::from_iter(ends.chain(self.flow.omitted.iter().map(|omitted| omitted.place)));
+        let others = (0..self.places.len()).filter(move |index| !traced.contains(index));
+        others.map(|index| &self.places[index]).filter(move |place| {
+            let is_output = !place.is_fed() && !place.is_temporary && !names::is_relay(&place.name);
+            is_output && !place.rows.is_empty() && place.rows.len().is_multiple_of(inputs)
+        })
     }
 
     /// The programs that have received records or used a server, and whose work no hop shows.

@@ -5,7 +5,7 @@ use sim_engine::observers::observation::Refused;
 use sim_engine::sweep::story;
 
 use super::draft::Draft;
-use super::flow::{Kind, Omitted, Reason};
+use super::flow::{Omitted, Reason};
 use super::names;
 use super::places::Survey;
 use super::records::Records;
@@ -94,6 +94,8 @@ pub(super) fn report(draft: &Draft, survey: &Survey, run: &Run, last: &Run, voic
                 )
             }),
     );
+    let untraced = survey.untraced().filter(|_| !is_empty);
+    flow.extend(untraced.map(|place| format!("not checked: {place}, which has no id of the inputs")));
     let unchecked = survey.unchecked_programs(run);
     if !is_empty && !unchecked.is_empty() {
         flow.push(format!("not checked: the work of {}", joined(unchecked)));
@@ -124,6 +126,11 @@ fn guesses(draft: &Draft) -> Vec<String> {
             guesses.push(format!("the records of {} are JSON with {ids}", joined(&draft.inputs)))
         }
         Records::File { .. } => guesses.push(format!("each record of {} gets a new {ids}", joined(&draft.inputs))),
+    }
+    for program in &draft.generators {
+        guesses.push(format!(
+            "{program} makes up the inputs, so it stops when the scenario's duration ends"
+        ));
     }
     let assumed = joined(
         draft
@@ -212,7 +219,7 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
     }
     let hops = &survey.flow.hops;
     for (index, place) in survey.places.iter().enumerate().filter(|_| !hops.is_empty()) {
-        if (place.ids.is_some() || place.kind == Kind::Load) && hops.iter().all(|hop| hop.from.place != index) {
+        if place.is_fed() && hops.iter().all(|hop| hop.from.place != index) {
             warnings.push(format!(
                 "no result of {} was found, so it has no pipeline",
                 joined([place])

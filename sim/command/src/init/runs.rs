@@ -115,8 +115,10 @@ impl Run {
     pub fn failure(&self) -> Option<String> {
         let mut programs = self.clients().filter(|(name, _)| *name != Request::HOST);
         let (name, (_, failure)) = programs.find_map(|(name, client)| Some((name, client.last_failure.as_ref()?)))?;
-        let lines = Vec::from_iter(failure.lines().map(terminal));
-        Some(format!("{} {}", terminal(name), lines.join("\n    ")))
+        let mut lines = failure.lines();
+        let how = lines.next().unwrap_or_default();
+        let printed = sim_check::error_line(lines).map(|line| format!(" after printing `{line}`"));
+        Some(terminal(&format!("{name} {how}{}", printed.unwrap_or_default())))
     }
 
     /// The load's requests that were accepted, and its others.

@@ -60,6 +60,9 @@ section! {
     ports: Vec<(u16, u16)> => value(hosts::read_ports, |ports| hosts::write_ports(ports)),
         key("ports", List(&Form(&hosts::PORT_MAPPING)), Value("[]"),
             "in virtual time, the ports of `localhost` and `host.docker.internal` that lead to theirs, as in Compose");
+    stops_with_load: bool => value(|value| value.boolean(), |stops| stops.then(|| true.to_string())),
+        key("stops_with_load", Boolean, Value("false"),
+            "they make up inputs without end, and get SIGTERM after `duration` so that the others can catch up");
     killable: Option<bool>,
         key("killable", Boolean, Words("yes, except for load generators and servers that keep nothing on disk"),
             "whether derived faults may kill and stop them");

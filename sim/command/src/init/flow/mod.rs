@@ -34,6 +34,13 @@ pub(super) struct Place {
     pub is_temporary: bool,
 }
 
+impl Place {
+    /// Whether its rows are Trial's own inputs.
+    pub fn is_fed(&self) -> bool {
+        self.kind == Kind::Load || self.ids.is_some()
+    }
+}
+
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
@@ -149,25 +156,24 @@ pub(super) enum Reason {
     Unrelated,
 }
 
-/// The hops of Trial's inputs. Without any, those of the records that the programs make up themselves.
+/// The hops of Trial's inputs. Unless those are records, also the hops of the records that the programs make up themselves.
 pub(super) fn follow(places: &[Place]) -> Flow {
-    let is_fed = |place: &Place| place.ids.is_some() || place.kind == Kind::Load;
-    let has_inputs = places.iter().any(is_fed);
+    let has_records = places.iter().any(|place| place.ids.is_some());
     let is_self_fed = |place: &Place| {
         let is_byway = names::is_relay(&place.name) || names::is_for_dead_letters(&place.name);
-        !has_inputs && place.kind == Kind::Topic && !place.readers.is_empty() && !is_byway
+        !has_records && place.kind == Kind::Topic && !place.readers.is_empty() && !is_byway
     };
     let mut origins = Vec::from_iter(0..places.len());
-    origins.retain(|index| is_fed(&places[*index]) || is_self_fed(&places[*index]));
+    origins.retain(|index| places[*index].is_fed() || is_self_fed(&places[*index]));
     origins.sort_by_key(|index| places[*index].rows.first().map(|row| row.time));
 
     let mut flow = Flow::default();
     let mut reached = BTreeSet::new();
     for origin in origins {
-        if has_inputs || !reached.contains(&origin) {
+        if !reached.contains(&origin) {
             let trace = Trace::new(places, origin);
             reached.extend(trace.stages.iter().map(|stage| stage.place));
-            hops::connect(&trace, !has_inputs, &mut flow);
+            hops::connect(&trace, !places[origin].is_fed(), &mut flow);
         }
     }
     flow

@@ -52,7 +52,7 @@ impl<'a> Trace<'a> {
         let is_output = |index: &usize| {
             let place = &places[*index];
             let is_relay = place.kind == Kind::Topic && names::is_relay(&place.name);
-            *index != origin && place.ids.is_none() && place.kind != Kind::Load && !is_relay
+            *index != origin && !place.is_fed() && !is_relay
         };
         while trace.add_tracers() {
             trace.stages.truncate(1);

@@ -7,9 +7,11 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sim_check::IdSet;
 use sim_import::SampleRequest;
 use sim_scenario::toml_file::writer::{inline, quoted};
 
+use super::flow::{Place, Row};
 use super::ids::Shape;
 use super::names;
 use sample::{Sample, Slot, Syntax};
@@ -27,6 +29,8 @@ pub(super) struct Load {
     samples: Vec<Sample>,
     /// The values of this risk or less are made unique.
     risk: Risk,
+    /// The load's slots that are made unique whatever their risk, because some place has no other tracer.
+    needed: BTreeSet<usize>,
     /// The load's slots whose change was refused.
     fixed: BTreeSet<usize>,
     /// By name, the sample whose response has a value, and where.
@@ -51,6 +55,7 @@ impl Load {
         (!requests.is_empty()).then(|| Load {
             samples: requests.into_iter().map(Sample::new).collect(),
             risk: Risk::Low,
+            needed: BTreeSet::new(),
             fixed: BTreeSet::new(),
             captures: BTreeMap::new(),
             is_probe: false,
@@ -124,7 +129,9 @@ impl Load {
             .filter(is_first)
             .filter(|index| !self.fixed.contains(index));
         let risks = BTreeSet::from_iter(candidates.filter_map(|index| Some((self.risk_of(&slots[index])?, index))));
-        let allowed = risks.into_iter().filter(|(risk, _)| *risk <= self.risk);
+        let allowed = risks
+            .into_iter()
+            .filter(|(risk, index)| *risk <= self.risk || self.needed.contains(index));
         allowed.map(|(_, index)| index).take(MOST_VARIED).collect()
     }
 
@@ -140,6 +147,21 @@ impl Load {
             self.risk = self.risk.max(risk);
             (self.varied(), self.first_step()) != before
         })
+    }
+
+    /// Makes a value unique that is in every row of a place. Returns `false` if there is none.
+    pub fn trace(&mut self, place: &Place) -> bool {
+        let varied = self.varied();
+        let candidates = self.slots().iter().enumerate().filter(|(index, slot)| {
+            let mut search = IdSet::default();
+            search.insert(slot.value.as_bytes());
+            let has_value = |row: &Row| row.fields.iter().any(|(_, value)| !search.find(value).is_empty());
+            !self.fixed.contains(index) && !varied.contains(index) && place.rows.iter().all(has_value)
+        });
+        let safest = candidates
+            .filter_map(|(index, slot)| Some((self.risk_of(slot)?, index)))
+            .min();
+        safest.is_some_and(|(_, index)| self.needed.insert(index))
     }
 
     /// The first sample that is sent for each request of the load, because that uses up what it creates.

@@ -101,6 +101,7 @@ impl World<'_> {
             .external
             .as_ref()
             .is_some_and(|external| external.stage >= Stage::Stopping)
+            || self.is_done_generating(client)
         {
             self.station.programs[program].is_stopping = false;
         } else if !self.station.programs[program].is_stopping {

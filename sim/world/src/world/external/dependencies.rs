@@ -46,6 +46,19 @@ impl World<'_> {
         live.map(|(client, _)| client).collect()
     }
 
+    /// Whether a client makes up inputs, and the load is over.
+    pub(super) fn is_done_generating(&self, client: usize) -> bool {
+        self.faults.healed && self.group_of(client).is_some_and(|group| group.stops_with_load)
+    }
+
+    pub(in crate::world) fn stop_generators(&mut self) {
+        for client in self.live_clients() {
+            if self.is_done_generating(client) {
+                self.order_process(self.node_of(client).expect("a program has a node"), Order::Stop);
+            }
+        }
+    }
+
     /// Asks the programs to stop that no running program depends on, or has called.
     pub(super) fn stop_unneeded_programs(&mut self) {
         let Some(external) = &self.external else { return };

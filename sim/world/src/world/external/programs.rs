@@ -150,8 +150,9 @@ impl<'a> World<'a> {
             return;
         };
         external.restarts.entry(client).or_default().is_pending = false;
+        let is_wanted = external.stage < Stage::Stopping && !self.is_done_generating(client);
         // A fault that keeps it down starts it when it ends.
-        if external.stage < Stage::Stopping && !self.nodes[node].is_alive() && self.nodes[node].kept_down == 0 {
+        if is_wanted && !self.nodes[node].is_alive() && self.nodes[node].kept_down == 0 {
             self.start(node);
         }
     }

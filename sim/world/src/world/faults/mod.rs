@@ -214,6 +214,7 @@ impl World<'_> {
         }
         self.count(Kind::Heal, NOWHERE, |_| {});
         self.note_everywhere(Environment::Healed);
+        self.stop_generators();
         self.ask_later();
     }
 }
