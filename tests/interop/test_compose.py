@@ -111,6 +111,10 @@ def test_a_service_waits_for_the_health_check(tmp_path: Path) -> None:
     init(tmp_path, "--from=compose.yml", "--program", api, "--", "sh", "-c", "cat $TRIAL_STATE/up > seen; sleep 600")
     assert (tmp_path / "seen").read_text() == "healthy\n"
 
+    (tmp_path / "scenario.toml").unlink()
+    _, messages = init(tmp_path, "--from=compose.yml", "--program=api=sleep 600", "--", "sleep", "600")
+    assert "api/1 was not ready" in messages
+
 
 def test_an_old_deployment_keeps_its_topic_and_is_told_of_kafka_4(tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(

@@ -237,11 +237,13 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
     }
     let outcome = &last.finished.outcome;
     if !outcome.judgement.word.is_as_expected() {
-        warnings.push(format!(
-            "without faults, the verdict is `{}`: {}",
-            outcome.judgement.word,
-            story::evidence(outcome)
-        ));
+        // An inconclusive trial has its reason in the signature.
+        let reason = match &outcome.judgement.signature {
+            Some(signature) if outcome.judgement.evidence.is_empty() => terminal(signature),
+            _ => story::evidence(outcome),
+        };
+        let word = outcome.judgement.word;
+        warnings.push(format!("without faults, the verdict is `{word}`: {reason}"));
     } else if let Some(failure) = last.failure() {
         warnings.push(format!("without faults, {failure}"));
     }
