@@ -10,8 +10,8 @@ use crate::compose::{Project, Service};
 use crate::yaml::Node;
 
 /// The keys that a program follows.
-const FOLLOWED: &str = "container_name depends_on deploy env_file environment expose extends healthcheck hostname links \
-                        networks ports profiles restart scale";
+const FOLLOWED: &str = "container_name depends_on deploy env_file environment expose extends healthcheck hostname \
+                        links networks ports profiles restart scale";
 /// The keys that the user's command replaces, or that only concern Docker.
 const IRRELEVANT: &str = "annotations attach build command develop entrypoint image init labels logging platform \
                           pull_policy stdin_open tty working_dir";
