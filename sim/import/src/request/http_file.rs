@@ -22,11 +22,13 @@ pub(super) fn parse(path: &str, text: &str, read: Read<'_>) -> Result<Vec<Sample
         path,
         read,
         variables: environment(path, read),
+        has_earlier_request: false,
     };
     let lines: Vec<Line<'_>> = (1..).zip(text.lines()).collect();
     let mut requests = Vec::new();
     for block in lines.split(|(_, line)| line.trim_start().starts_with("###")) {
         requests.extend(file.block(block)?);
+        file.has_earlier_request = !requests.is_empty();
     }
     if requests.is_empty() {
         return Err(Message::new(
@@ -66,6 +68,7 @@ struct File<'a> {
     path: &'a str,
     read: Read<'a>,
     variables: BTreeMap<String, String>,
+    has_earlier_request: bool,
 }
 
 impl File<'_> {
@@ -118,7 +121,15 @@ impl File<'_> {
             .iter()
             .filter(|(_, line)| comment(line).is_none())
         {
-            let line = self.expand((number, line.trim()))?;
+            let line = match self.expand((number, line.trim())) {
+                // The editor takes this token from a login's response, and so does `init`.
+                Err(_)
+                    if self.has_earlier_request && line.to_ascii_lowercase().starts_with("authorization: bearer ") =>
+                {
+                    "Authorization: Bearer token-of-the-login".to_owned()
+                }
+                expanded => expanded?,
+            };
             if request.headers.is_empty() && (line.starts_with(['?', '&', '/']) || request_line.ends_with(['?', '&'])) {
                 request_line += &line;
             } else {
