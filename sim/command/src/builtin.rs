@@ -7,7 +7,7 @@ use serde::Serialize;
 use sim_databases::query;
 use sim_gateway::{Command, SHORTEST_SECRET_IN_LISTING, Watch};
 use sim_hosts::{load, stub};
-use sim_scenario::scenario::{Listed, Scenario, Selection};
+use sim_scenario::scenario::{Listed, Scenario, Selection, Time};
 
 use crate::databases;
 
@@ -22,7 +22,7 @@ pub fn run_if_host() -> Option<ExitCode> {
 }
 
 /// Fills in the commands of Trial's own programs. The `scenario` has its secrets.
-pub fn install(scenario: &Scenario, commands: &mut [Option<Command>]) -> io::Result<()> {
+pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]) -> io::Result<()> {
     for ((group, _), command) in scenario.instances().zip(commands[1..].iter_mut().flatten()) {
         if group.is_load {
             host(command, load::KIND, &load::Plan::new(scenario)?)?;
@@ -36,7 +36,7 @@ pub fn install(scenario: &Scenario, commands: &mut [Option<Command>]) -> io::Res
     for ((purpose, _), command) in scenario.queries().zip(queries) {
         match scenario.listed_by(purpose) {
             Some(Listed::Database(wanted)) => {
-                host(command, query::KIND, &databases::query_plan(scenario, wanted)?)?;
+                host(command, query::KIND, &databases::query_plan(scenario, wanted, time)?)?;
                 if wanted.selection == Selection::Everything {
                     // `init` reads this log as data, and a password such as `orders` may also name a table.
                     command

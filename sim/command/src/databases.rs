@@ -37,7 +37,7 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
 }
 
 /// How a source or a sink reads its database. The `scenario` has its secrets.
-pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery) -> io::Result<Plan> {
+pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery, time: Time) -> io::Result<Plan> {
     let mut named = scenario.programs.iter().filter(|group| group.name == query.program);
     let (group, mut database) = named
         .find_map(|group| Some((group, group.database.clone()?)))
@@ -45,7 +45,7 @@ pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery) -> io::Result<Plan
     let arguments = Vec::from_iter(database.args.iter().map(Into::into));
     let arguments = expand::arguments(&arguments, &expand::variables(&[], &group.env)?)?;
     database.args = arguments.iter().map(|word| word.display().to_string()).collect();
-    let host = if scenario.time == Some(Time::Virtual) {
+    let host = if time == Time::Virtual {
         group.host_name()
     } else {
         Ipv4Addr::LOCALHOST.to_string()

@@ -89,8 +89,14 @@ fn text(path: &Path) -> Result<String, PlanError> {
 }
 
 /// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
-/// `logs` that for their output.
-pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io::Result<Vec<Option<Command>>> {
+/// `logs` that for their output. `time` is not the scenario's when `confirm` runs it.
+pub fn commands(
+    scenario: &Scenario,
+    time: Time,
+    base: &Path,
+    logs: &Path,
+    echo: Echo,
+) -> io::Result<Vec<Option<Command>>> {
     let servers = databases::prepare(scenario, base)?;
     let redacted = portable::secret_values(scenario, &[]);
     let scenario = &portable::attach(scenario);
@@ -170,7 +176,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
         }
     });
     let mut commands = Vec::from_iter([command].into_iter().chain(programs.chain(queries).map(Some)));
-    builtin::install(scenario, &mut commands)?;
+    builtin::install(scenario, time, &mut commands)?;
     Ok(commands)
 }
 

@@ -167,7 +167,7 @@ impl<'a> RealTime<'a> {
                 ((args.port, *control_port, args.registry_port), stop, commands)
             }
             Mode::Exec { command, directory } => {
-                let mut commands = programs::commands(scenario, directory, scratch, self.echo)?;
+                let mut commands = programs::commands(scenario, Time::Real, directory, scratch, self.echo)?;
                 if !command.is_empty() {
                     let mut main = programs::main_command(command.to_vec(), None, scratch, self.echo);
                     main.redacted = portable::secret_values(scenario, command);

@@ -16,7 +16,7 @@ use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 use sim_history::history::SimTime;
 use sim_history::verdict::Word;
 use sim_kafka::Cluster;
-use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::{Scenario, Time};
 use sim_world::panics;
 use sim_world::world::external::{Gateway, Site};
 
@@ -244,7 +244,7 @@ fn run_on(
         brokers: scenario.cluster.all_brokers(),
         spare_brokers: scenario.cluster.spare_brokers,
         registry: scenario.registry.clone(),
-        commands: programs::commands(scenario, Path::new("."), folder, echo)?,
+        commands: programs::commands(scenario, Time::Virtual, Path::new("."), folder, echo)?,
         seed,
         wall_clock: databases::wall_clock(scenario),
         topology: hosts::topology(scenario, executor.is_exploring),

@@ -11,18 +11,6 @@ use super::matcher::accepts;
 use crate::history::{At, Listing, SimTime};
 use crate::scenario::{Filter, Listed, Match, Pipeline, Selection};
 
-/// A client's library fills these in, with numbers that are no ids.
-const TRANSPORT_HEADERS: [&str; 8] = [
-    "accept",
-    "content-length",
-    "content-type",
-    "date",
-    "host",
-    "message-id",
-    "mime-version",
-    "user-agent",
-];
-
 #[derive(Default)]
 pub(super) struct Row {
     /// Its id, or the texts in which to search for ids.
@@ -88,7 +76,7 @@ pub(super) fn read(spec: &Pipeline, listing: &Listing) -> Result<Vec<Row>, Strin
         };
         let may_guess = spec.output_match.is_none() && spec.aggregate.is_none();
         if *id == Match::Contains(None) || may_guess && rows.iter().all(is_unnamed) {
-            return Ok(rows.into_iter().map(message).collect());
+            return Ok(rows.iter().map(message).collect());
         }
     }
     columns.of_documents(&rows, spec.is_shared() && !listing.is_source)
@@ -111,12 +99,9 @@ fn request(row: &Value) -> Row {
 }
 
 /// A call or a mail that is searched as a whole.
-fn message(mut row: Value) -> Row {
-    if let Some(Value::Object(headers)) = row.get_mut("headers") {
-        headers.retain(|name, _| !TRANSPORT_HEADERS.contains(&name.to_ascii_lowercase().as_str()));
-    }
+fn message(row: &Value) -> Row {
     Row {
-        parts: documents::texts(&row),
+        parts: documents::texts(row),
         is_searched: true,
         ..Row::default()
     }
