@@ -6,7 +6,7 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::numbers::counted;
 
 use super::{Fate, Input, Matched, Passed, Pipeline};
-use crate::history::At;
+use crate::history::{At, Environment};
 use crate::model::external::{Call, Delivery, Ending, Handling, Operation, Progress, Records, Traced};
 use crate::model::share::{self, SharePartition};
 use crate::model::witness::Subject;
