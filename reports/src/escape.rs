@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// File systems allow 255 bytes; callers add prefixes and extensions.
 const LONGEST_FILE_NAME: usize = 200;
@@ -39,7 +39,7 @@ pub fn file_name(name: &str) -> String {
     }
     if escaped.len() > LONGEST_FILE_NAME {
         escaped.truncate(escaped.floor_char_boundary(LONGEST_FILE_NAME));
-        let _ = write!(escaped, "-{:016x}", XxHash3_64::oneshot(name.as_bytes()));
+        let _ = write!(escaped, "-{:016x}", xxh3_64(name.as_bytes()));
     }
     escaped
 }

@@ -6,14 +6,14 @@ use std::sync::OnceLock;
 
 use sim_engine::load::files::Loaded;
 use sim_scenario::toml_file::sources::Sources;
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// A hash of several texts as 16 hex digits, the same on every machine.
 #[must_use]
 pub fn hash<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
     let hash = parts
         .into_iter()
-        .fold(0, |hash, part| XxHash3_64::oneshot_with_seed(hash, part.as_bytes()));
+        .fold(0, |hash, part| xxh3_64_with_seed(part.as_bytes(), hash));
     format!("{hash:016x}")
 }
 
@@ -35,7 +35,7 @@ pub fn fingerprint(mut file: File) -> io::Result<u64> {
     const CHUNK: u64 = 1 << 16;
     let (mut hash, mut chunk) = (0, Vec::new());
     while (&mut file).take(CHUNK).read_to_end(&mut chunk)? > 0 {
-        hash = XxHash3_64::oneshot_with_seed(hash, &chunk);
+        hash = xxh3_64_with_seed(&chunk, hash);
         chunk.clear();
     }
     Ok(hash)
@@ -66,7 +66,5 @@ fn attachments(sources: &Sources) -> Vec<String> {
     let contents = sources
         .attachments()
         .filter_map(|attachment| attachment.content.as_ref().ok());
-    contents
-        .map(|content| format!("{:016x}", XxHash3_64::oneshot(content)))
-        .collect()
+    contents.map(|content| format!("{:016x}", xxh3_64(content))).collect()
 }

@@ -17,7 +17,7 @@ use broker_core::protocol::{Acks, ApiKey, ErrorCode, Header, OffsetSpec, Request
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicPartition};
 use bytes::Bytes;
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::units::show_seconds;
 
@@ -678,7 +678,7 @@ impl Digests {
 #[inline(always)]
 fn of_part(part: Option<&[u8]>) -> u64 {
     match part {
-        Some(part) => XxHash3_64::oneshot(part),
+        Some(part) => xxh3_64(part),
         None => 0,
     }
 }

@@ -1,6 +1,6 @@
 //! Which sites get a mutant.
 
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sites::Site;
 
@@ -10,7 +10,7 @@ use crate::sites::Site;
 /// A site's rank follows from its id, so most of a draw survives changes to other code.
 pub fn draw(sites: &[Site], seed: u64, count: usize, operations: bool) -> Vec<Site> {
     let mut ranked = Vec::from_iter(sites);
-    ranked.sort_by_cached_key(|site| XxHash3_64::oneshot(format!("{seed} {}", site.id).as_bytes()));
+    ranked.sort_by_cached_key(|site| xxh3_64(format!("{seed} {}", site.id).as_bytes()));
     let mut drawn: Vec<Site> = Vec::new();
     let has_transactions = sites.iter().any(|site| site.is_in_transactions);
     for index in 0..count {

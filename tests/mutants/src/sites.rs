@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 const TRANSACTION_WORDS: [&str; 5] = ["transaction", "txn", "marker", "verification", "aborted"];
 const OPERATION_WORDS: [&str; 11] = [
@@ -158,8 +158,7 @@ impl Finder<'_> {
         let function = format!("{} {}", self.file.display(), self.function);
         let name = format!("{function} {change}");
         // A function may do the same twice.
-        let mut ids =
-            (0..).map(|nth| format!("{:08x}", XxHash3_64::oneshot(format!("{name} {nth}").as_bytes()) as u32));
+        let mut ids = (0..).map(|nth| format!("{:08x}", xxh3_64(format!("{name} {nth}").as_bytes()) as u32));
         let id = ids.find(|id| self.sites.iter().all(|site| site.id != *id));
         self.sites.push(Site {
             id: id.expect("there are more ids than places"),

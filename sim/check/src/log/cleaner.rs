@@ -8,7 +8,7 @@ use broker_core::protocol::RecordBatch;
 use broker_core::trace::SegmentCleaned;
 use broker_core::types::Offset;
 use codecs::CODECS;
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
@@ -65,9 +65,7 @@ impl Rule for CleanerPasses {
             let plain = batch.decompressed(CODECS).ok().filter(|_| !batch.is_control());
             for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
                 let shape = match record.key {
-                    Some(key) if !pass.keys.insert(XxHash3_64::oneshot(key)) => {
-                        "compaction left two records of one key"
-                    }
+                    Some(key) if !pass.keys.insert(xxh3_64(key)) => "compaction left two records of one key",
                     _ if is_expired && record.value.is_none() => "compaction left an expired tombstone",
                     _ => continue,
                 };

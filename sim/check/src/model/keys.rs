@@ -6,7 +6,7 @@ use broker_core::protocol::RecordBatch;
 use broker_core::sorted::SortedMap;
 use broker_core::types::Offset;
 use codecs::CODECS;
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::mirror::Batch;
 
@@ -30,13 +30,10 @@ impl Keys {
         else {
             return;
         };
-        let keys = plain.views().map_while(Result::ok).map(|record| {
-            (
-                record.offset,
-                record.key.map(XxHash3_64::oneshot),
-                record.value.is_none(),
-            )
-        });
+        let keys = plain
+            .views()
+            .map_while(Result::ok)
+            .map(|record| (record.offset, record.key.map(xxh3_64), record.value.is_none()));
         self.batches.entry(chain).or_insert_with(|| keys.collect());
     }
 

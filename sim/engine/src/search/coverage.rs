@@ -7,7 +7,7 @@ use broker_core::types::NodeId;
 use reports::numbers::counted;
 use serde::{Deserialize, Serialize};
 use sim_history::history::SimTime;
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::observers::reached::{Mark, Order, Reached};
 
@@ -114,8 +114,8 @@ impl Display for Coverage {
 
 fn id((first, second): Order) -> u64 {
     let hash = |seed, mark| match mark {
-        Mark::Fact(name) => XxHash3_64::oneshot_with_seed(seed, name.as_bytes()),
-        Mark::Answer(..) => XxHash3_64::oneshot_with_seed(seed, mark.to_string().as_bytes()),
+        Mark::Fact(name) => xxh3_64_with_seed(name.as_bytes(), seed),
+        Mark::Answer(..) => xxh3_64_with_seed(mark.to_string().as_bytes(), seed),
     };
     hash(first.map_or(0, |first| hash(0, first)), second)
 }

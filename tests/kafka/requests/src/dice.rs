@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use twox_hash::XxHash3_64;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Makes the same choices for the same seed, on any machine.
 pub(crate) struct Dice {
@@ -18,7 +18,7 @@ impl Dice {
 
     pub fn roll(&self) -> u64 {
         let roll = self.rolls.replace(self.rolls.get() + 1);
-        XxHash3_64::oneshot([self.seed, roll].map(u64::to_le_bytes).as_flattened())
+        xxh3_64([self.seed, roll].map(u64::to_le_bytes).as_flattened())
     }
 
     pub fn below(&self, bound: usize) -> usize {
