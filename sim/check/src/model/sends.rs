@@ -2,7 +2,7 @@
 
 use core::num::NonZeroU32;
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -28,7 +28,7 @@ pub(crate) struct Sends {
     /// The highest uid that was forgotten.
     pub last_forgotten: Option<Uid>,
     /// An ack for each batch that took effect, with the offset of its first record.
-    acks: Vec<Ack>,
+    acks: SparseVec<Ack>,
     /// The counts of records other than probes. `consumed` is not counted here.
     pub totals: Totals,
     /// How many of the acknowledgements came from a broker.
@@ -108,6 +108,13 @@ impl Send {
         Some((partition.get() as usize - 1, Offset(offset.into())))
     }
 
+    fn ack_index(&self) -> Option<usize> {
+        match self.outcome {
+            Outcome::Ok(ack, _) => Some(ack as usize),
+            _ => None,
+        }
+    }
+
     pub(super) fn locate(&mut self, partition: usize, offset: Offset) {
         let offset = u32::try_from(offset.0).expect("a ledger holds fewer than 2^32 records");
         self.location = Some((NonZeroU32::MIN.saturating_add(partition as u32), offset));
@@ -154,7 +161,7 @@ impl Sends {
             by_uid: SparseVec::default(),
             sends,
             last_forgotten: None,
-            acks: Vec::new(),
+            acks: SparseVec::default(),
             totals: Totals::default(),
             promised: 0,
             lost: BTreeMap::new(),
@@ -255,7 +262,7 @@ impl Sends {
 
     /// The sends of a batch took effect.
     pub fn ok(&mut self, at: At, partition: usize, ok: &SendsOk) {
-        let ack = self.acks.len() as u32;
+        let ack = self.acks.end() as u32;
         self.acks.push(Ack {
             at,
             partition,
@@ -393,6 +400,7 @@ impl Sends {
             move |index| forgotten.next_if_eq(&index).is_none()
         };
         self.keys.retain_below(last + 1, others());
+        let acks_end = self.sends[*last].ack_index().unwrap_or(0);
         let mut is_other = others();
         self.sends.retain_below(last + 1, |index, send| {
             let is_kept = is_other(index);
@@ -405,6 +413,14 @@ impl Sends {
         let end = self.last_forgotten.map_or(0, |uid| uid.0 as usize + 1);
         self.by_uid.retain_below(end, |_, number| *number != u32::MAX);
         self.texts.retain(|uid, _| !self.by_uid.is_gap(uid.0 as usize));
+        self.forget_acks(acks_end);
+    }
+
+    /// Forgets the acks below the index `end` whose sends are all forgotten.
+    fn forget_acks(&mut self, end: usize) {
+        let acks = self.sends.values().filter_map(Send::ack_index);
+        let used = BTreeSet::from_iter(acks.filter(|ack| *ack < end));
+        self.acks.retain_below(end, |ack, _| used.contains(&ack));
     }
 
     pub fn has_forgotten(&self, uid: Uid) -> bool {
@@ -414,7 +430,7 @@ impl Sends {
     /// About how many bytes all this takes.
     pub fn bytes(&self) -> usize {
         let maps = 80 * self.texts.len() + 32 * self.transactions.len();
-        self.sends.bytes() + self.by_uid.bytes() + self.keys.bytes() + size_of_val(&self.acks[..]) + maps
+        self.sends.bytes() + self.by_uid.bytes() + self.keys.bytes() + self.acks.bytes() + maps
     }
 
     /// Every send to these topics.
