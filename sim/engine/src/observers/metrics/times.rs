@@ -269,7 +269,12 @@ impl Taken {
         let nanos = begun.into_iter().map(|begun| now.0 - begun.0);
         if let Some(span) = span_of(quantity).filter(|_| nanos.clone().next().is_some()) {
             let distribution = self.latencies.entry(span).or_default();
-            nanos.clone().for_each(|nanos| distribution.record(nanos));
+            // The records of a batch are often sent at the same time.
+            let mut rest = nanos.clone().peekable();
+            while let Some(nanos) = rest.next() {
+                let repeats = core::iter::from_fn(|| rest.next_if_eq(&nanos)).count();
+                distribution.record_many(nanos, 1 + repeats as u64);
+            }
             nanos.clone().for_each(|nanos| {
                 self.early.record(
                     span,
