@@ -6,6 +6,7 @@ use broker_core::protocol::ApiKey;
 use chrono::{DateTime, Utc};
 use reports::escape::terminal;
 use sim_import::TopicSettings;
+use sim_scenario::scenario::Guarantee;
 use sim_scenario::toml_file::writer::{quoted, text};
 
 use super::hosts::Hosts;
@@ -48,6 +49,8 @@ pub(super) struct Draft {
     pub starts_late: bool,
     /// Whether exploring runs wait for late outputs.
     pub is_patient: bool,
+    /// Whether they send more inputs than the file, to see rare outcomes.
+    pub is_thorough: bool,
     pub pipelines: Vec<Proposal>,
     /// Why no output is checked, if none is.
     pub gap: Option<String>,
@@ -58,7 +61,7 @@ pub(super) struct Draft {
 pub(super) struct Proposal {
     pub title: String,
     pub lines: Vec<String>,
-    pub is_exactly_once: bool,
+    pub guarantee: Guarantee,
     /// Its input topic, if that is searched for the ids of an earlier pipeline with the topic among its `outputs`.
     pub searched_input: Option<String>,
     pub outputs: Vec<String>,
@@ -112,6 +115,7 @@ impl Draft {
     pub fn text(&self, purpose: Purpose) -> String {
         let (seconds, settle) = match purpose {
             Purpose::Check | Purpose::File => (20.0, "90s"),
+            Purpose::Explore if self.is_thorough => (45.0, "90s"),
             // Until the service reads a topic, nothing says when it is ready.
             _ if self.load.is_none() && self.inputs.is_empty() => (15.0, "30s"),
             Purpose::Explore if self.load.is_none() => (6.0, "30s"),
@@ -214,13 +218,18 @@ impl Draft {
 impl Proposal {
     fn table(&self) -> String {
         let title = terminal(&self.title);
+        let table = format!(
+            "[[pipelines]]\n{}\nguarantee = \"{}\"",
+            self.lines.join("\n"),
+            self.guarantee
+        );
         if self.has_failed {
             format!(
-                "# {title}\n# This did not hold without faults.\n# [[pipelines]]\n# {}\n",
-                self.lines.join("\n# ")
+                "# {title}\n# This did not hold without faults.\n# {}\n",
+                table.replace('\n', "\n# ")
             )
         } else {
-            format!("# {title}\n[[pipelines]]\n{}\n", self.lines.join("\n"))
+            format!("# {title}\n{table}\n")
         }
     }
 }

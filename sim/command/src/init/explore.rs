@@ -97,7 +97,10 @@ fn experiment(
         if accepted.len() == 1 && others.iter().any(is_repeat) && load.widen() {
             return Ok(true);
         }
-        if survey.untraced().any(|place| load.trace(place)) {
+        let mut omitted = survey.flow.omitted.iter();
+        let have_all_failed =
+            omitted.any(|omitted| omitted.reason == Reason::DeadLetters && omitted.reached == omitted.inputs);
+        if have_all_failed && load.fix_all() || survey.untraced().any(|place| load.trace(place)) {
             return Ok(true);
         }
     }
@@ -200,7 +203,7 @@ fn fit_rate(draft: &mut Draft, usual: &Run, runner: &mut Runner<'_>) -> Result<b
 
 fn summary(draft: &Draft) -> String {
     let inputs = Vec::from_iter(draft.inputs.iter().map(String::as_str)).join(", ");
-    let mut parts = Vec::from_iter(draft.load.iter().map(|load| load.title(load::NAME)));
+    let mut parts = Vec::from_iter(draft.load.iter().map(Load::summary));
     parts.push(match draft.topics.len() {
         _ if !inputs.is_empty() => format!("records in {inputs}"),
         0 => "an empty cluster".to_owned(),
@@ -211,5 +214,6 @@ fn summary(draft: &Draft) -> String {
         databases.map(|(program, database)| format!("{} at {}:{}", database.kind.word(), program.name, database.port)),
     );
     parts.extend(draft.is_patient.then(|| "a wait for late outputs".to_owned()));
+    parts.extend(draft.is_thorough.then(|| "more inputs".to_owned()));
     format!("with {}", parts.join("; "))
 }

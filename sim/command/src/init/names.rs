@@ -59,8 +59,13 @@ pub(super) fn is_kind(field: &str) -> bool {
     is_state(field) || has_word(leaf(field), "type kind event action op path subject")
 }
 
+pub(super) fn is_dead_letter_queue(place: &str) -> bool {
+    has_word(place, "dlq dlt dead deadletter deadletters poison quarantine")
+}
+
 pub(super) fn is_for_dead_letters(place: &str) -> bool {
-    has_word(place, "dlq dlt dead deadletter deadletters poison quarantine failed")
+    is_dead_letter_queue(place)
+        || has_word(place, "failed")
         || ends_in(place, "error errors failure failures rejected rejects invalid")
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sim_databases::contents;
-use sim_scenario::scenario::Listed;
+use sim_scenario::scenario::{Guarantee, Listed};
 use sim_scenario::toml_file::writer::{list, quoted};
 
 use super::draft::{Draft, Proposal};
@@ -14,8 +14,24 @@ use super::{load, names};
 
 pub(super) fn propose(draft: &mut Draft, survey: &Survey, run: &Run) {
     for hop in &survey.flow.hops {
-        let proposal = proposal(draft, survey, run, hop);
-        draft.pipelines.extend(proposal);
+        let Some(proposal) = proposal(draft, survey, run, hop) else {
+            continue;
+        };
+        let dead_letters = dead_letters(&survey.places[hop.from.place], run, hop);
+        if dead_letters.is_empty() {
+            draft.pipelines.push(proposal);
+            continue;
+        }
+        let mut lenient = proposal.clone();
+        lenient.lines.push(format!("dead_letters = {}", strings(dead_letters)));
+        // An input may fail after it has had its effect, and its dead letter is then no duplicate.
+        if proposal.outputs.is_empty() && proposal.guarantee == Guarantee::ExactlyOnce {
+            lenient.guarantee = Guarantee::AtLeastOnce;
+            let guarantee = Guarantee::AtMostOnce;
+            draft.pipelines.extend([lenient, Proposal { guarantee, ..proposal }]);
+        } else {
+            draft.pipelines.push(lenient);
+        }
     }
 }
 
@@ -64,38 +80,43 @@ fn proposal(draft: &mut Draft, survey: &Survey, run: &Run, hop: &Hop) -> Option<
     }
     let transactional = run.programs(|client| !client.transactional_ids.is_empty());
     let is_transactional = from.kind == Kind::Topic && !hop.programs.is_disjoint(&transactional);
-    let is_exactly_once = hop.is_once && (is_final || is_transactional);
-    let guarantee = if is_exactly_once {
-        "exactly-once"
+    let guarantee = if hop.is_once && (is_final || is_transactional) {
+        Guarantee::ExactlyOnce
     } else {
-        "at-least-once"
+        Guarantee::AtLeastOnce
     };
-    lines.push(format!("guarantee = \"{guarantee}\""));
     Some(Proposal {
         title: title(survey, hop),
         lines,
-        is_exactly_once,
+        guarantee,
         searched_input: (!hop.from.id.is_exact).then(|| from.name.clone()),
         outputs,
         has_failed: false,
     })
 }
 
-fn consumer_lines(input: &Place, run: &Run, hop: &Hop) -> Vec<String> {
-    let clients = || {
-        run.clients()
-            .filter(|(name, _)| hop.programs.contains(*name))
-            .map(|(_, client)| client)
-    };
-    let known = clients().flat_map(|client| {
+/// The topics to which the programs of a hop may send the records that they give up on.
+fn dead_letters<'a>(input: &Place, run: &'a Run, hop: &Hop) -> BTreeSet<&'a String> {
+    let mut topics = BTreeSet::new();
+    for (_, client) in run.clients().filter(|(name, _)| hop.programs.contains(*name)) {
         let written = client.writes.iter().map(|(topic, _)| topic);
-        written.chain(&client.named).chain(&client.created)
-    });
-    let dead_letters =
-        BTreeSet::from_iter(known.filter(|topic| names::is_for_dead_letters(topic) && **topic != input.name));
+        topics.extend(written.filter(|topic| names::is_for_dead_letters(topic)));
+        // A `payment.failed` that it only knows of is probably another program's event.
+        topics.extend(
+            client
+                .named
+                .union(&client.created)
+                .filter(|topic| names::is_dead_letter_queue(topic)),
+        );
+    }
+    topics.retain(|topic| input.kind == Kind::Topic && **topic != input.name);
+    topics
+}
+
+fn consumer_lines(input: &Place, run: &Run, hop: &Hop) -> Vec<String> {
+    let clients = run.clients().filter(|(name, _)| hop.programs.contains(*name));
     let mut lines = Vec::new();
-    lines.extend((!dead_letters.is_empty()).then(|| format!("dead_letters = {}", strings(dead_letters))));
-    let groups = Vec::from_iter(BTreeSet::from_iter(clients().flat_map(|client| &client.groups)));
+    let groups = Vec::from_iter(BTreeSet::from_iter(clients.flat_map(|(_, client)| &client.groups)));
     if let [group] = groups[..]
         && input.readers.len() > 1
         && hop.programs.is_subset(&input.readers)

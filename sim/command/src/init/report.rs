@@ -77,8 +77,10 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
 /// `run` is the one that was surveyed, and `last` that of the file.
 pub(super) fn report(draft: &Draft, survey: &Survey, run: &Run, last: &Run, voice: &mut Voice) {
     let mut flow = Vec::from_iter(draft.held().zip(&last.observation.compared).map(|(pipeline, counts)| {
-        let once = if pipeline.is_exactly_once { ", exactly once" } else { "" };
-        format!("{}: {} of {}{once}", pipeline.title, counts.matched, counts.total)
+        format!(
+            "{}: {} of {}, {}",
+            pipeline.title, counts.matched, counts.total, pipeline.guarantee
+        )
     }));
     let is_empty = flow.is_empty();
     flow.extend(
@@ -208,7 +210,7 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
     {
         let meaning = match reason {
             Reason::Temporary => continue,
-            Reason::DeadLetters => "which is for failures",
+            Reason::DeadLetters => "as failures",
             Reason::Partial | Reason::LateStart => "so it has no pipeline. If all should arrive, that is a bug",
             Reason::Unrelated => "but it shares no id with an earlier topic or the request, so it has no pipeline",
         };
@@ -249,6 +251,9 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
     }
     if let Some(gap) = &draft.gap {
         let mut warning = format!("the pipeline is left as a comment, so no output will be checked. {gap}");
+        if let Some(result) = accepted.last() {
+            warning = format!("{warning}\n  {result}: {}", terminal(&draft.redact(result.body.trim())));
+        }
         if run.clients().any(|(_, client)| client.lists_topics) && survey.written().next().is_none() {
             warning += if draft.consumers.is_empty() {
                 "\n  hint: an input"

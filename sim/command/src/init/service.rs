@@ -7,10 +7,13 @@ use std::{env, fs};
 
 use reports::escape::terminal;
 use sim_engine::sweep::story;
+use sim_history::verdict::Check;
+use sim_scenario::scenario::Guarantee;
 
 use super::draft::{Draft, Purpose};
 use super::error::{Error, failed, path_text};
 use super::explore::explore;
+use super::places::Survey;
 use super::records::Records;
 use super::runs::{Run, Runner};
 use super::{pipelines, refuse_existing, report, scenario_path, start, write};
@@ -59,12 +62,26 @@ fn infer(file: &Path, args: &InitArgs, command: &[OsString], voice: &mut Voice) 
     }
 
     let mut runner = Runner::new(voice)?;
-    let (run, survey) = explore(&mut draft, &mut runner)?;
-    pipelines::propose(&mut draft, &survey, &run);
-    if draft.pipelines.is_empty() {
-        draft.gap = Some(report::gap(&draft, &survey, &run));
+    let (mut run, mut survey) = explore(&mut draft, &mut runner)?;
+    let explored = draft.clone();
+    let mut last = propose(&mut draft, &survey, &run, &mut runner)?;
+    if !withdraw(&mut draft.clone(), &last).is_empty() {
+        draft = Draft {
+            is_thorough: true,
+            ..explored
+        };
+        (run, survey) = explore(&mut draft, &mut runner)?;
+        last = propose(&mut draft, &survey, &run, &mut runner)?;
     }
-    let last = check(&mut draft, &mut runner)?;
+    while let withdrawn @ [_, ..] = &withdraw(&mut draft, &last)[..] {
+        runner.voice.report(format!(
+            "warning: these pipelines did not hold without faults, and are left as comments:\n  {}\n  {}\n  \
+             hint: if one should hold, that is a bug; uncomment it to see the finding",
+            withdrawn.join("\n  "),
+            story::evidence(&last.finished.outcome)
+        ));
+        last = runner.run(&draft, Purpose::Check, "to check the others")?;
+    }
     let has_exited = run
         .programs(|client| client.early_exit.is_some())
         .contains(&draft.hosts.programs[0].name);
@@ -77,44 +94,45 @@ fn infer(file: &Path, args: &InitArgs, command: &[OsString], voice: &mut Voice) 
     Ok(draft)
 }
 
-/// Runs the scenario as it will be written, and withdraws the pipelines that do not hold in it.
-fn check(draft: &mut Draft, runner: &mut Runner<'_>) -> Result<Run, Error> {
-    loop {
-        let run = runner.run(draft, Purpose::Check, "to check the result")?;
-        let outcome = &run.finished.outcome;
-        if outcome.judgement.word.is_as_expected() {
-            return Ok(run);
-        }
-        let mut withdrawn = Vec::new();
-        let mut outputs = BTreeSet::new();
-        let held = draft.pipelines.iter_mut().filter(|pipeline| !pipeline.has_failed);
-        for (pipeline, counts) in held.zip(&run.observation.compared) {
-            let lacks_ids = pipeline.searched_input.iter().any(|topic| !outputs.contains(topic));
-            pipeline.has_failed = lacks_ids || counts.matched + counts.dead_letters < counts.total;
-            if pipeline.has_failed {
-                withdrawn.push(format!(
-                    "  {}: {} of {}",
-                    terminal(&pipeline.title),
-                    counts.matched,
-                    counts.total
-                ));
-            } else {
-                outputs.extend(pipeline.outputs.clone());
-            }
-        }
-        if withdrawn.is_empty() {
-            return Ok(run);
-        }
-        runner.voice.report(format!(
-            "warning: these pipelines did not hold without faults, and are left as comments:\n{}\n  {}\n  \
-             hint: if every input should arrive, that is a bug; uncomment the pipeline to see it",
-            withdrawn.join("\n"),
-            story::evidence(outcome)
-        ));
-        if draft.held().next().is_none() {
-            draft.gap = Some("No pipeline held without faults.".to_owned());
+/// Adds the pipelines of a survey, and runs the scenario as it will be written.
+fn propose(draft: &mut Draft, survey: &Survey, run: &Run, runner: &mut Runner<'_>) -> Result<Run, Error> {
+    pipelines::propose(draft, survey, run);
+    if draft.pipelines.is_empty() {
+        draft.gap = Some(report::gap(draft, survey, run));
+    }
+    runner.run(draft, Purpose::Check, "to check the result")
+}
+
+/// Turns the pipelines that a run has refuted into comments, and describes them. A crash or a stall refutes none.
+fn withdraw(draft: &mut Draft, run: &Run) -> Vec<String> {
+    let has_found = |check| run.finished.outcome.findings.violations(check) > 0;
+    let mut withdrawn = Vec::new();
+    let mut outputs = BTreeSet::new();
+    let held = draft.pipelines.iter_mut().filter(|pipeline| !pipeline.has_failed);
+    for (pipeline, counts) in held.zip(&run.observation.compared) {
+        let lacks_ids = pipeline.searched_input.iter().any(|topic| !outputs.contains(topic));
+        let has_lost = has_found(Check::MissingOutput) && counts.matched + counts.dead_letters < counts.total;
+        let has_repeated = has_found(Check::DuplicateOutput) && counts.repeated > 0;
+        pipeline.has_failed = lacks_ids
+            || has_lost && pipeline.guarantee != Guarantee::AtMostOnce
+            || has_repeated && pipeline.guarantee != Guarantee::AtLeastOnce;
+        if pipeline.has_failed {
+            withdrawn.push(format!(
+                "{}: {} of {}",
+                terminal(&pipeline.title),
+                counts.matched,
+                counts.total
+            ));
+        } else {
+            outputs.extend(pipeline.outputs.clone());
         }
     }
+    if draft.held().next().is_none() {
+        draft
+            .gap
+            .get_or_insert_with(|| "No pipeline held without faults.".to_owned());
+    }
+    withdrawn
 }
 
 /// Makes the draft's paths relative to its file.

@@ -15,8 +15,9 @@ use sim_history::requests::RequestResult;
 
 use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, FIRST_CLIENT, SimTime, What};
 
-/// How many records are kept in all, and the largest batch that they are taken from.
-const SAMPLES: usize = 2_000;
+/// How many records are kept in all and of one topic, and the largest batch that they are taken from.
+const SAMPLES: usize = 5_000;
+const TOPIC_SAMPLES: usize = 1_000;
 const LARGEST_SAMPLE: u64 = 256 << 10;
 const MOST_REQUESTS: usize = 1_000;
 /// Further calls of a client count as unlabelled.
@@ -319,12 +320,16 @@ impl Observation {
         else {
             return;
         };
+        let room = TOPIC_SAMPLES - self.records.get(topic).map_or(0, Vec::len);
+        if room == 0 {
+            return;
+        }
         let plain = batch.decompressed(CODECS);
         for record in plain
             .iter()
             .flat_map(RecordBatch::records)
             .map_while(Result::ok)
-            .take(SAMPLES - self.samples)
+            .take(room.min(SAMPLES - self.samples))
         {
             self.samples += 1;
             self.records.entry(topic.clone()).or_default().push(record);

@@ -47,6 +47,13 @@ fn unfit(place: &Place) -> Option<Reason> {
     }
 }
 
+/// Whether every row has a status such as `failed`.
+fn has_failed(stage: &Stage<'_>) -> bool {
+    let fields = stage.fields().filter(|field| names::is_state(field));
+    let mut states = fields.filter_map(|field| stage.categories(field));
+    states.any(|states| states.iter().all(|(state, _)| names::is_for_dead_letters(state)))
+}
+
 impl<'a> Connector<'a> {
     fn place(&self, stage: &Stage<'_>) -> &'a Place {
         &self.trace.places[stage.place]
@@ -56,6 +63,9 @@ impl<'a> Connector<'a> {
         let stage = &self.trace.stages[index];
         if let Some(reason) = unfit(self.place(stage)) {
             return Err(reason);
+        }
+        if has_failed(stage) {
+            return Err(Reason::DeadLetters);
         }
         let reached = stage.inputs();
         let mut reason = Reason::Partial;

@@ -135,6 +135,7 @@ fn only_a_place_that_keeps_every_input_is_an_output() {
         ("topic paid w> 1234 id=#", "in.id[kind is a] > paid.id"),
         ("topic paid w> 345678 id=#", "paid LateStart"),
         ("table dead_letters w> all id=#", "dead_letters DeadLetters"),
+        ("table jobs w> all id=# status=FAILED", "jobs DeadLetters"),
         ("cache seen w> all key=seen:#", "seen Temporary"),
         ("topic in-retry w>w all id=#", ""),
     ] {

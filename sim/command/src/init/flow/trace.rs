@@ -182,7 +182,9 @@ impl<'a> Tracer<'a> {
         (inputs.len() > 1 && inputs.len() == stage.inputs().len()).then(|| Tracer {
             field,
             place,
-            is_distinctive: inputs.keys().all(|value| value.len() >= DISTINCTIVE_BYTES),
+            is_distinctive: inputs
+                .keys()
+                .all(|value| value.iter().filter(|byte| **byte != 0).count() >= DISTINCTIVE_BYTES),
             inputs,
             search,
         })

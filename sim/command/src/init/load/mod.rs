@@ -35,6 +35,8 @@ pub(super) struct Load {
     fixed: BTreeSet<usize>,
     /// By name, the sample whose response has a value, and where.
     captures: BTreeMap<String, (usize, String)>,
+    /// The status with which the API accepts a form.
+    redirect: Option<u16>,
     /// Whether it tries each change by itself, instead of sending a load.
     is_probe: bool,
 }
@@ -58,6 +60,7 @@ impl Load {
             needed: BTreeSet::new(),
             fixed: BTreeSet::new(),
             captures: BTreeMap::new(),
+            redirect: None,
             is_probe: false,
         })
     }
@@ -88,6 +91,14 @@ impl Load {
         let index = (0..self.last()).find(|index| self.name(*index) == name);
         let sample = &self.samples[index.unwrap_or(self.last())];
         self.redact(&format!("{} {}", sample.method, sample.path()))
+    }
+
+    /// `POST /orders (new id, email)`.
+    pub fn summary(&self) -> String {
+        match &Vec::from_iter(self.varied().iter().map(|slot| self.slots()[*slot].name.as_str()))[..] {
+            [] => self.title(NAME),
+            names => format!("{} (new {})", self.title(NAME), names.join(", ")),
+        }
     }
 
     fn risk_of(&self, slot: &Slot) -> Option<Risk> {
@@ -147,6 +158,13 @@ impl Load {
             self.risk = self.risk.max(risk);
             (self.varied(), self.first_step()) != before
         })
+    }
+
+    /// Sends the sample as it is. Returns `false` if it already does.
+    pub fn fix_all(&mut self) -> bool {
+        let varied = self.varied();
+        self.fixed.extend(&varied);
+        !varied.is_empty()
     }
 
     /// Makes a value unique that is in every row of a place. Returns `false` if there is none.
@@ -229,6 +247,10 @@ impl Load {
                 self.title(&self.name(*sample))
             ));
         }
+        guesses.extend(
+            self.redirect
+                .map(|status| format!("status {status} means that a request is accepted")),
+        );
         guesses
     }
 
@@ -246,6 +268,8 @@ impl Load {
                 let index = varied.iter().find(|index| is_same(slot, &self.slots()[**index]))?;
                 Some(self.shape(*index).encoded(|text| slot.encode(text)))
             });
+            let redirect = self.redirect.filter(|_| sample == self.last());
+            lines.extend(redirect.map(|status| format!("accept = [{status}]")));
             let captures = self.captures.iter().filter(|(_, (source, _))| *source == sample);
             let captures = Vec::from_iter(captures.map(|(name, (_, part))| format!("{name} = {}", quoted(part))));
             lines.extend((!captures.is_empty()).then(|| format!("capture = {}", inline(captures.into_iter()))));

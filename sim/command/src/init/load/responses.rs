@@ -55,6 +55,12 @@ impl Load {
 
     /// Passes the tokens and ids that earlier requests got on to later ones. Those in the samples are of another run.
     pub fn link(&mut self, results: &[RequestResult]) {
+        if let Some(result) = results.iter().rfind(|result| result.name == NAME)
+            && let (Some(302 | 303), Some(location)) = (result.status, &result.location)
+            && !names::has_word(location, "login signin sign auth oauth2 error")
+        {
+            self.redirect = result.status;
+        }
         for sample in 0..self.last() {
             let name = self.name(sample);
             let response = results.iter().find(|result| result.name == name && is_accepted(result));

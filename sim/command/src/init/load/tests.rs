@@ -118,3 +118,14 @@ fn a_probe_blames_only_the_values_that_the_api_checks() {
         assert_eq!(fixed.map(|()| load.varied()), expected);
     }
 }
+
+#[test]
+fn a_redirect_accepts_a_form_unless_it_leads_to_a_login() {
+    for (location, expected) in [("/orders/7", Some(303)), ("/login?next=orders", None)] {
+        let mut load = load(&["curl api/orders -d name=Ada"]);
+        let mut redirect = result(NAME, 303, "");
+        redirect.location = Some(location.to_owned());
+        load.link(&[redirect]);
+        assert_eq!(load.redirect, expected);
+    }
+}
