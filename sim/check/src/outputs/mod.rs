@@ -249,6 +249,9 @@ fn evidence<S: Service>(service: &S, input: &S::Input, matched: &Matched<S>) -> 
     evidence.and(matched.outputs.iter().rev().take(4).map(|(output, fate)| {
         let mut line = service.describe_output(output);
         line.text += fate.words();
+        if *fate == Fate::Stored && matched.unanswered().next().is_some() {
+            line.text += ", probably for another input with that id";
+        }
         line
     }))
 }

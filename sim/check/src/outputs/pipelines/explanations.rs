@@ -89,6 +89,15 @@ impl Pipeline<'_> {
             }
         };
         subject.is_loss = matched.count(&Fate::Stored) < matched.inputs.len();
+        if let Some((passed, _)) = input
+            .passed
+            .filter(|_| subject.is_loss && matched.count(&Fate::Stored) > 0)
+        {
+            // The stored outputs are those of the other inputs with its id.
+            let unstored = matched.outputs.iter().filter(|(_, fate)| *fate != Fate::Stored);
+            subject.outputs = unstored.filter_map(|(output, _)| output.uid).collect();
+            subject.period.end = passed.max(subject.period.start);
+        }
         subject
     }
 
