@@ -333,6 +333,19 @@ describe("hard input", () => {
     });
   });
 
+  test("pipelines are drawn once each, also where they branch or form a cycle", () => {
+    /** @param {string} from @param {string[]} to @returns {Hop} */
+    const hop = (from, to, matched = 40) => ({
+      kind: "pipeline", input: from, output: to.join(), route: { from, to, guarantee: "exactly-once" },
+      total: 40, matched, dead_letters: 0, without_id: 0, repeated: 0,
+    });
+    const flow = [hop("paid", [HOSTILE], 38), hop("orders", ["paid", "declined"]), hop("orders", ["audit"]), hop("a", ["b"]), hop("b", ["a"])];
+    return visit(browser, withData(failure, "flow", { ...readData(failure), flow }), async (page) => {
+      assert.deepEqual(await page.locator("#flow code").allInnerTexts(), ["orders", "paid", "declined", HOSTILE, "audit", "a", "b", "a"]);
+      assert.match(await text(page, "#flow .hop:has(.bad)"), /paid: 38 of 40\s+exactly-once, 2 missing/);
+    });
+  });
+
   test("100,000 events can be scrolled and searched, and few of them are in the document", () => {
     const data = readData(failure);
     assert.ok(data.timeline);

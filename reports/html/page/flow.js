@@ -51,5 +51,5 @@ function flowView() {
     const branches = takeBranches([input], rest);
     return branches.length > 0 && html("div", { class: "tree" }, flowFrom([input], branches));
   });
-  return trees.length > 0 && html("div", { id: "flow", role: "group", "aria-label": "Flow of the pipelines", tabindex: 0 }, trees);
+  return trees.length > 0 && html("div", { id: "flow", role: "group", "aria-label": "Flow of the pipelines", tabindex: 0 }, html("h3", {}, "Pipelines"), trees);
 }
