@@ -9,7 +9,7 @@ import pytest
 
 from test_databases import MYSQL, PSQL, REDIS, SERVERS, execute
 
-IDS = ["it's $(a) \\ \"b\" é", "order-0002", "0a0a0a0a-0000-4000-8000-000000000003"]
+IDS = ['it\'s $(a) \\ "b" é', "order-0002", "0a0a0a0a-0000-4000-8000-000000000003"]
 STORED = f"import json, subprocess, uuid\nids = {IDS!r}\n"
 SQL = """
 def run(sql):

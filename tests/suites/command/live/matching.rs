@@ -37,13 +37,15 @@ fn ids_are_found_within_rows(place: &Place) {
 }
 
 fn a_later_hop_searches_for_the_ids_of_the_source(place: &Place) {
-    let first = "pipelines = [{ source = 'seq 1 30', outputs = ['orders'], match = 'contains' }, ";
+    // The source lists more ids than the producer uses.
+    let first =
+        "pipelines = [{ source = 'seq 999', outputs = ['orders'], match = 'contains', guarantee = 'at-most-once' }, ";
     let search = ("json:order.id", "contains:value");
     let run = |mode| exec(place, mode, &[("pipelines = [", first), search]);
-    run("correct")
-        .ended(0)
-        .prints("30 of 30 accepted ids reached orders; 30 of 30 orders reached");
-    run("drops").ended(1).prints("29 of 30 orders reached");
+    let correct = run("correct").ended(0);
+    correct.prints("orders reached invoices (value)");
+    assert!(!correct.out.contains("had no id"), "{}", correct.out);
+    run("drops").ended(1).prints("of orders/0 (contains:value ");
     exec(place, "correct", &[search])
         .ended(64)
         .prints("which ids to search for");
