@@ -1,5 +1,7 @@
 """`trial init --exec` writes a scenario that a correct service passes."""
 
+import os
+import shlex
 import subprocess
 import sys
 import tomllib
@@ -29,7 +31,12 @@ def init(folder: Path, flags: list[str], habits: str, *warnings: str) -> dict[st
 
 
 def test_a_slow_service_creates_its_input_on_a_fixed_broker(tmp_path: Path) -> None:
-    scenario = init(tmp_path, [], "--create-input --delay 0.4 --brokers events:7777")
+    scenario = init(
+        tmp_path,
+        [],
+        "--create-input --delay 0.4 --brokers events:7777",
+        "writes to invoices, which only this scenario creates",
+    )
     assert scenario["pipelines"] == [PIPELINE]
     assert scenario["producers"][0]["rate"] == 1
     assert "events:7777" in scenario["cluster"]["aliases"]
@@ -48,9 +55,9 @@ def test_ids_are_uuids(flags: list[str], tmp_path: Path) -> None:
     [
         ("--list-topics", "an output topic is probably missing", ["--topic", "invoices"]),
         (
-            "--call http://rates:8000",
-            "was refused at rates:8000",
-            ["--program", f"rates={sys.executable} -m http.server -b 127.0.0.1 -d $TRIAL_STATE"],
+            "--call http://rates:7100",
+            "was refused at rates:7100",
+            ["--program", f"rates={sys.executable} -m http.server 7100 -b 127.0.0.1 -d $TRIAL_STATE"],
         ),
     ],
 )
@@ -66,7 +73,7 @@ def test_a_refused_database_is_started_and_becomes_the_sink(tmp_path: Path) -> N
     service, database = scenario["programs"]
     assert service["depends_on"] == ["db"]
     assert database["env"] == {"POSTGRES_USER": "shop", "POSTGRES_DB": "sales"}
-    assert scenario["pipelines"][0]["sink"].endswith("'SELECT reference FROM booked'")
+    assert scenario["pipelines"][0]["sink"] == {"database": "db", "query": "SELECT reference FROM booked"}
 
 
 def test_compose_gives_names_variables_and_start_order(tmp_path: Path) -> None:
@@ -74,7 +81,7 @@ def test_compose_gives_names_variables_and_start_order(tmp_path: Path) -> None:
         """services:
           broker: { image: apache/kafka, environment: ["KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://broker:7777"] }
           cache: { image: "redis:7", hostname: sessions }
-          mail: { image: mailpit, depends_on: [cache], expose: [8025] }
+          mail: { image: newsletter, depends_on: [cache], expose: [8025] }
           billing: { build: ., environment: ["BROKERS=broker:7777"], depends_on: [broker, mail] }"""
     )
     scenario = init(tmp_path, ["--from", "compose.yml"], "", "left as comments: mail")
@@ -87,3 +94,67 @@ def test_compose_gives_names_variables_and_start_order(tmp_path: Path) -> None:
     assert cache == {"name": "cache", "database": "redis", "aliases": ["sessions"]}
     assert scenario["pipelines"] == [PIPELINE]
     assert "# ready = { port = 8025 }" in (tmp_path / "scenario.toml").read_text()
+
+
+def test_every_id_of_the_samples_is_made_unique(tmp_path: Path) -> None:
+    (tmp_path / "orders.jsonl").write_text('{"event_id": "e1", "id": 1}\n{"event_id": "e2", "id": 2}\n')
+    scenario = init(tmp_path, ["--records", "orders.jsonl"], "")
+    assert scenario["producers"][0]["other_ids"] == {"event_id": "e1${id:7}"}
+    assert scenario["pipelines"] == [PIPELINE]
+
+
+def test_dead_letters_are_no_output(tmp_path: Path) -> None:
+    assert "pipelines" not in init(tmp_path, [], "--output orders.dlq", "Every input failed")
+
+
+def test_a_deployment_that_feeds_itself_gets_no_producer(tmp_path: Path) -> None:
+    source = f"source={shlex.join(map(str, SERVICE))} --generate"
+    scenario = init(tmp_path, ["--program", source], "")
+    assert "producers" not in scenario
+    assert [program.get("stops_with_load") for program in scenario["programs"]] == [None, True]
+    assert scenario["pipelines"] == [PIPELINE]
+
+
+LOGIN = """curl localhost:8000/login --json '{"password": "open-sesame"}'"""
+ORDER = (
+    """curl localhost:8000/orders -H 'Authorization: Bearer stale-token' --json '{"name": "Ada", "customer": "ada"}'"""
+)
+
+
+def init_shop(folder: Path, *requests: str) -> subprocess.CompletedProcess[str]:
+    (folder / "schema.sql").write_text("CREATE TABLE orders (id text, status text)")
+    shop = shlex.join(map(str, [SERVICE[0], HERE / "init/shop.py"]))
+    flags = [f"--program={role}={shop} {role}" for role in ["api", "worker"]]
+    flags += [f"--request={request}" for request in requests]
+    command = [str(TRIAL), "init", "--exec", "--sql=schema.sql", *flags]
+    return subprocess.run(command, cwd=folder, capture_output=True, text=True)
+
+
+@pytest.mark.timeout(900)
+def test_a_request_is_followed_to_a_charge_a_mail_and_an_update(tmp_path: Path) -> None:
+    done = init_shop(tmp_path, LOGIN, ORDER)
+    for line in [
+        "POST /orders -> api -> topic orders: 40 of 40",
+        "POST /orders -> api -> orders in db: 40 of 40, exactly-once",
+        "topic orders -> worker -> orders in db (status is paid): 40 of 40",
+        "topic orders -> worker -> bank-example: 40 of 40, exactly-once",
+        "topic orders -> worker -> mail: 40 of 40, exactly-once",
+        "`name` stays as it is",
+    ]:
+        assert line in done.stdout, done.stdout + done.stderr
+    written = done.stdout + done.stderr + (tmp_path / "scenario.toml").read_text()
+    assert "open-sesame" not in written
+    assert "stale-token" not in written
+
+    for variables, verdict in [({}, "pass"), ({"SKIP_UPDATE": "1"}, "violation: missing-output")]:
+        env = os.environ | {"SECRET_PASSWORD": "open-sesame"} | variables
+        command = [str(TRIAL), "run", "scenario.toml", "--exec", "--no-plots"]
+        done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
+        assert f"\n{verdict}" in f"\n{done.stdout}", done.stdout + done.stderr
+
+
+def test_a_request_that_is_always_refused_stops_init(tmp_path: Path) -> None:
+    done = init_shop(tmp_path, ORDER)
+    assert done.returncode == 64
+    assert 'status 401: {"error": "Bearer [redacted] has expired"}' in done.stderr
+    assert not (tmp_path / "scenario.toml").exists()

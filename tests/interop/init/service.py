@@ -17,7 +17,8 @@ def main() -> None:
     parser.add_argument("--database", default=os.environ.get("DATABASE_URL"), help="store there, and write no topic")
     parser.add_argument("--call", help="fetch this URL for each order")
     parser.add_argument("--delay", type=float, default=0)
-    for flag in ["--create-input", "--list-topics", "--parse-uuid"]:
+    parser.add_argument("--output", default="invoices")
+    for flag in ["--create-input", "--list-topics", "--parse-uuid", "--generate"]:
         parser.add_argument(flag, action="store_true")
     args = parser.parse_args()
 
@@ -40,7 +41,12 @@ def main() -> None:
 
         opener = build_opener(ProxyHandler({}))
 
-    producer = Producer({**cluster, "enable.idempotence": True})
+    producer = Producer({**cluster, "enable.idempotence": True, "allow.auto.create.topics": args.generate})
+    if args.generate:
+        while not stopping.wait(0.5):
+            producer.produce("orders", json.dumps({"id": str(uuid.uuid4())}))
+            producer.flush()
+        return
     consumer = Consumer(
         {**cluster, "group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.offset.store": False}
     )
@@ -60,7 +66,7 @@ def main() -> None:
         elif args.list_topics and "invoices" not in producer.list_topics().topics:
             raise SystemExit("unknown topic")
         else:
-            producer.produce("invoices", json.dumps({"id": order}))
+            producer.produce(args.output, json.dumps({"id": order}))
             producer.flush()
         consumer.store_offsets(record)
     consumer.close()
