@@ -84,7 +84,8 @@ class Reader:
             case {"command": command}:
                 self.run(command, block.text)
             case _ if block.language == "console":
-                *steps, last = (step.split("\n", 1) for step in re.split(r"(?m)^\$ ", block.text)[1:])
+                text = block.text.replace("\\\n", "")
+                *steps, last = (step.split("\n", 1) for step in re.split(r"(?m)^\$ ", text)[1:])
                 for command, shown in steps:
                     self.run(command, shown)
                 command, shown = last

@@ -49,7 +49,7 @@ def test_sizing_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
 
 
 def test_service_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
-    reader = Reader(tmp_path, environment, varying=NUMBERS)
+    reader = Reader(tmp_path, environment | {"CLONE": str(ROOT)}, varying=NUMBERS)
     reader.follow("docs/tutorial-service.md")
     reader.run("check-jsonschema --builtin-schema vendor.github-workflows .github/workflows/trial.yml")
 

@@ -70,6 +70,7 @@ install_docs_tools() {
     install_tool mdbook 0.5.2
     install_tool lychee 0.23.0
     require_postgresql
+    require redis-server redis-server 8
 }
 
 # install_kafka VERSION: lays out libs/ and bin/ as in Kafka's distribution.

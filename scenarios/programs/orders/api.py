@@ -41,4 +41,5 @@ class Orders(BaseHTTPRequestHandler):
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    HTTPServer(("127.0.0.1", 8080), Orders).serve_forever()
+    address = sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1"
+    HTTPServer((address, 8080), Orders).serve_forever()
