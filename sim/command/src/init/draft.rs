@@ -174,6 +174,11 @@ impl Draft {
         } else {
             "\"share.coordinator.state.topic.num.partitions\" = 3\n"
         };
+        let auto_creation = if self.topic_settings.forbids_auto_creation {
+            "\"auto.create.topics.enable\" = false # as in the Compose file\n"
+        } else {
+            ""
+        };
         let time = if self.is_real_time {
             "time = \"real\"".to_owned()
         } else {
@@ -193,7 +198,8 @@ impl Draft {
              {share_state}\
              \"broker.heartbeat.interval.ms\" = 1000\n\
              \"broker.session.timeout.ms\" = 4000\n\
-             \"group.initial.rebalance.delay.ms\" = 0\n",
+             \"group.initial.rebalance.delay.ms\" = 0\n\
+             {auto_creation}",
             directory.unwrap_or_default(),
             self.hosts.broker_aliases().unwrap_or_default()
         )

@@ -158,7 +158,9 @@ fn fix_load(load: &mut Load, draft: &Draft, run: &Run, runner: &mut Runner<'_>) 
         None => format!("no response: {}", refusal.error.unwrap_or_default()),
     };
     let request = terminal(&load.title(&refusal.name));
-    let answer = [terminal(&load.redact(&answer))].into_iter().chain(run.failure());
+    let answer = [terminal(&load.redact(&answer))]
+        .into_iter()
+        .chain(run.failure().map(|failure| load.redact(&failure)));
     Err(Error::Refused(request, Vec::from_iter(answer).join("\n  ")))
 }
 

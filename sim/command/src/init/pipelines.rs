@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sim_databases::contents;
-use sim_scenario::scenario::{Guarantee, Listed};
+use sim_scenario::scenario::{self, Guarantee, Listed};
 use sim_scenario::toml_file::writer::{list, quoted};
 
 use super::draft::{Draft, Proposal};
@@ -41,7 +41,7 @@ fn proposal(draft: &mut Draft, survey: &Survey, run: &Run, hop: &Hop) -> Option<
     let topics = hop.to.iter().filter(|_| !is_final);
     let outputs = Vec::from_iter(topics.map(|end| survey.places[end.place].name.clone()));
     let (destination, output_match) = if is_final {
-        let (sink, output_match) = sink(survey, &hop.to)?;
+        let (sink, output_match) = sink(survey, hop)?;
         (format!("sink = {}", sink.to_toml()), output_match)
     } else {
         let is_uniform = hop.to.iter().all(|end| end.id == hop.to[0].id);
@@ -129,7 +129,8 @@ fn consumer_lines(input: &Place, run: &Run, hop: &Hop) -> Vec<String> {
 }
 
 /// The sink of some tables or of a stub, and where its rows have the id unless they are nothing else.
-fn sink(survey: &Survey, ends: &[End]) -> Option<(Listed, Option<String>)> {
+fn sink(survey: &Survey, hop: &Hop) -> Option<(Listed, Option<String>)> {
+    let ends = &hop.to;
     let first = &ends[0];
     let place = &survey.places[first.place];
     let Kind::Table(server) = &place.kind else {
@@ -140,8 +141,16 @@ fn sink(survey: &Survey, ends: &[End]) -> Option<(Listed, Option<String>)> {
         columns.find(|column| end.only.is_none() && end.id.field == format!("json:{}", column.column))
     };
     let columns: Option<Vec<_>> = ends.iter().map(column).collect();
-    if let Some(sink) = columns.and_then(|columns| contents::sink(server, &columns)) {
+    if let Some(mut sink) = columns.and_then(|columns| contents::sink(server, &columns)) {
         let is_searched = ends.iter().any(|end| !end.id.is_exact);
+        // The items of an order are no duplicates of it.
+        if let Listed::Database(query) = &mut sink
+            && let scenario::Selection::Sql(sql) = &mut query.selection
+            && !hop.is_once
+            && !is_searched
+        {
+            *sql = sql.replacen("SELECT", "SELECT DISTINCT", 1);
+        }
         return Some((sink, is_searched.then(|| "contains".to_owned())));
     }
     let table = survey.columns[&first.place][0].table_sink(server);

@@ -57,7 +57,12 @@ impl Survey {
                 name: name.clone(),
                 kind: Kind::Table(server.to_owned()),
                 rows: vec![empty; columns[0].rows],
-                updaters: writes.updaters,
+                updaters: if writes.updaters.is_empty() {
+                    &writes.inserters
+                } else {
+                    &writes.updaters
+                }
+                .clone(),
                 is_temporary: names::is_temporary(name) || columns[0].expires,
                 ..Place::default()
             };
@@ -69,11 +74,17 @@ impl Survey {
                     cells.extend(fields::of_json(&format!("{field}."), value.as_bytes()));
                 }
                 // An upsert may also be the only write.
-                let is_later = !writes.inserters.is_empty() || names::is_state(&field);
-                if is_later && writes.assigned.contains(&names::leaf(&field).to_lowercase()) {
+                if !writes.inserters.is_empty() && writes.assigned.contains(&names::leaf(&field).to_lowercase()) {
                     place.updated.insert(field.clone());
                 }
                 place.generated.extend(column.is_generated.then_some(field));
+            }
+            // A write that replaces a whole document or key names no field.
+            if writes.inserters.len() > 1 || kind == DatabaseKind::Mongodb && !writes.updaters.is_empty() {
+                let fields = place.rows.iter().flat_map(|row| &row.fields).map(|(field, _)| field);
+                place
+                    .updated
+                    .extend(fields.filter(|field| names::is_state(field)).cloned());
             }
             self.columns.insert(self.places.len(), columns.to_vec());
             self.places.push(place);

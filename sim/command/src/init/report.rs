@@ -37,7 +37,7 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
     {
         let place = joined([&survey.places[omitted.place]]);
         format!(
-            "Every input failed: all {} became dead letters, in {place}. {better_input}",
+            "Every input failed: all {} became dead letters ({place}). {better_input}",
             omitted.inputs
         )
     } else if written.is_empty() && !dead.is_empty() {
@@ -177,11 +177,15 @@ fn surroundings(draft: &Draft, run: &Run) -> Vec<String> {
     let mut created = &draft.created | &by_compose.cloned().collect();
     let missing = &(&draft.written - &created) - &draft.provided;
     created.retain(|topic| !names::is_relay(topic));
-    if !created.is_empty() && !missing.is_empty() {
+    if (!created.is_empty() || draft.topic_settings.forbids_auto_creation) && !missing.is_empty() {
         warnings.push(format!(
             "the deployment creates {}, but writes to {}, which only this scenario creates\n  \
              hint: if nothing creates it in production, that is a bug; remove it from `[[topics]]` to see the effect",
-            joined(created),
+            if created.is_empty() {
+                "no topic".to_owned()
+            } else {
+                joined(created)
+            },
             joined(missing)
         ));
     }

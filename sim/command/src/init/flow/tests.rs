@@ -168,6 +168,10 @@ fn a_later_write_to_the_same_place_has_its_own_hop() {
             "post.id > t.id, in.id >> t.id[status is done]",
         ),
         (
+            "table t api> all id=order-# risk!=low",
+            "post.id > t.id, in.id >> t.id[risk is low]",
+        ),
+        (
             "table t api> all id=order-# paid_at!=noon",
             "post.id > t.id, in.id >> t.id[paid_at is set]",
         ),

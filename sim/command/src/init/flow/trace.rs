@@ -310,8 +310,9 @@ impl<'a> Stage<'a> {
         let fields = self.fields().filter(|field| place.updated.contains(*field));
         let field = fields
             .filter(|field| is_filled(field) && !is_bookkeeping(field))
-            .min_by_key(|field| (!names::is_state(field), !is_flag(field)))?;
-        let mut stage = if names::is_state(field) || is_flag(field) {
+            .min_by_key(|field| (!names::is_state(field), !is_flag(field), !names::is_time(field)))?;
+        let is_constant = !names::is_time(field) && self.categories(field).is_some_and(|values| values.len() == 1);
+        let mut stage = if names::is_state(field) || is_constant {
             let states = self.categories(field)?.into_iter().map(|(value, _)| value);
             self.select(field, states.collect(), false)
         } else {
