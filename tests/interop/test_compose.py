@@ -142,3 +142,12 @@ def test_a_replica_without_a_partition_becomes_ready(tmp_path: Path) -> None:
     assert "without faults" not in messages
     assert scenario["programs"][0]["count"] == 3
     assert scenario["pipelines"][0]["outputs"] == ["invoices"]
+
+
+def test_brokers_that_create_no_topics_stay_so(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        'services: { kafka: { image: apache/kafka, environment: { KAFKA_AUTO_CREATE_TOPICS_ENABLE: "false" } } }'
+    )
+    scenario, messages = init(tmp_path, "--from=compose.yml", "--", sys.executable, HERE / "init/service.py")
+    assert scenario["cluster"]["config"]["auto.create.topics.enable"] is False
+    assert "creates no topic, but writes to invoices" in messages

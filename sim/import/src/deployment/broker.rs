@@ -11,9 +11,10 @@ use crate::source::Found;
 
 /// Settings that only describe the nodes and how they are wired, or that the scenario states itself.
 const OF_NODES: &str = "*listeners listener.* *.listener.name *.id process.roles controller.* zookeeper.* log.dir* \
-                        *replication.factor *.min.isr metric* num.partitions group.initial.rebalance.delay.ms";
-/// Defaults that many files repeat.
-const ON_BY_DEFAULT: [&str; 2] = ["auto.create.topics.enable", "delete.topic.enable"];
+                        *replication.factor *.min.isr metric* num.partitions group.initial.rebalance.delay.ms \
+                        auto.create.topics.enable";
+/// A default that many files repeat.
+const ON_BY_DEFAULT: &str = "delete.topic.enable";
 
 /// `path` is the file, so that brokers which are alike share a warning.
 pub(super) fn read(path: &str, image: &str, settings: &[Property], deployment: &mut Deployment, found: &mut Found) {
@@ -26,6 +27,8 @@ pub(super) fn read(path: &str, image: &str, settings: &[Property], deployment: &
     if let Some(Ok(count @ 1..)) = value("num.partitions").map(str::parse) {
         deployment.topic_settings.default_partitions = Some(count);
     }
+    deployment.topic_settings.forbids_auto_creation |=
+        value("auto.create.topics.enable").is_some_and(|value| value.eq_ignore_ascii_case("false"));
     found.notes.push(format!(
         "{path}: three brokers stand in for its Kafka, with three replicas of each partition"
     ));
@@ -39,8 +42,7 @@ pub(super) fn read(path: &str, image: &str, settings: &[Property], deployment: &
         ));
     }
     let is_lost = |setting: &&Property| {
-        let is_default =
-            setting.line.is_none() || ON_BY_DEFAULT.contains(&setting.name.as_str()) && setting.value == "true";
+        let is_default = setting.line.is_none() || setting.name == ON_BY_DEFAULT && setting.value == "true";
         !is_default
             && Kind::Broker.has(&setting.name)
             && !OF_NODES.split(' ').any(|pattern| matches(pattern, &setting.name))

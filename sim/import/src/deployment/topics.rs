@@ -20,6 +20,8 @@ pub struct TopicSettings {
     pub(super) created: BTreeMap<String, Topic>,
     /// The brokers' `num.partitions`, if the files state it.
     pub(super) default_partitions: Option<u32>,
+    /// Whether the brokers have `auto.create.topics.enable=false`.
+    pub forbids_auto_creation: bool,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
