@@ -179,7 +179,8 @@ impl Transfer {
             Effect::Header => self.request.add_header(value, location)?,
             Effect::HeaderValue(start) => self.request.add_header(&format!("{start} {value}"), location)?,
             Effect::Cookie if !value.contains('=') => {
-                return refuse("cookies are not read from a file", "write `-b NAME=VALUE`");
+                let hint = "write `-b NAME=VALUE`, or remove it and give the login as an earlier request";
+                return refuse("cookies are not read from a file", hint);
             }
             Effect::Cookie => self.request.add_header(&format!("Cookie: {value}"), location)?,
             Effect::User if !value.contains(':') => {

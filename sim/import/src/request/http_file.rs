@@ -40,11 +40,15 @@ pub(super) fn parse(path: &str, text: &str, read: Read<'_>) -> Result<Vec<Sample
     Ok(requests)
 }
 
-/// The variables of the environment files beside `path`. If one cannot be read, its variables are reported where used.
+/// The variables of the nearest environment files in the folders that `path` names. If one cannot be read, its
+/// variables are reported where they are used.
 fn environment(path: &str, read: Read<'_>) -> BTreeMap<String, String> {
     let mut environments: BTreeMap<String, BTreeMap<String, Value>> = BTreeMap::new();
     for name in ["http-client.env.json", "http-client.private.env.json"] {
-        let text = included(&folder(path).join(name), path, read).unwrap_or_default();
+        let nearest = folder(path)
+            .ancestors()
+            .find_map(|folder| included(&folder.join(name), path, read).ok());
+        let text = nearest.unwrap_or_default();
         let listed: BTreeMap<String, BTreeMap<String, Value>> = serde_json::from_str(&text).unwrap_or_default();
         for (name, variables) in listed {
             environments.entry(name).or_default().extend(variables);

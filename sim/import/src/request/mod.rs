@@ -67,7 +67,7 @@ pub fn requests(argument: &str, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> 
         Message::new(if is_path { argument } else { FLAG }, text, hint)
     })?;
     let text = encoding::decode(&bytes).ok_or_else(|| Message::new(argument, "this is not a text file", hint))?;
-    let text = text.replace("\r\n", "\n");
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     if curl::is_command(&text) && !argument.ends_with(".http") && !argument.ends_with(".rest") {
         curl::parse(argument, &text, read)
     } else {

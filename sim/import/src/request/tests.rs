@@ -5,7 +5,7 @@ use super::*;
 /// The requests, or the error without its hint. `saved` is the content of `api/a.http`.
 fn parsed(argument: &str, saved: &str) -> String {
     let read = |path: &Path| match path.to_str().unwrap() {
-        "api/a.http" => Ok(saved.into()),
+        "api/a.http" | "api/orders/a.http" => Ok(saved.into()),
         "order.json" | "api/body.json" => Ok(b"{\r\n\"id\": 1}\n".into()),
         "api/http-client.env.json" => Ok(br#"{"prod": {"port": 1}, "dev": {"port": 81}}"#.into()),
         "saved.sh" => Ok(b"#!/bin/sh\r\ncurl \\\r\n h/a\r\n".into()),
@@ -90,12 +90,18 @@ fn files_of_editors() {
         ("GET h\nAuthorization: Bearer {{token}}", "api/a.http:2: `{{token}}` has no value"),
         ("@a = {{a}}\nGET {{a}}", "api/a.http:2: the variables of this line grow too large"),
         ("POST h\n{\"a\": 1}", "api/a.http:2: this is not a header"),
+        ("# buy\rPOST h\r\r{}", "POST http://h/ | {}"),
         ("GRPC h/a", "api/a.http:1: this is not an HTTP request"),
         ("###\ncurl $A", "api/a.http:2:6: a shell would insert a variable here"),
         ("# nothing", "api/a.http: the file has no request"),
     ] {
         assert_eq!(parsed("api/a.http", saved), expected, "{saved}");
     }
+}
+
+#[test]
+fn an_environment_applies_to_the_folders_below_it() {
+    assert_eq!(parsed("api/orders/a.http", "GET h:{{port}}"), "GET http://h:81/");
 }
 
 proptest! {
