@@ -17,6 +17,7 @@ from harness import HERE, INSTALLED, TRIAL
 BODY = '{"reference": "ORD-${id:3}"}'
 BY_REFERENCE = 'source = { requests = "checkout" }\nmatch = "json:reference"\nguarantee = "exactly-once"'
 BY_NUMBER = 'source = { requests = "checkout" }\nmatch = "json:id"'
+RESTART = '[[faults]]\nat = "1500ms"\nfor = "2s"\nkill = "client api/1"'
 
 
 def request(name: str, path: str, keys: str = "", body: str = BODY, address: str = "api:8080") -> str:
@@ -85,6 +86,25 @@ def test_a_load_that_checks_nothing_is_inconclusive(tmp_path: Path, requests: st
     assert text in " ".join(Shop(tmp_path, requests).run(2).split())
 
 
+@pytest.mark.parametrize(
+    ("requests", "settle", "code", "text"),
+    [
+        (load("/restarted/503/999") + RESTART, "90s", 1, "checkout was never accepted from request 3 on"),
+        (load("/restarted/503/65") + RESTART, "90s", 0, "3 of 3"),
+        (load("/restarted/503/65") + RESTART, "30s", 2, "raise `settle` to 90s"),
+        (load("/restarted/401/999") + RESTART, "90s", 2, "if a session has ended"),
+        (request("cart", "/restarted/401/999", "before_each = true") + load("/orders") + RESTART, "90s", 2, "(cart)"),
+        (load("/restarted/503/999", 'stop = "4s"') + RESTART, "90s", 0, "2 of 2"),
+        (load("/exhausted/500"), "90s", 1, "an API keeps failing"),
+        (load("/exhausted/409"), "90s", 0, "3 of 3"),
+    ],
+    ids=["for-good", "recovers", "brief", "session", "step", "stopped", "leak", "stock"],
+)
+def test_an_api_must_accept_requests_again(tmp_path: Path, requests: str, settle: str, code: int, text: str) -> None:
+    shop = Shop(tmp_path, requests, BY_REFERENCE.replace("exactly", "at-least"))
+    assert text in " ".join(shop.run(code, "--set", f"settle={settle}").split())
+
+
 @pytest.mark.parametrize(("keys", "login"), [("", 101), ("before_each = true", 109)])
 def test_later_requests_use_earlier_values_and_cookies(tmp_path: Path, keys: str, login: int) -> None:
     first = request("login", "/login", f'capture = {{ token = "json:token" }}\n{keys}')
@@ -100,15 +120,15 @@ def test_later_requests_use_earlier_values_and_cookies(tmp_path: Path, keys: str
 def test_secrets_are_sent_but_not_stored(tmp_path: Path) -> None:
     headers = 'headers = { Authorization = "Bearer hush-0001", Cookie = "sid=hush-0002; a=b" }'
     login = request("login", "/login", body='{"password": "hush-0003", "token": "${SHOP_LOGIN}"}')
-    shop = Shop(tmp_path, login + load("/orders?api_key=hush-0004", headers))
-    assert "hush-" not in shop.run(0, "--keep", SHOP_LOGIN="hush-0005")
+    shop = Shop(tmp_path, login + load("/orders?api_key=hush-0004&token=${SHOP_LOGIN}", headers))
+    assert "hush-" not in shop.run(0, "--keep", SHOP_LOGIN="hush-0/0+5")
     assert "${" not in str(shop.received())
     for path in filter(Path.is_file, shop.out.rglob("*")):
         assert b"hush-" not in path.read_bytes() and b"issued\\" not in path.read_bytes(), path
 
 
 def test_outcomes_are_plotted_and_a_seed_repeats_from_another_path(tmp_path: Path) -> None:
-    shop = Shop(tmp_path, load("/orders") + '[[faults]]\nat = "1500ms"\nfor = "2s"\nkill = "client api/1"')
+    shop = Shop(tmp_path, load("/orders") + RESTART)
     digests = set()
     for trial in [TRIAL, str(shutil.copy(TRIAL, tmp_path / "a-copy-of-trial"))]:
         digests.add(json.loads(shop.run(0, "--keep", "--json", trial=trial).splitlines()[0])["digest"])

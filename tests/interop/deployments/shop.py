@@ -6,11 +6,15 @@ import os
 import sys
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 from confluent_kafka import Producer
 
 producer = Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "enable.idempotence": True})
 numbers = itertools.count(101)
+started = time.monotonic()
+marker = Path(os.environ["TRIAL_STATE"], "has-run")
+is_restarted = marker.exists()
 
 
 class Shop(BaseHTTPRequestHandler):
@@ -28,6 +32,10 @@ class Shop(BaseHTTPRequestHandler):
                     producer.produce("orders", json.dumps(order))
                 time.sleep(int(delay))
                 self.answer(int(status), number)
+            case ["restarted", status, seconds] if is_restarted and time.monotonic() - started < int(seconds):
+                self.answer(int(status), "not now")
+            case ["exhausted", status] if number > 103:
+                self.answer(int(status), "none left")
             case [route, *_]:
                 producer.produce("orders", json.dumps(order))
                 is_stored = route == "unflushed" or producer.flush(5) == 0
@@ -43,5 +51,6 @@ class Shop(BaseHTTPRequestHandler):
 
 
 if __name__ == "__main__":
+    marker.touch()
     producer.list_topics("orders")
     ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Shop).serve_forever()

@@ -4,6 +4,7 @@
 //! out is *suspected*: it is allowed, and a scenario can forbid it. Lost writes, phantoms and sequence gaps are found by
 //! the usual rules, from the derived history.
 
+mod availability;
 pub(crate) mod backlog;
 pub(crate) mod causes;
 pub(crate) mod consumers;

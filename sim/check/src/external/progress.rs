@@ -7,6 +7,7 @@ use broker_core::protocol::{Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
+use super::availability::{self, Availability, Judgement};
 use super::backlog::{self, Task};
 use super::causes::{self, Causes};
 use super::crashes::{CRASHES, CrashLoops, SHAPE};
@@ -21,9 +22,10 @@ use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
-/// command-failed, crash-loop, slow-poll and stalled-consumer.
+/// command-failed, crash-loop, slow-poll and stalled-consumer, and L5 for HTTP requests.
 #[derive(Default)]
 pub(crate) struct Programs {
+    availability: Availability,
     causes: Causes,
     crash_loops: CrashLoops,
     /// The last failure of a program that is restarted.
@@ -70,6 +72,9 @@ impl Rule for Programs {
             return;
         }
         self.stalls.entry(model, entry);
+        if let What::Environment(event) = &entry.what {
+            self.availability.apply(scene.at, event);
+        }
         match &entry.what {
             What::Environment(Environment::Failed(failure)) => self.report_failure(scene, model, failure),
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
@@ -94,9 +99,9 @@ impl Rule for Programs {
         }
         self.note_unchecked(model);
         let (nodes, contract) = (scene.nodes, &model.contract);
-        if model.external.healed.is_none() || end.cut_off.is_some() {
+        let Some(healed) = model.external.healed.filter(|_| end.cut_off.is_none()) else {
             return;
-        }
+        };
         let is_service = |node| nodes.is_up(node) || contract.real_clients.contains(&node) && contract.is_service(node);
         if let Some(mut evidence) = self.crash_loops.unresolved(model) {
             evidence.text += "; that happened twice, and the record was never committed";
@@ -104,6 +109,13 @@ impl Rule for Programs {
         }
         if let Some(evidence) = self.evictions.unresolved(model) {
             return self.blame(scene, Check::SlowPoll, evictions::SHAPE, evidence);
+        }
+        for judgement in self.availability.judge(healed) {
+            match judgement {
+                Judgement::Violation(evidence) => self.blame(scene, Check::L5, availability::SHAPE, *evidence),
+                Judgement::Undecided(text) => self.undecided = Some(text),
+                Judgement::Unchecked(text) => self.unchecked.push(text),
+            }
         }
         let tasks = backlog::unconsumed(model, nodes, scene.at);
         let abandoned = self.stalls.abandoned(scene, model);

@@ -48,7 +48,10 @@ impl Sought {
         if sought.contains(&Check::L8) && !sought.contains(&Check::StalledConsumer) {
             sought.push(Check::StalledConsumer);
         }
-        let (checked, unchecked): (Vec<_>, _) = sought.into_iter().partition(|check| is_checked_on_kafka(*check));
+        // Of all unfinished operations, only HTTP requests show on Kafka.
+        let is_checked =
+            |check: &Check| is_checked_on_kafka(*check) || *check == Check::L5 && !scenario.requests.is_empty();
+        let (checked, unchecked): (Vec<_>, _) = sought.into_iter().partition(is_checked);
         Sought {
             checks: checked
                 .into_iter()

@@ -9,6 +9,7 @@ use sim_history::requests::{RequestOutcome, RequestResult};
 use sim_scenario::scenario::request_text::Url;
 use sim_scenario::scenario::{RateCurve, Request};
 
+use super::Plan;
 use super::response::Response;
 use super::session::Session;
 
@@ -16,6 +17,7 @@ use super::session::Session;
 const LONGEST_ID: usize = 1 << 10;
 const DEFAULT_CONCURRENCY: u32 = 64;
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+const OVERTIME_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Entry<'a> {
     pub request: &'a Request,
@@ -27,11 +29,18 @@ pub(super) struct Entry<'a> {
     /// When its next request is due, since the load began.
     due: Option<Duration>,
     stop: Duration,
+    /// Until when it goes on if its last request has failed. `None` if the scenario ends it early.
+    overtime_end: Option<Duration>,
+    was_ever_accepted: bool,
+    /// The highest number of a request that has ended. An older one that ends later says less about the server.
+    newest: u64,
+    /// When that request ended, if it was not accepted.
+    failed: Option<Duration>,
 }
 
 impl<'a> Entry<'a> {
     /// Waits until its server listens.
-    pub fn connect(request: &'a Request, duration: Duration, deadline: Instant) -> io::Result<Entry<'a>> {
+    pub fn connect(request: &'a Request, plan: &Plan, deadline: Instant) -> io::Result<Entry<'a>> {
         let url = Url::parse(&request.url).map_err(|(message, _)| io::Error::other(message))?;
         let failure = |what: &str| {
             let name = &request.name;
@@ -53,6 +62,7 @@ impl<'a> Entry<'a> {
                 None => return Err(failure("accepts no connections")),
             }
         };
+        let stop = request.stop.map_or(plan.duration, |stop| stop.min(plan.duration));
         Ok(Entry {
             request,
             url,
@@ -60,7 +70,11 @@ impl<'a> Entry<'a> {
             in_flight: 0,
             curve: RateCurve::new(request.rate.unwrap_or_default(), &request.schedule),
             due: None,
-            stop: request.stop.map_or(duration, |stop| stop.min(duration)),
+            stop,
+            overtime_end: (stop == plan.duration).then_some(stop + plan.overtime),
+            was_ever_accepted: false,
+            newest: 0,
+            failed: None,
         })
     }
 
@@ -71,14 +85,30 @@ impl<'a> Entry<'a> {
     /// When it next sends a request, unless it has to wait for a response first.
     pub fn next_send(&self) -> Option<Duration> {
         let concurrency = self.request.concurrency.unwrap_or(DEFAULT_CONCURRENCY);
-        self.due.filter(|_| self.in_flight < concurrency)
+        let due = self.due.or_else(|| self.due_in_overtime());
+        due.filter(|_| self.in_flight < concurrency)
+    }
+
+    /// Faults may last to the end of the load, so only later requests can show that the server has recovered.
+    fn due_in_overtime(&self) -> Option<Duration> {
+        let due = self.failed?.max(self.stop) + OVERTIME_INTERVAL;
+        (self.was_ever_accepted && self.in_flight == 0 && due < self.overtime_end?).then_some(due)
+    }
+
+    pub fn request_ended(&mut self, now: Duration, number: u64, is_accepted: bool) {
+        self.in_flight -= 1;
+        self.was_ever_accepted |= is_accepted;
+        if number > self.newest {
+            self.newest = number;
+            self.failed = (!is_accepted).then_some(now);
+        }
     }
 
     /// If a request is to be sent `now`, returns when it was due.
     pub fn take_due(&mut self, now: Duration) -> Option<Duration> {
         self.due.take_if(|_| now >= self.stop);
         let due = self.next_send().filter(|due| *due <= now)?;
-        self.due = self.time_after(due, 1.0);
+        self.due = self.due.and_then(|due| self.time_after(due, 1.0));
         Some(due)
     }
 

@@ -44,7 +44,7 @@ pub(crate) fn run(input: &[u8]) -> io::Result<()> {
 
 fn send_all(plan: &Plan, seed: u64, output: &mut dyn Write) -> io::Result<()> {
     let origin = Instant::now();
-    let connect = |request| Entry::connect(request, plan.duration, origin + plan.patience);
+    let connect = |request| Entry::connect(request, plan, origin + plan.patience);
     let mut load = Load {
         entries: plan.requests.iter().map(connect).collect::<io::Result<_>>()?,
         session: Session::default(),
@@ -173,13 +173,15 @@ impl Load<'_> {
         let mut result = entry.result(sent, &response);
         result.number = sequence.session.values.number;
         result.latency = now.saturating_sub(sequence.due);
+        let is_accepted = result.outcome == RequestOutcome::Accepted;
         let problem = match &response {
-            Ok(response) if result.outcome == RequestOutcome::Accepted => {
-                entry.take_values(response, &mut sequence.session, &mut result).err()
-            }
+            Ok(response) if is_accepted => entry.take_values(response, &mut sequence.session, &mut result).err(),
             Ok(response) if !response.excerpt().is_empty() => Some(format!(
                 "{result}: {}",
-                response.excerpt().replace(char::is_control, " ")
+                sequence
+                    .session
+                    .redact(response.excerpt())
+                    .replace(char::is_control, " ")
             )),
             _ => Some(result.to_string()),
         };
@@ -200,7 +202,7 @@ impl Load<'_> {
         }
 
         if sequence.current == sequence.last {
-            self.entries[sequence.last].in_flight -= 1;
+            self.entries[sequence.last].request_ended(now, sequence.session.values.number, is_accepted);
             Ok(())
         } else if problem.is_some() {
             sequence.current = sequence.last;

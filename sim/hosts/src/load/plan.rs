@@ -17,6 +17,8 @@ pub struct Plan {
     pub(super) duration: Duration,
     /// How long a server may take to listen. It is less than `settle`, so that the load can say which one did not.
     pub(super) patience: Duration,
+    /// How long a failing load goes on after `duration`. The rest of `settle` is for the outputs of its last request.
+    pub(super) overtime: Duration,
 }
 
 impl Plan {
@@ -44,6 +46,7 @@ impl Plan {
             variables,
             duration: scenario.duration,
             patience: scenario.settle / 2,
+            overtime: scenario.settle / 8 * 7,
         })
     }
 }

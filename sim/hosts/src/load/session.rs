@@ -1,5 +1,6 @@
 //! Writes requests, with the values and cookies that earlier responses have left.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 
@@ -19,6 +20,8 @@ const IGNORED_HEADERS: [&str; 5] = [
     "expect",
     "transfer-encoding",
 ];
+/// Hiding a shorter value would garble a message.
+const SHORTEST_TOKEN: usize = 8;
 
 #[derive(Clone, Default)]
 pub(super) struct Session {
@@ -37,6 +40,17 @@ impl Session {
                 jar.insert(name.to_owned(), value.to_owned());
             }
         }
+    }
+
+    /// Puts names in the place of its values and cookies. A refusal may quote a token that only this process knows.
+    pub fn redact(&self, text: &str) -> String {
+        let mut values = Vec::from_iter(self.values.named.iter().chain(self.cookies.values().flatten()));
+        values.retain(|(_, value)| value.len() >= SHORTEST_TOKEN);
+        // One value may contain another.
+        values.sort_by_key(|(_, value)| Reverse(value.len()));
+        values.into_iter().fold(text.to_owned(), |text, (name, value)| {
+            text.replace(value, &format!("${{{name}}}"))
+        })
     }
 
     pub fn encode(&self, request: &Request, url: Url<'_>) -> io::Result<String> {

@@ -132,8 +132,8 @@ fn a_login_gives_its_values_to_the_next_request_and_a_refusal_ends_the_load() {
             (!head.is_empty()).then_some((socket, head))
         });
         [
-            "302\r\nLocation: /home\r\nSet-Cookie: s=new\r\n\r\na/b",
-            "422\r\n\r\nno\ncart",
+            "302\r\nLocation: /home\r\nSet-Cookie: s=new\r\n\r\na/b-token",
+            "422\r\n\r\nno\nnew cart for a/b-token",
         ]
         .map(|response| {
             let (mut socket, head) = requests.next().unwrap();
@@ -142,9 +142,12 @@ fn a_login_gives_its_values_to_the_next_request_and_a_refusal_ends_the_load() {
         })
     });
     let error = send_all(&plan, 0, &mut io::sink()).unwrap_err();
-    assert_eq!(error.to_string(), "request 2 (cart) got status 422: no cart");
+    assert_eq!(
+        error.to_string(),
+        "request 2 (cart) got status 422: no new cart for ${token}"
+    );
     assert_eq!(
         server.unwrap().join().unwrap()[1][..2],
-        ["GET /a%2Fb HTTP/1.1", "Cookie: s=new; t=2"]
+        ["GET /a%2Fb-token HTTP/1.1", "Cookie: s=new; t=2"]
     );
 }

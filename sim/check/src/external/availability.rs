@@ -1,0 +1,130 @@
+//! An API that has accepted a load's requests accepts them again after the heal.
+//!
+//! A load whose last request has failed goes on through most of `settle`, so a service that recovers can show it.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use sim_history::requests::{RequestOutcome, RequestResult};
+
+use crate::history::{At, Environment};
+use crate::model::Evidence;
+use crate::model::witness::Subject;
+use crate::units::show_seconds;
+
+pub(super) const SHAPE: &str = "an API keeps failing although no fault is active";
+/// A circuit breaker commonly stays open for a minute.
+const RECOVERY: Duration = Duration::from_secs(70);
+
+#[derive(Default)]
+pub(super) struct Availability {
+    /// The entries of `[[requests]]` that have had a request accepted, by name.
+    loads: BTreeMap<String, Load>,
+    /// The number of the request that failed last.
+    last_failed: Option<u64>,
+    has_seen_fault: bool,
+}
+
+#[derive(Default)]
+struct Load {
+    /// The highest number of a request that has ended. An older one that ends later says less about the API.
+    newest: u64,
+    outage: Option<Outage>,
+}
+
+/// The failures since the last accepted request.
+struct Outage {
+    began: At,
+    follows_fault: bool,
+    first_number: u64,
+    last: RequestResult,
+    last_ended: At,
+}
+
+/// What an outage that lasts to the end means for the trial.
+pub(super) enum Judgement {
+    Violation(Box<Evidence>),
+    Undecided(String),
+    Unchecked(String),
+}
+
+impl Availability {
+    pub fn apply(&mut self, at: At, event: &Environment) {
+        match event {
+            Environment::RequestEnded(result) => self.request_ended(at, result),
+            Environment::FaultBegan(..) | Environment::Killed | Environment::Paused | Environment::PowerLost { .. } => {
+                self.has_seen_fault = true;
+            }
+            // A program that ends before the first request is a part of the start-up.
+            Environment::Ended | Environment::Failed(_) => self.has_seen_fault |= !self.loads.is_empty(),
+            _ => {}
+        }
+    }
+
+    fn request_ended(&mut self, at: At, result: &RequestResult) {
+        if result.outcome == RequestOutcome::Accepted {
+            let load = self.loads.entry(result.name.clone()).or_default();
+            if result.number > load.newest {
+                load.newest = result.number;
+                load.outage = None;
+            }
+            return;
+        }
+        // A request is not sent if its `before_each` step has failed, and only that step has the status.
+        let was_sent = self.last_failed.replace(result.number) != Some(result.number);
+        if was_sent
+            && let Some(load) = self.loads.get_mut(&result.name)
+            && result.number > load.newest
+        {
+            load.newest = result.number;
+            let outage = load.outage.get_or_insert_with(|| Outage {
+                began: at,
+                follows_fault: self.has_seen_fault,
+                first_number: result.number,
+                last: result.clone(),
+                last_ended: at,
+            });
+            outage.last.clone_from(result);
+            outage.last_ended = at;
+        }
+    }
+
+    pub fn judge(&self, healed: At) -> Vec<Judgement> {
+        let outages = self.loads.values().filter_map(|load| load.outage.as_ref());
+        outages.map(|outage| outage.judge(healed)).collect()
+    }
+}
+
+impl Outage {
+    fn judge(&self, healed: At) -> Judgement {
+        let Outage { first_number, last, .. } = self;
+        let name = &last.name;
+        let since_heal = self.last_ended.time.max(healed.time).since(healed.time);
+        let was_sent_after_heal = since_heal > last.latency;
+        // Stock runs out, and sessions end.
+        let may_be_deliberate = last.status.is_some_and(|status| status < 500);
+        if !was_sent_after_heal || may_be_deliberate && !self.follows_fault {
+            return Judgement::Unchecked(format!(
+                "{name} from request {first_number} on, because none of those was accepted"
+            ));
+        }
+        let text = format!(
+            "{name} was never accepted from request {first_number} on: {} into `settle`, {last}",
+            show_seconds(since_heal)
+        );
+        if may_be_deliberate {
+            Judgement::Undecided(format!(
+                "{text}; see requests-1.log, and if a session has ended, log in with `before_each = true`"
+            ))
+        } else if since_heal < RECOVERY {
+            Judgement::Undecided(format!("{text}; raise `settle` to 90s to see whether the API recovers"))
+        } else {
+            let subject = Subject {
+                is_stall: true,
+                ..Subject::during(self.began..self.last_ended)
+            };
+            let evidence = Evidence::from(text).because(self.began, format!("request {first_number} ({name}) failed"));
+            Judgement::Violation(Box::new(evidence.about(subject)))
+        }
+    }
+}
