@@ -20,7 +20,16 @@ pub(super) fn checked(scenario: &Scenario, judged: &Judged) -> Checked {
         route.from.clone_from(&input);
         route.to = pipeline.outputs.iter().chain(&sink).cloned().collect();
         route.guarantee = pipeline.guarantee.to_string();
-        let output = output(pipeline, sink);
+        let mut output = output(pipeline, sink);
+        // Two promises about one hop would otherwise be added up.
+        let is_twin = |other: &Pipeline| {
+            (&other.input, &other.source) == (&pipeline.input, &pipeline.source)
+                && (&other.outputs, &other.sink) == (&pipeline.outputs, &pipeline.sink)
+                && other.guarantee != pipeline.guarantee
+        };
+        if scenario.pipelines[..index].iter().any(is_twin) {
+            output = format!("{output} ({})", pipeline.guarantee);
+        }
         let subject = match pipeline.aggregate {
             Some(_) => Subject::Aggregate { input, output },
             None => Subject::Pipeline { input, output },
