@@ -15,8 +15,8 @@ pub(super) enum Error {
     #[error("{0}")]
     Import(Message),
     #[error(
-        "no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`, or give each program \
-         with `--program 'NAME=COMMAND'`"
+        "no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`, or \
+         give each program with `--program 'NAME=COMMAND'`"
     )]
     NoCommand,
     #[error("`{0}` is not the name of a topic\n  hint: use letters, digits, `.`, `_` and `-`")]
@@ -41,7 +41,8 @@ pub(super) enum Error {
     )]
     Unsent(String),
     #[error(
-        "{0} was never accepted. It got {1}\n  hint: correct the sample, or log in or create what it needs with an earlier `--request`"
+        "{0} was never accepted. It got {1}\n  hint: correct the sample, or log in or create what it needs with \
+         an earlier `--request`"
     )]
     Refused(String, String),
 }

@@ -59,11 +59,13 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
         format!("The programs never caught up, so their databases were not read. {better_input}")
     } else if written.is_empty() {
         format!(
-            "Nothing was written to a topic, a built-in database or a stub. {better_input} Or add a `sink` that prints what it stores."
+            "Nothing was written to a topic, a built-in database or a stub. {better_input} Or add a `sink` that \
+             prints what it stores."
         )
     } else if draft.load.is_none() && draft.inputs.is_empty() {
         format!(
-            "The service feeds itself, but no id leads from one place to another: {}. Add a `sink`, or say in `match` what they share.",
+            "The service feeds itself, but no id leads from one place to another: {}. Add a `sink`, or say in \
+             `match` what they share.",
             joined(written)
         )
     } else {
@@ -268,7 +270,8 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
                         which it needs; name it with `--topic NAME`";
         }
         if draft.hosts.databases().next().is_some() {
-            warning += "\n  hint: a database gets its tables from `--sql FILE`, and its users from `env` or `--from compose.yml`";
+            warning += "\n  hint: a database gets its tables from `--sql FILE`, and its users from `env` or \
+                        `--from compose.yml`";
         }
         warnings.push(warning);
     }

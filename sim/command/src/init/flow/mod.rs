@@ -156,7 +156,8 @@ pub(super) enum Reason {
     Unrelated,
 }
 
-/// The hops of Trial's inputs. Unless those are records, also the hops of the records that the programs make up themselves.
+/// The hops of Trial's inputs. Unless those are records, also the hops of the records that the programs make
+/// up themselves.
 pub(super) fn follow(places: &[Place]) -> Flow {
     let has_records = places.iter().any(|place| place.ids.is_some());
     let is_self_fed = |place: &Place| {

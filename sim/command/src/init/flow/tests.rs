@@ -193,7 +193,8 @@ fn a_later_write_to_the_same_place_has_its_own_hop() {
          topic held stock>api all id=#
          topic orders api>stock 123456 id=# status=confirmed
          topic orders api>stock 78 id=# status=rejected",
-        "post.id >> orders.id[status is new], orders.id[status is new] > held.id, held.id >> orders.id[status is not new]",
+        "post.id >> orders.id[status is new], orders.id[status is new] > held.id, held.id >> orders.id[status \
+         is not new]",
     )]);
 }
 

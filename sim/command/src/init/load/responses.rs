@@ -141,7 +141,8 @@ impl Load {
         [Vec::new(), Vec::new()].into_iter().chain(pairs).collect()
     }
 
-    /// Leaves alone the values that a probe's results blame. Fails with the unchanged sample's result if they blame none.
+    /// Leaves alone the values that a probe's results blame. Fails with the unchanged sample's result if they
+    /// blame none.
     pub fn fix_refused<'a>(&mut self, results: &'a [RequestResult]) -> Result<(), Option<&'a RequestResult>> {
         let result = |variant: usize| results.iter().find(|result| result.name == format!("{NAME}-{variant}"));
         let was_accepted = |variant: usize| result(variant).is_some_and(is_accepted);
