@@ -7,6 +7,7 @@ use core::ops::{Deref, DerefMut};
 use core::ptr::null_mut;
 use core::sync::atomic::AtomicU64;
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::process::CommandExt;
 use std::panic::resume_unwind;
@@ -26,6 +27,32 @@ fn check(result: c_long) -> Result<c_long> {
         -1 => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::INVAL)),
         result => Ok(result),
     }
+}
+
+/// The addresses of this machine's network interfaces, or none if they cannot be listed.
+pub fn interface_addresses() -> Vec<Ipv4Addr> {
+    let mut addresses = Vec::new();
+    let mut list = null_mut();
+    // SAFETY: the list is valid until it is freed, and an address of the family `AF_INET` is a `sockaddr_in`.
+    unsafe {
+        if libc::getifaddrs(&raw mut list) != 0 {
+            return addresses;
+        }
+        let mut next = list;
+        while let Some(entry) = next.as_ref() {
+            if entry
+                .ifa_addr
+                .as_ref()
+                .is_some_and(|address| c_int::from(address.sa_family) == libc::AF_INET)
+            {
+                let address = entry.ifa_addr.cast::<libc::sockaddr_in>().read_unaligned();
+                addresses.push(Ipv4Addr::from_bits(u32::from_be(address.sin_addr.s_addr)));
+            }
+            next = entry.ifa_next;
+        }
+        libc::freeifaddrs(list);
+    }
+    addresses
 }
 
 /// The ptrace requests whose arguments are not pointers into this process.

@@ -12,7 +12,7 @@ mod routes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsStr;
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 
@@ -34,6 +34,8 @@ pub struct Network {
     /// What the abstract names of this trial's sockets begin with.
     prefix: Vec<u8>,
     pub hosts: Hosts,
+    /// The addresses of the real machine. Programs can list them, and take them for their own.
+    interfaces: Vec<Ipv4Addr>,
     /// The programs' TCP sockets, by inode.
     sockets: BTreeMap<u64, Socket>,
     ports: Ports,
@@ -97,6 +99,7 @@ impl Network {
         Network {
             prefix: [id.as_bytes(), b":"].concat(),
             hosts: Hosts::new(Topology::default()),
+            interfaces: crate::kernel::sys::interface_addresses(),
             sockets: BTreeMap::new(),
             ports: Ports::default(),
             relay: Relay::default(),

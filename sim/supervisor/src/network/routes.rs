@@ -49,7 +49,7 @@ impl Network {
                 },
             );
         }
-        let name = self.hosts.name_of(*to.ip());
+        let name = self.name_at(from, to);
         let redirected = self
             .hosts
             .topology()
@@ -112,6 +112,19 @@ impl Network {
             }
         }
         Err(Errno::CONNREFUSED)
+    }
+
+    /// The name that an address stands for. A host reaches its own ports at the machine's addresses too, which is how
+    /// Tomcat wakes its acceptor when it stops.
+    fn name_at(&self, from: HostId, to: SocketAddrV4) -> String {
+        let name = self.hosts.name_of(*to.ip());
+        let is_alias = !self.hosts.named(&name, from).is_empty() || self.hosts.is_forwarded(&name, to.port());
+        let is_own_port = self.ports.served.contains(&(self.hosts.home(from), to.port()));
+        if is_own_port && !is_alias && self.interfaces.contains(to.ip()) {
+            LOCALHOST.to_owned()
+        } else {
+            name
+        }
     }
 
     /// The name and the port that an address leads to. They differ from it only for a published port, or Docker's host.
@@ -181,5 +194,24 @@ impl Network {
             port: *port,
         });
         refusals.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_of_the_machine_leads_only_to_the_ports_of_the_same_host() {
+        let mut network = Network::new("test".as_ref());
+        network.interfaces = vec![Ipv4Addr::new(203, 0, 113, 1)];
+        network.ports.served.extend([(HostId(0), 8080), (HostId(1), 5432)]);
+        for (address, name) in [
+            ("203.0.113.1:8080", LOCALHOST),
+            ("203.0.113.1:5432", "203.0.113.1"),
+            ("203.0.113.2:8080", "203.0.113.2"),
+        ] {
+            assert_eq!(network.name_at(HostId(0), address.parse().unwrap()), name);
+        }
     }
 }
