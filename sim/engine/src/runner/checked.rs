@@ -32,6 +32,10 @@ pub(super) fn checked(scenario: &Scenario, judged: &Judged) -> Checked {
         }
         let subject = match pipeline.aggregate {
             Some(_) => Subject::Aggregate { input, output },
+            None if pipeline.source.is_none() => Subject::Pipeline {
+                input: format!("records of {input}"),
+                output,
+            },
             None => Subject::Pipeline { input, output },
         };
         checked.add_with_route(subject, *counts, Some(route));

@@ -9,6 +9,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     every_format_says_that_no_output_was_checked,
     a_merge_adds_up_what_was_compared,
     only_results_count_as_reached,
+    outputs_lack_an_input_only_if_the_source_was_read,
     aggregates_and_invariants_say_what_they_compared,
 ];
 
@@ -19,7 +20,7 @@ fn orders(place: &Place, trial: &str) -> u64 {
 }
 
 fn reached(count: u64, total: u64) -> String {
-    format!("checked: {count} of {total} orders reached invoices.order.id")
+    format!("checked: {count} of {total} records of orders reached invoices.order.id")
 }
 
 fn assert_in_summaries(place: &Place, folder: &str, sentence: &str) {
@@ -90,16 +91,24 @@ fn only_results_count_as_reached(place: &Place) {
     )
     .ended(2)
     .prints(&format!(
-        "0 of {0} orders reached the sink, {0} went to a dead-letter topic",
+        "0 of {0} records of orders reached the sink, {0} went to a dead-letter topic",
         total()
     ));
     exec(place, "stores", &[(OUTPUTS, "sink = 'false'")])
         .ended(2)
-        .prints("no output was checked: no orders were compared with the sink");
+        .prints("no output was checked: no records of orders were compared with the sink");
     exec(place, "correct", &[("json:order.id", "json:typo")])
         .ended(2)
         .prints("no output was checked")
         .prints(&format!("{} inputs had no id", total()));
+}
+
+fn outputs_lack_an_input_only_if_the_source_was_read(place: &Place) {
+    let run = |source| exec(place, "accepts", &[(r#"input = "orders""#, source)]);
+    run("source = 'false'")
+        .ended(2)
+        .prints("outputs that could not be compared: its source exited");
+    run("source = 'sed 4d $TRIAL_STATE/rows'").prints("1 output without a matching input");
 }
 
 fn aggregates_and_invariants_say_what_they_compared(place: &Place) {

@@ -104,11 +104,17 @@ impl Outputs {
         }
 
         let without_id = format!("with nothing to match by `{matches}`");
+        // An output cannot be said to lack an input while the inputs are unknown.
+        let are_inputs_known = spec.source.is_none() || read_at(&pipeline.source).is_some();
+        let stray = match &unread {
+            Some(why) if !are_inputs_known => format!("that could not be compared: {why}"),
+            _ => "without a matching input".to_owned(),
+        };
         let notes = [
             (tally.pending, "input", "that had not been consumed when the run ended"),
             (stored(&pipeline.without_id.inputs), "input", &without_id),
             (tally.unreadable, "output", &without_id),
-            (tally.strays, "output", "without a matching input"),
+            (tally.strays, "output", &stray),
         ];
         for (count, noun, why) in notes.into_iter().filter(|(count, ..)| *count > 0) {
             let records = counted(count as u64, noun);
