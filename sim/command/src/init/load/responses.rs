@@ -92,8 +92,12 @@ impl Load {
                 let field = format!("{REQUEST}{slot}:{}", self.slots()[slot].name);
                 (field, template.render(result.number, b"", 0, 0))
             });
+            let sent = Vec::from_iter(sent);
+            // An echo needs no capture. The request also has the value if its response is lost.
+            let mut received = values(result);
+            received.retain(|(_, value)| sent.iter().all(|(_, own)| own != value));
             Row {
-                fields: sent.chain(values(result)).collect(),
+                fields: [sent, received].concat(),
                 ..Row::default()
             }
         };
