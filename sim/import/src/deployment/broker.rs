@@ -33,7 +33,7 @@ pub(super) fn read(path: &str, image: &str, settings: &[Property], deployment: &
         "{path}: three brokers stand in for its Kafka, with three replicas of each partition"
     ));
 
-    let with_zookeeper = value("zookeeper.connect").map(|_| "Kafka with ZooKeeper".to_owned());
+    let with_zookeeper = value("zookeeper.connect").map(|_| "Kafka 3 or older (it uses ZooKeeper)".to_owned());
     if let Some(product) = other_than_kafka_4(image).or(with_zookeeper) {
         found.left_out.push(Message::new(
             path,
