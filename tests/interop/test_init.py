@@ -103,6 +103,20 @@ def test_every_id_of_the_samples_is_made_unique(tmp_path: Path) -> None:
     assert scenario["pipelines"] == [PIPELINE]
 
 
+def test_assumed_partitions_give_way_to_a_reader_of_the_first(tmp_path: Path) -> None:
+    scenario = init(tmp_path, [], "--first-partition")
+    assert {topic["name"]: topic["partitions"] for topic in scenario["topics"]} == {"orders": 1, "invoices": 3}
+    assert scenario["pipelines"] == [PIPELINE]
+
+
+def test_stated_partitions_fail_a_reader_of_the_first(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        "services: { kafka: { image: apache/kafka, environment: [KAFKA_NUM_PARTITIONS=3] } }"
+    )
+    scenario = init(tmp_path, ["--from", "compose.yml"], "--first-partition", "that is a bug")
+    assert {topic["partitions"] for topic in scenario["topics"]} == {3}
+
+
 def test_dead_letters_are_no_output(tmp_path: Path) -> None:
     assert "pipelines" not in init(tmp_path, [], "--output orders.dlq", "Every input failed")
 
@@ -140,6 +154,8 @@ def test_a_request_is_followed_to_a_charge_a_mail_and_an_update(tmp_path: Path) 
         "topic orders -> worker -> bank-example: 40 of 40, exactly-once",
         "topic orders -> worker -> mail: 40 of 40, exactly-once",
         "`name` stays as it is",
+        "a refused connection was meant for postgresql at db:5432",
+        "a refused connection was meant for the mail server `mail`",
     ]:
         assert line in done.stdout, done.stdout + done.stderr
     written = done.stdout + done.stderr + (tmp_path / "scenario.toml").read_text()

@@ -8,7 +8,7 @@ import threading
 import time
 import uuid
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 
 def main() -> None:
@@ -18,7 +18,7 @@ def main() -> None:
     parser.add_argument("--call", help="fetch this URL for each order")
     parser.add_argument("--delay", type=float, default=0)
     parser.add_argument("--output", default="invoices")
-    for flag in ["--create-input", "--list-topics", "--parse-uuid", "--generate"]:
+    for flag in ["--create-input", "--list-topics", "--parse-uuid", "--generate", "--first-partition"]:
         parser.add_argument(flag, action="store_true")
     args = parser.parse_args()
 
@@ -50,7 +50,10 @@ def main() -> None:
     consumer = Consumer(
         {**cluster, "group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.offset.store": False}
     )
-    consumer.subscribe(["orders"])
+    if args.first_partition:
+        consumer.assign([TopicPartition("orders", 0)])
+    else:
+        consumer.subscribe(["orders"])
     while not stopping.is_set():
         record = consumer.poll(0.5)
         if record is None or record.error() or not (value := record.value()):

@@ -16,6 +16,7 @@ use super::inference::{refined, used_topics};
 use super::load::{self, Load};
 use super::places::Survey;
 use super::rate;
+use super::report::joined;
 use super::runs::{Run, Runner};
 
 const MOST_RUNS: usize = 24;
@@ -28,7 +29,7 @@ pub(super) fn explore(draft: &mut Draft, runner: &mut Runner<'_>) -> Result<(Run
     let mut tried = Vec::new();
     let mut best: Option<(Draft, Run, Survey)> = None;
     loop {
-        let run = runner.run(draft, Purpose::Explore, &summary(draft))?;
+        let run = runner.run(draft, Purpose::Explore, &summary(draft, tried.last()))?;
         let survey = Survey::of(draft, &run);
         let mut learned = refined(draft, &run, &survey);
         let has_lacked = lacked_something(draft, &learned, &run);
@@ -68,6 +69,7 @@ pub(super) fn explore(draft: &mut Draft, runner: &mut Runner<'_>) -> Result<(Run
 /// Whether `next` has a server, a topic or an input that the run did not have.
 fn lacked_something(draft: &Draft, next: &Draft, run: &Run) -> bool {
     (&next.hosts, &next.inputs, &next.records, &next.load) != (&draft.hosts, &draft.inputs, &draft.records, &draft.load)
+        || next.topic_settings != draft.topic_settings
         || next.share_groups != draft.share_groups
         || !(&next.topics - &draft.topics).is_subset(&used_topics(run))
 }
@@ -203,19 +205,82 @@ fn fit_rate(draft: &mut Draft, usual: &Run, runner: &mut Runner<'_>) -> Result<b
     Ok(true)
 }
 
-fn summary(draft: &Draft) -> String {
-    let inputs = Vec::from_iter(draft.inputs.iter().map(String::as_str)).join(", ");
+/// What the first run has, or what is new in a later one.
+fn summary(draft: &Draft, previous: Option<&Draft>) -> String {
+    let Some(previous) = previous else {
+        return format!("with {}", main_parts(draft).join("; "));
+    };
+    let [known, mut parts] = [previous, draft].map(|draft| [main_parts(draft), details(draft)].concat());
+    parts.retain(|part| !known.contains(part));
+    parts.extend((draft.records != previous.records).then(|| "other fields or ids in the records".to_owned()));
+    if parts.is_empty() {
+        parts.push(
+            if draft.load == previous.load {
+                "another start order"
+            } else {
+                "changed requests"
+            }
+            .to_owned(),
+        );
+    }
+    format!("now with {}", parts.join("; "))
+}
+
+fn details(draft: &Draft) -> Vec<String> {
+    let mut parts = vec![format!("{} inputs a second", draft.rate())];
+    let mut list = |label: &str, names: String| parts.extend((!names.is_empty()).then(|| format!("{label} {names}")));
+    if !draft.inputs.is_empty() {
+        list("the topics", joined(&draft.topics));
+    }
+    list("one partition in", joined(&draft.topic_settings.unpartitioned));
+    list("the share groups", joined(&draft.share_groups));
+    list("a wait for", joined(draft.consumers.keys()));
+    parts.extend(
+        draft
+            .hosts
+            .brokers
+            .iter()
+            .map(|(host, port)| format!("a broker at {host}:{port}")),
+    );
+    for (program, database) in draft.hosts.databases() {
+        let settings = program.env.keys().chain(&database.args);
+        parts.extend(settings.map(|setting| format!("{setting} for {}", program.name)));
+    }
+    parts.extend(draft.starts_late.then(|| "later inputs".to_owned()));
+    parts
+}
+
+fn main_parts(draft: &Draft) -> Vec<String> {
+    let inputs = joined(&draft.inputs);
     let mut parts = Vec::from_iter(draft.load.iter().map(Load::summary));
     parts.push(match draft.topics.len() {
         _ if !inputs.is_empty() => format!("records in {inputs}"),
         0 => "an empty cluster".to_owned(),
         count => reports::numbers::counted(count as u64, "topic"),
     });
-    let databases = draft.hosts.databases();
-    parts.extend(
-        databases.map(|(program, database)| format!("{} at {}:{}", database.kind.word(), program.name, database.port)),
-    );
+    parts.extend(draft.hosts.servers().map(|(_, title)| title));
     parts.extend(draft.is_patient.then(|| "a wait for late outputs".to_owned()));
     parts.extend(draft.is_thorough.then(|| "more inputs".to_owned()));
-    format!("with {}", parts.join("; "))
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_run_says_what_is_new() {
+        let mut first = Draft::default();
+        first.hosts.serve("api/1", "db", 5432);
+        assert_eq!(summary(&first, None), "with an empty cluster; postgresql at db:5432");
+        let mut second = first.clone();
+        second.hosts.serve("api/1", "localhost", 587);
+        second
+            .hosts
+            .admit_clients(|_| r#"FATAL:  database "sales" does not exist"#.to_owned());
+        assert_eq!(
+            summary(&second, Some(&first)),
+            "now with the mail server `mail`; POSTGRES_DB for db"
+        );
+    }
 }

@@ -24,6 +24,8 @@ pub(super) struct Hosts {
     pub sql: Vec<String>,
     /// The addresses at which an HTTP stub stands in for an unknown server.
     pub stand_ins: BTreeSet<String>,
+    /// The databases and mail servers that only a refused connection has suggested.
+    pub guessed: BTreeSet<String>,
 }
 
 impl Hosts {
@@ -37,6 +39,20 @@ impl Hosts {
     pub fn databases(&self) -> impl Iterator<Item = (&Program, &Database)> {
         let running = self.programs.iter().filter(|program| self.runs(program));
         running.filter_map(|program| Some((program, program.database.as_ref()?)))
+    }
+
+    /// The databases and stubs that run, each with a description.
+    pub fn servers(&self) -> impl Iterator<Item = (&Program, String)> {
+        let running = self.programs.iter().filter(|program| self.runs(program));
+        running.filter_map(|program| {
+            let name = &program.name;
+            let title = match &program.database {
+                Some(database) => format!("{} at {name}:{}", database.kind.word(), database.port),
+                None if program.stub.as_ref()?.kind == StubKind::Smtp => format!("the mail server `{name}`"),
+                None => format!("the HTTP stub `{name}`"),
+            };
+            Some((program, title))
+        })
     }
 
     pub fn add_broker(&mut self, host: &str, port: u16) {
@@ -97,6 +113,7 @@ impl Hosts {
         if is_reserved(&name) || self.programs.iter().any(|program| program.is_named(&name)) {
             name = format!("{name}{}", self.programs.len());
         }
+        self.guessed.insert(name.clone());
         self.programs.push(Program {
             aliases: BTreeSet::from_iter((!is_docker_host(host) && host != name).then(|| host.to_owned())),
             name,

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
 use sim_engine::observers::observation::Client;
-use sim_import::TopicSettings;
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::Request;
 
@@ -23,6 +22,7 @@ pub(super) fn refined(draft: &Draft, run: &Run, survey: &Survey) -> Draft {
         next.hosts.stand_in(&refused.host, refused.port);
     }
     next.hosts.admit_clients(|program| run.output(program));
+    next.topic_settings.unpartitioned.extend(overpartitioned(draft, run));
     learn_topics(&mut next, run, survey);
     for (name, client) in run.clients() {
         next.share_groups.extend(client.share_groups.iter().cloned());
@@ -58,6 +58,27 @@ pub(super) fn refined(draft: &Draft, run: &Run, survey: &Survey) -> Draft {
     next
 }
 
+/// The topics that were assumed to have several partitions, but whose readers rely on Kafka's default of one.
+pub(super) fn overpartitioned(draft: &Draft, run: &Run) -> BTreeSet<String> {
+    let settings = &draft.topic_settings;
+    let is_member = |client: &Client| {
+        let joins = [ApiKey::JoinGroup, ApiKey::ConsumerGroupHeartbeat, ApiKey::ShareFetch];
+        joins.iter().any(|api| client.steps.contains_key(api))
+    };
+    let is_overpartitioned = |topic: &&String| {
+        // A member reads what its group assigns. A program that has exited may not have reached other partitions.
+        let readers = run
+            .clients()
+            .filter(|(_, client)| !is_member(client) && client.early_exit.is_none());
+        let reads = readers
+            .flat_map(|(_, client)| &client.reads)
+            .filter(|(name, _)| name == *topic);
+        let highest_read = reads.map(|(_, partition)| *partition).max();
+        highest_read == Some(0) && settings.partitions(topic).is_none() && settings.assumed_partitions(topic) > 1
+    };
+    draft.topics.iter().filter(is_overpartitioned).cloned().collect()
+}
+
 /// The heartbeat of a program that has more instances than partitions. Some of them never fetch.
 fn standby_request(draft: &Draft, name: &str, client: &Client) -> Option<ApiKey> {
     let count = draft
@@ -70,7 +91,7 @@ fn standby_request(draft: &Draft, name: &str, client: &Client) -> Option<ApiKey>
         draft
             .topic_settings
             .partitions(topic)
-            .unwrap_or(TopicSettings::ASSUMED_PARTITIONS)
+            .unwrap_or_else(|| draft.topic_settings.assumed_partitions(topic))
     };
     if client.reads.iter().any(|(topic, _)| partitions(topic) >= count) {
         return None;

@@ -12,7 +12,7 @@ use super::records::Records;
 use super::runs::Run;
 use crate::voice::Voice;
 
-fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
+pub(super) fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
     terminal(&Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", "))
 }
 
@@ -79,6 +79,12 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
 /// `run` is the one that was surveyed, and `last` that of the file.
 pub(super) fn report(draft: &Draft, survey: &Survey, run: &Run, last: &Run, voice: &mut Voice) {
     let mut flow = Vec::from_iter(draft.held().zip(&last.observation.compared).map(|(pipeline, counts)| {
+        if counts.total == 0 {
+            return format!(
+                "{}: not compared in the last run, {}",
+                pipeline.title, pipeline.guarantee
+            );
+        }
         format!(
             "{}: {} of {}, {}",
             pipeline.title, counts.matched, counts.total, pipeline.guarantee
@@ -136,15 +142,25 @@ fn guesses(draft: &Draft) -> Vec<String> {
             "{program} makes up the inputs, so it stops when the scenario's duration ends"
         ));
     }
-    let assumed = joined(
-        draft
-            .topics
-            .iter()
-            .filter(|topic| draft.topic_settings.partitions(topic).is_none()),
-    );
-    guesses.extend(
-        (!assumed.is_empty()).then(|| format!("these topics exist from the start, with 3 partitions: {assumed}")),
-    );
+    let servers = draft
+        .hosts
+        .servers()
+        .filter(|(program, _)| draft.hosts.guessed.contains(&program.name));
+    guesses.extend(servers.map(|(_, title)| format!("a refused connection was meant for {title}")));
+    let settings = &draft.topic_settings;
+    let assumed = draft.topics.iter().filter(|topic| settings.partitions(topic).is_none());
+    let (single, several): (Vec<_>, Vec<_>) = assumed.partition(|topic| settings.unpartitioned.contains(*topic));
+    for (topics, partitions) in [
+        (several, "3 partitions"),
+        (single, "1 partition, because a program reads only partition 0"),
+    ] {
+        if !topics.is_empty() {
+            guesses.push(format!(
+                "these topics exist from the start, with {partitions}: {}",
+                joined(topics)
+            ));
+        }
+    }
     if draft.held().next().is_some() {
         guesses.push("what held without faults must also hold with them".to_owned());
     }

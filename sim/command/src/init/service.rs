@@ -13,6 +13,7 @@ use sim_scenario::scenario::Guarantee;
 use super::draft::{Draft, Purpose};
 use super::error::{Error, failed, path_text};
 use super::explore::explore;
+use super::inference::overpartitioned;
 use super::places::Survey;
 use super::records::Records;
 use super::runs::{Run, Runner};
@@ -68,6 +69,7 @@ fn infer(file: &Path, args: &InitArgs, command: &[OsString], voice: &mut Voice) 
     if !withdraw(&mut draft.clone(), &last).is_empty() {
         draft = Draft {
             is_thorough: true,
+            topic_settings: draft.topic_settings,
             ..explored
         };
         (run, survey) = explore(&mut draft, &mut runner)?;
@@ -100,7 +102,15 @@ fn propose(draft: &mut Draft, survey: &Survey, run: &Run, runner: &mut Runner<'_
     if draft.pipelines.is_empty() {
         draft.gap = Some(report::gap(draft, survey, run));
     }
-    runner.run(draft, Purpose::Check, "to check the result")
+    let last = runner.run(draft, Purpose::Check, "to check the result")?;
+    // Until this run, a topic may have been auto-created with one partition.
+    let topics = overpartitioned(draft, &last);
+    if topics.is_empty() {
+        return Ok(last);
+    }
+    let summary = format!("to check it with one partition in {}", report::joined(&topics));
+    draft.topic_settings.unpartitioned.extend(topics);
+    runner.run(draft, Purpose::Check, &summary)
 }
 
 /// Turns the pipelines that a run has refuted into comments, and describes them. A crash or a stall refutes none.

@@ -1,6 +1,6 @@
 //! The topics that a deployment creates or names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::parse::parse;
@@ -22,6 +22,8 @@ pub struct TopicSettings {
     pub(super) default_partitions: Option<u32>,
     /// Whether the brokers have `auto.create.topics.enable=false`.
     pub forbids_auto_creation: bool,
+    /// The topics that get Kafka's default of one partition, unless the files state a count.
+    pub unpartitioned: BTreeSet<String>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -49,10 +51,20 @@ impl TopicSettings {
         }
     }
 
+    /// The topic's partitions if the files do not tell.
+    #[must_use]
+    pub fn assumed_partitions(&self, topic: &str) -> u32 {
+        if self.unpartitioned.contains(topic) {
+            1
+        } else {
+            Self::ASSUMED_PARTITIONS
+        }
+    }
+
     /// The topic's `[[topics]]` table, for a cluster of three brokers.
     #[must_use]
     pub fn table(&self, topic: &str) -> String {
-        let assumed = format!("{} # assumed", Self::ASSUMED_PARTITIONS);
+        let assumed = format!("{} # assumed", self.assumed_partitions(topic));
         let partitions = self.partitions(topic).map_or(assumed, |count| count.to_string());
         let mut config = BTreeMap::from([(MIN_ISR.to_owned(), "2".to_owned())]);
         config.extend(
