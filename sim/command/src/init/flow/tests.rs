@@ -167,6 +167,15 @@ fn a_later_write_to_the_same_place_has_its_own_hop() {
             "table t api> all id=order-# status!=done",
             "post.id > t.id, in.id >> t.id[status is done]",
         ),
+        ("table t api> all id!=order-#", "post.id > t.id"),
+        (
+            "table t api> 1 id=order-# status!=new\ntable t api> 2345678 id=order-# status!=done",
+            "post.id > t.id, t LateStart",
+        ),
+        (
+            "table t api> 4 id=order-# status!=held\ntable t api> 1235678 id=order-# status!=done",
+            "post.id > t.id, in.id >> t.id[status is done or held]",
+        ),
         (
             "table t api> all id=order-# risk!=low",
             "post.id > t.id, in.id >> t.id[risk is low]",

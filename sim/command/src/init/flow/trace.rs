@@ -59,7 +59,9 @@ impl<'a> Trace<'a> {
             for index in (0..places.len()).filter(is_output) {
                 let rows = trace.rows_of_inputs(&places[index]);
                 if !rows.is_empty() {
-                    trace.stages.extend(Stage::new(index, rows, None).split(&places[index]));
+                    trace
+                        .stages
+                        .extend(Stage::new(index, rows, None).split(&places[index], &trace.tracers));
                 }
             }
             trace.stages[1..].sort_by_key(|stage| (places[stage.place].kind != Kind::Topic, stage.rows[0].1.time));
@@ -270,14 +272,14 @@ impl<'a> Stage<'a> {
     }
 
     /// Tells the writes of an input to one place apart, since the first would hide the loss of a later one.
-    fn split(self, place: &Place) -> Vec<Stage<'a>> {
+    fn split(self, place: &Place, tracers: &[Tracer<'_>]) -> Vec<Stage<'a>> {
         let mut fields = Vec::from_iter(self.fields().filter(|field| names::is_kind(field)));
         fields.sort_by_key(|field| !names::is_state(field));
         match fields.into_iter().find_map(|field| self.steps(field)) {
             Some(mut steps) if matches!(place.kind, Kind::Table(_)) => Vec::from_iter(steps.pop()),
             Some(steps) => steps,
             None => {
-                let update = self.update(place);
+                let update = self.late_update(place).or_else(|| self.update(place, tracers));
                 [self].into_iter().chain(update).collect()
             }
         }
@@ -298,18 +300,43 @@ impl<'a> Stage<'a> {
         (steps.len() > 1).then_some(steps)
     }
 
+    /// The updated rows, if an update has missed only the first few inputs. The value of those is no final state.
+    fn late_update(&self, place: &Place) -> Option<Stage<'a>> {
+        let fields = place.updated.iter();
+        fields
+            .filter(|field| !names::is_time(field) && !is_bookkeeping(field))
+            .find_map(|field| {
+                let mut categories = self.categories(field)?;
+                categories.sort_by_key(|(_, inputs)| inputs.len());
+                let [(_, missed), (value, updated)] = &categories[..] else {
+                    return None;
+                };
+                let is_late = missed.last() < updated.first() && missed.len() * 3 <= updated.len();
+                is_late.then(|| Stage {
+                    writers: place.updaters.clone(),
+                    ..self.select(field, BTreeSet::from([value.clone()]), false)
+                })
+            })
+    }
+
     /// The rows as an update has left them: in the states that were seen, or with a field filled in.
-    fn update(&self, place: &Place) -> Option<Stage<'a>> {
+    fn update(&self, place: &Place, tracers: &[Tracer<'_>]) -> Option<Stage<'a>> {
         let is_filled = |field: &str| self.rows.iter().all(|(_, row)| row.get(field).is_some());
-        let is_bookkeeping = |field: &str| names::has_word(field, "updated modified created version attempts");
         let is_flag = |field: &str| {
             let mut values = self.rows.iter().map(|(_, row)| row.get(field));
             values.all(|value| matches!(value, Some(b"true" | b"t" | b"1")))
                 && (names::has_word(field, "is paid sent done") || field.ends_with("ed"))
         };
+        // An ORM also assigns the columns that have not changed.
+        let is_from_input = |field: &str| {
+            let value = self.rows[0].1.get(field).unwrap_or_default();
+            tracers
+                .iter()
+                .any(|tracer| tracer.place.is_fed() && tracer.is_distinctive && tracer.inputs.contains_key(value))
+        };
         let fields = self.fields().filter(|field| place.updated.contains(*field));
         let field = fields
-            .filter(|field| is_filled(field) && !is_bookkeeping(field))
+            .filter(|field| is_filled(field) && !is_bookkeeping(field) && !is_from_input(field))
             .min_by_key(|field| (!names::is_state(field), !is_flag(field), !names::is_time(field)))?;
         let is_constant = !names::is_time(field) && self.categories(field).is_some_and(|values| values.len() == 1);
         let mut stage = if names::is_state(field) || is_constant {
@@ -321,4 +348,8 @@ impl<'a> Stage<'a> {
         stage.writers.clone_from(&place.updaters);
         (stage.rows.len() == self.rows.len()).then_some(stage)
     }
+}
+
+fn is_bookkeeping(field: &str) -> bool {
+    names::has_word(field, "updated modified created version attempts")
 }
