@@ -37,6 +37,8 @@ pub(crate) struct Pipelined {
     pub source: Option<Result<At, String>>,
     /// The same for the sink.
     pub sink: Option<Result<At, String>>,
+    /// The later readings of the sink that failed, or that lacked rows of an earlier one.
+    pub ignored_readings: Vec<At>,
     /// With a load as the source, the request of each row.
     pub requests: Vec<ListedRequest>,
     /// Why the ids that were searched for cannot be trusted.
@@ -119,6 +121,7 @@ impl Pipelined {
             last_before_stop: None,
             source: None,
             sink: None,
+            ignored_readings: Vec::new(),
             requests: Vec::new(),
             ambiguity: None,
             origin,
@@ -220,6 +223,8 @@ impl Pipelined {
             for (id, numbers) in rows {
                 self.by_id.entry(id).or_default().rows = numbers;
             }
+        } else {
+            self.ignored_readings.push(at);
         }
     }
 

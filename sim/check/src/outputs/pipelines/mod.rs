@@ -67,6 +67,8 @@ impl Outputs {
             Some(format!("the trial was cut off: {limit}"))
         } else if unread.is_some() {
             unread.clone()
+        } else if service.is_sink_outdated() {
+            Some("after more inputs had arrived, its sink failed or lacked rows that it had before".to_owned())
         } else if tally.missing <= tally.unreadable || tally.outputs == 0 && unmatched > 0 {
             let outputs = counted(unmatched as u64, "output");
             Some(format!(
@@ -276,6 +278,23 @@ impl<'a> Pipeline<'a> {
         }
     }
 
+    /// When the sink was last read. An ignored reading counts too, unless the programs had been asked to stop.
+    fn last_reading(&self) -> Option<At> {
+        let stop = self.model.external.handling.stopping;
+        let mut ignored = self.pipeline.ignored_readings.iter().copied();
+        let last_ignored = ignored.rfind(|at| stop.is_none_or(|stop| *at < stop));
+        read_at(&self.pipeline.sink).map(|read| read.max(last_ignored.unwrap_or(read)))
+    }
+
+    /// Whether only ignored readings could have shown the row of some input.
+    fn is_sink_outdated(&self) -> bool {
+        let Some((read, last)) = read_at(&self.pipeline.sink).zip(self.last_reading()) else {
+            return false;
+        };
+        let mut inputs = self.pipeline.by_id.values().flat_map(|records| &records.inputs);
+        inputs.any(|input| (read..last).contains(&input.at))
+    }
+
     fn matched(&self, id: &'a [u8], records: &Records) -> Matched<Self> {
         let (mut inputs, outputs) = (self.inputs(id, &records.inputs), self.outputs(records));
         let owed = self.pipeline.owed_rows(&records.accepted);
@@ -328,7 +347,7 @@ impl<'a> Pipeline<'a> {
                 _ if committed.status == Status::ABORTED => Duty::Aborted,
                 _ if !is_due || record.is_discarded || partition.deleted.is_some() => Duty::Optional,
                 // An application that feeds itself goes on after its sink was last read.
-                _ if read_at(&self.pipeline.sink).is_some_and(|read| read < record.at) => Duty::Optional,
+                _ if self.last_reading().is_some_and(|read| read < record.at) => Duty::Optional,
                 None if model.is_after_stop(partition, record.offset) || model.is_undiscovered(partition) => {
                     Duty::Optional
                 }
