@@ -8,6 +8,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     ids_are_found_within_rows,
     a_later_hop_searches_for_the_ids_of_the_source,
     a_shared_sink_has_other_rows_but_owes_its_own,
+    at_most_once_is_untested_if_every_row_is_ignored,
     only_selected_records_and_rows_count,
     keys_and_headers_come_from_a_file,
     a_query_must_fit_its_database,
@@ -62,6 +63,17 @@ fn a_shared_sink_has_other_rows_but_owes_its_own(place: &Place) {
     run("1i 77777", true).ended(0);
     run("1i 77777", false).ended(1).prints("invented-output");
     run("s/^/77777/", true).ended(1).prints("missing-output");
+}
+
+fn at_most_once_is_untested_if_every_row_is_ignored(place: &Place) {
+    for keys in ["shared = true", "output_match = 'contains'"] {
+        let run = |edit| {
+            let keys = format!("{}, {keys}", sink("&", edit));
+            exec(place, "stores", &[(OUTPUTS, &keys), ("exactly-once", "at-most-once")])
+        };
+        run("4d").ended(0);
+        run("s/^/77777/").ended(2).prints("no output matches an input");
+    }
 }
 
 fn only_selected_records_and_rows_count(place: &Place) {

@@ -23,7 +23,7 @@ use crate::model::share::{Ending, SharePartition};
 use crate::model::transactions::Status;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Harm, Model, Scene};
-use crate::scenario::Match;
+use crate::scenario::{Guarantee, Listed, Match};
 use crate::verdict::{Clause, Ruling};
 use crate::words;
 
@@ -135,9 +135,15 @@ impl Outputs {
         } else {
             Counts::default()
         };
+        // Such a pipeline cannot tell a wrong `output_match` from outputs that were never written.
+        let ignores_outputs =
+            spec.is_shared() || spec.only_outputs.is_some() || matches!(spec.sink, Some(Listed::Stub(_)));
         let why = match doubt {
             Some(doubt) if tally.missing > 0 || unread.is_some() => format!("could not be judged: {doubt}"),
             _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
+            _ if tally.outputs == 0 && ignores_outputs && spec.guarantee == Guarantee::AtMostOnce => {
+                format!("was not tested: no output matches an input by `{matches}`")
+            }
             _ if tally.outputs > 0 && has_only_dead_letters => {
                 "was not tested: every output is a dead letter".to_owned()
             }
