@@ -1,5 +1,6 @@
 //! The `[[requests]]` of a draft: which values of the samples are made unique, captured or kept secret.
 
+mod markup;
 mod responses;
 mod sample;
 #[cfg(test)]

@@ -8,6 +8,7 @@ use sim_import::SampleRequest;
 use sim_scenario::toml_file::writer::{inline, quoted, text};
 use sim_security::named;
 
+use super::markup;
 use crate::init::names;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
@@ -206,7 +207,7 @@ fn body_slots(body: &str) -> Vec<Slot> {
     if serde_json::from_str::<Value>(body).is_ok() {
         json_slots(body)
     } else if body.is_empty() || body.trim_end().contains(['\n', '<', '{']) {
-        Vec::new()
+        secret_slots(body)
     } else if body.contains('=') {
         form_slots(body, 0, Part::Body)
     } else {
@@ -218,6 +219,15 @@ fn body_slots(body: &str) -> Vec<Slot> {
             Syntax::Text,
         )]
     }
+}
+
+fn secret_slots(body: &str) -> Vec<Slot> {
+    let values = markup::named_values(body).into_iter();
+    let mut slots = Vec::from_iter(values.map(|(name, range)| Slot::new(&name, body, range, Part::Body, Syntax::Text)));
+    slots.retain(Slot::is_secret);
+    slots.sort_by_key(|slot| slot.range.start);
+    slots.dedup_by(|slot, previous| slot.range.start < previous.range.end);
+    slots
 }
 
 /// The strings and numbers of valid JSON, which a parser would not locate.

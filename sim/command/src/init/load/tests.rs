@@ -96,6 +96,27 @@ fn secrets_become_variables_unless_a_response_has_them() {
 }
 
 #[test]
+fn secrets_are_found_in_xml_and_multipart_bodies() {
+    for (arguments, expected) in [
+        (
+            "-d '<credentials> <user>é</user><password>hunter22</password></credentials>'",
+            "<user>é</user><password>${SECRET_PASSWORD}</password>",
+        ),
+        (
+            "-d '<s:Token a=\"b\"><![CDATA[hunter22]]></s:Token>'",
+            ">${SECRET_S_TOKEN}<",
+        ),
+        ("-d '<login password=\"hunter22\"/>'", "${SECRET_PASSWORD}"),
+        ("-d '<secret>token=\"hunter22\"</secret>'", ">${SECRET_SECRET}<"),
+        ("-F user=ada -F password=hunter22", "${SECRET_PASSWORD}"),
+    ] {
+        let load = load(&[&format!("curl api/orders {arguments}")]);
+        assert_has(&load, &[expected]);
+        assert!(!load.tables("", true).concat().contains("hunter22"), "{arguments}");
+    }
+}
+
+#[test]
 fn a_probe_blames_only_the_values_that_the_api_checks() {
     for (checked, expected) in [
         (&[1][..], Ok(vec![0, 2])),

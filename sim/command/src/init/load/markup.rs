@@ -1,0 +1,43 @@
+//! Where a body that is neither JSON nor a URL-encoded form may have secrets.
+
+use core::ops::Range;
+
+use sim_scenario::scenario::Role;
+use sim_security::named;
+
+/// The names and places of XML elements' texts, of multipart fields, and of quoted secrets. They may overlap.
+pub(super) fn named_values(body: &str) -> Vec<(String, Range<usize>)> {
+    let after = |(start, found): (usize, &str)| start + found.len();
+    let elements = body.match_indices('<').filter_map(|found| element(body, after(found)));
+    let fields = body
+        .match_indices("form-data; name=")
+        .filter_map(|found| field(body, after(found)));
+    let quoted = named::find(&Role::Script, body)
+        .into_iter()
+        .filter(|secret| body[..secret.range.start].ends_with(['"', '\'']))
+        .map(|secret| (secret.name, secret.range));
+    elements.chain(fields).chain(quoted).collect()
+}
+
+/// The element whose name is at `start`, unless it has children.
+fn element(body: &str, start: usize) -> Option<(String, Range<usize>)> {
+    let (tag, rest) = body[start..].split_once('>')?;
+    let name = tag.split_whitespace().next()?;
+    let rest = rest.trim_start();
+    let length = if rest.starts_with("<![CDATA[") {
+        rest.find("]]>")? + "]]>".len()
+    } else {
+        rest.find('<')?
+    };
+    let is_closed = rest[length..].trim_start().strip_prefix("</")?.starts_with(name);
+    let start = body.len() - rest.len();
+    is_closed.then(|| (name.to_owned(), start..start + rest[..length].trim_end().len()))
+}
+
+/// The multipart field whose name is at `start`.
+fn field(body: &str, start: usize) -> Option<(String, Range<usize>)> {
+    let (headers, rest) = body[start..].split_once("\r\n\r\n")?;
+    let name = headers.split([';', '\r']).next()?.trim_matches('"');
+    let start = body.len() - rest.len();
+    Some((name.to_owned(), start..start + rest.find("\r\n--")?))
+}
