@@ -161,12 +161,19 @@ def test_a_request_is_followed_to_a_charge_a_mail_and_an_update(tmp_path: Path) 
     written = done.stdout + done.stderr + (tmp_path / "scenario.toml").read_text()
     assert "open-sesame" not in written
     assert "stale-token" not in written
+    assert "several calls" not in written
 
     for variables, verdict in [({}, "pass"), ({"SKIP_UPDATE": "1"}, "violation: missing-output")]:
         env = os.environ | {"SECRET_PASSWORD": "open-sesame"} | variables
         command = [str(TRIAL), "run", "scenario.toml", "--exec", "--no-plots"]
         done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
         assert f"\n{verdict}" in f"\n{done.stdout}", done.stdout + done.stderr
+
+
+@pytest.mark.timeout(900)
+def test_a_second_charge_without_faults_gets_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CHARGES", "2")
+    assert "bank-example received several calls" in init_shop(tmp_path, LOGIN, ORDER).stderr
 
 
 def test_a_request_that_is_always_refused_stops_init(tmp_path: Path) -> None:

@@ -46,9 +46,10 @@ def work() -> None:
         if record is None or record.error() or not (value := record.value()):
             continue
         order = json.loads(value)
-        bank = HTTPConnection("bank.example:8080")
-        bank.request("POST", "/charges", json.dumps({"order": order["id"]}), {"Content-Type": "application/json"})
-        bank.getresponse().read()
+        for _ in range(int(os.environ.get("CHARGES", "1"))):
+            bank = HTTPConnection("bank.example:8080")
+            bank.request("POST", "/charges", json.dumps({"order": order["id"]}), {"Content-Type": "application/json"})
+            bank.getresponse().read()
         with smtplib.SMTP("mail", 1025, "worker") as mail:
             mail.sendmail("shop@example.org", f"{order['customer']}@example.org", "Subject: Paid\r\n\r\nThank you.")
         if "SKIP_UPDATE" not in os.environ:

@@ -5,7 +5,7 @@ use sim_engine::observers::observation::Refused;
 use sim_engine::sweep::story;
 
 use super::draft::Draft;
-use super::flow::{Omitted, Reason};
+use super::flow::{Kind, Omitted, Reason};
 use super::names;
 use super::places::Survey;
 use super::records::Records;
@@ -246,6 +246,16 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
         if place.is_fed() && hops.iter().all(|hop| hop.from.place != index) {
             warnings.push(format!(
                 "no result of {} was found, so it has no pipeline",
+                joined([place])
+            ));
+        }
+    }
+    for hop in hops.iter().filter(|hop| !hop.is_once) {
+        let place = &survey.places[hop.to[0].place];
+        if place.kind == Kind::Stub {
+            warnings.push(format!(
+                "without faults, {} received several calls or mails for one input, so duplicates are not checked\n  \
+                 hint: if it should receive one, that is a bug; set `guarantee = \"exactly-once\"` to see it",
                 joined([place])
             ));
         }
