@@ -5,6 +5,8 @@
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
+#[cfg(feature = "servers")]
+mod binary;
 pub mod contents;
 #[cfg(feature = "servers")]
 mod error;
@@ -12,6 +14,8 @@ mod error;
 mod installation;
 #[cfg(feature = "servers")]
 mod launch;
+#[cfg(feature = "servers")]
+mod mongodb;
 #[cfg(feature = "servers")]
 pub mod query;
 pub mod rows;

@@ -3,8 +3,7 @@
 //! SQL goes through the server's own client, without a shell. MongoDB's packages have no client, and `redis-cli` would
 //! need a process for each key, so those two are asked directly.
 
-mod bson;
-pub(crate) mod mongodb;
+mod mongodb;
 mod mysql;
 mod postgresql;
 mod redis;
@@ -196,27 +195,4 @@ fn output_of(client: &mut Command) -> io::Result<Vec<u8>> {
     Err(io::Error::other(
         line.map_or_else(|| output.status.to_string(), str::to_owned),
     ))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
-fn uuid(bytes: &[u8]) -> String {
-    [0..4, 4..6, 6..8, 8..10, 10..16]
-        .map(|group| hex(&bytes[group]))
-        .join("-")
-}
-
-/// Binary data keeps the text within it. ORMs store a UUID as 16 bytes, which its version and variant give away.
-fn text_of(bytes: &[u8]) -> Value {
-    let is_uuid = bytes.len() == 16 && (1..=8).contains(&(bytes[6] >> 4)) && bytes[8] >> 6 == 2;
-    match str::from_utf8(bytes) {
-        Ok(text) => text.into(),
-        Err(_) if is_uuid => uuid(bytes).into(),
-        Err(_) => String::from_utf8_lossy(bytes).into(),
-    }
 }

@@ -1,12 +1,13 @@
 //! Reads MongoDB. Each document is a row.
 
-use std::io::{self, Read, Write};
+use std::io;
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
-use super::{Plan, bson};
+use super::Plan;
 use crate::contents::Address;
+use crate::mongodb::call;
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     let mut server = TcpStream::connect((plan.host.as_str(), plan.port))?;
@@ -79,35 +80,5 @@ fn documents(server: &mut TcpStream, database: &str, command: &[(&str, Value)]) 
         };
         let more = [("getMore", cursor["id"].clone()), ("collection", json!(collection))];
         cursor = call(server, database, &more)?["cursor"].take();
-    }
-}
-
-/// Runs a command, whose name is its first field.
-pub(crate) fn call(server: &mut (impl Read + Write), database: &str, command: &[(&str, Value)]) -> io::Result<Value> {
-    const OP_MSG: u32 = 2013;
-    /// The length, the request's id, the id that it responds to, the opcode, the flags, and the kind of the section.
-    const HEADER: u32 = 21;
-    let database = [("$db", json!(database))];
-    let body = bson::encode(
-        command
-            .iter()
-            .chain(&database)
-            .map(|(name, value)| ((*name).to_owned(), value))
-            .collect(),
-    );
-    let header = [HEADER + body.len() as u32, 1, 0, OP_MSG, 0].map(u32::to_le_bytes);
-    server.write_all(&[header.as_flattened(), &[0], &body].concat())?;
-
-    let mut header = [0; HEADER as usize];
-    server.read_exact(&mut header)?;
-    let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]);
-    let mut body = Vec::new();
-    server
-        .take(length.saturating_sub(HEADER).into())
-        .read_to_end(&mut body)?;
-    let reply = bson::decode(&body).ok_or_else(|| io::Error::other("the server's reply is not BSON"))?;
-    match reply["errmsg"].as_str() {
-        Some(message) => Err(io::Error::other(message)),
-        None => Ok(reply),
     }
 }

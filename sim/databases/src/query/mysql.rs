@@ -5,7 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{Plan, output_of, text_of};
+use super::{Plan, output_of};
+use crate::binary::text_of;
 use crate::contents::Address;
 
 const COLUMNS: &str = "\

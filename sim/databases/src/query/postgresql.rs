@@ -5,7 +5,8 @@ use std::process::Command;
 
 use serde_json::{Deserializer, Value};
 
-use super::{Plan, output_of, text_of};
+use super::{Plan, output_of};
+use crate::binary::text_of;
 use crate::contents::Address;
 
 const DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1";

@@ -6,7 +6,8 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
-use super::{Plan, text_of};
+use super::Plan;
+use crate::binary::text_of;
 use crate::contents::Address;
 
 /// With more patterns than this, the keys have no common shapes and are listed together.

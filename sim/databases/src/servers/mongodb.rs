@@ -8,7 +8,7 @@ use serde_json::json;
 use sim_scenario::scenario::DatabaseKind;
 
 use super::Server;
-use crate::query::mongodb::call;
+use crate::mongodb::call;
 use crate::setup::{Recipe, Setup, TIMEOUT, argv};
 use crate::{Error, installation};
 

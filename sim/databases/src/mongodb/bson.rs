@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::{hex, text_of, uuid};
+use crate::binary::{hex, text_of, uuid};
 
 /// MongoDB's own limit is lower.
 const MOST_DEPTH: usize = 256;

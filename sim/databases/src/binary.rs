@@ -1,0 +1,28 @@
+//! Binary values as the text in which ids are searched.
+
+use std::fmt::Write as _;
+
+use serde_json::Value;
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+pub(crate) fn uuid(bytes: &[u8]) -> String {
+    [0..4, 4..6, 6..8, 8..10, 10..16]
+        .map(|group| hex(&bytes[group]))
+        .join("-")
+}
+
+/// Binary data keeps the text within it. ORMs store a UUID as 16 bytes, which its version and variant give away.
+pub(crate) fn text_of(bytes: &[u8]) -> Value {
+    let is_uuid = bytes.len() == 16 && (1..=8).contains(&(bytes[6] >> 4)) && bytes[8] >> 6 == 2;
+    match str::from_utf8(bytes) {
+        Ok(text) => text.into(),
+        Err(_) if is_uuid => uuid(bytes).into(),
+        Err(_) => String::from_utf8_lossy(bytes).into(),
+    }
+}
