@@ -58,7 +58,7 @@ impl<'a> Runner<'a> {
             .iter_mut()
             .filter(|program| program.database.is_some())
         {
-            program.capture = (purpose == Purpose::Explore && !draft.is_real_time).into();
+            program.capture = purpose == Purpose::Explore && !draft.is_real_time;
         }
         let finished = if draft.is_real_time {
             let store = Store::at(&self.folder.path().join(self.runs.to_string()));
