@@ -68,11 +68,16 @@ impl<'a> Connector<'a> {
             return Err(Reason::DeadLetters);
         }
         let reached = stage.inputs();
+        let is_topic = self.place(stage).kind == Kind::Topic;
+        // In a saga, the replies to a stage have its inputs too, but they are not its cause.
+        let is_earlier = |from: &Stage<'_>| !is_topic || from.rows[0].1.time <= stage.rows[0].1.time;
         let mut reason = Reason::Partial;
         for from in self.predecessors(index) {
             let attempt = match self.alternatives(from, index) {
                 Some(to) => Some((from.clone(), to)),
-                None => selection(from, &reached).map(|from| (from, vec![index])),
+                None => selection(from, &reached)
+                    .filter(is_earlier)
+                    .map(|from| (from, vec![index])),
             };
             if let Some((from, to)) = attempt {
                 match self.hop(&from, &to) {

@@ -224,3 +224,14 @@ fn each_origin_is_followed() {
         ),
     ]);
 }
+
+#[test]
+fn a_reply_is_not_taken_for_the_cause_of_its_request() {
+    check(&[(
+        "load post >api all id=#
+         topic orders api>billing all id=# status=new
+         topic paid billing>api 345678 id=#
+         topic orders api>billing 345678 id=# status=done",
+        "post.id >> orders.id, paid LateStart",
+    )]);
+}
