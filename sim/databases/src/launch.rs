@@ -56,6 +56,7 @@ pub fn prepare(
         variables,
         start: start.filter(|_| !database.init.is_empty()),
         scripts: scripts::read(&database.init, directory, server.extension)?,
+        log_options: server.log_options,
         installation: Installation::find(server.executables, server.package)?,
     };
     let template = template::get(&recipe, server)?;

@@ -24,7 +24,6 @@ use tempfile::{NamedTempFile, TempDir};
 use crate::error::{Error, shown};
 use crate::installation::Installation;
 use crate::scripts::Script;
-use crate::servers;
 
 /// How long one step may take.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
@@ -48,6 +47,8 @@ pub(crate) struct Recipe<'a> {
     /// The wall clock at time 0, in nanoseconds, if there are scripts to run in virtual time.
     pub start: Option<u64>,
     pub installation: Installation,
+    /// The server's options that can hide its ready line, each with its correction.
+    pub log_options: &'static [(&'static str, &'static [&'static str])],
 }
 
 impl Recipe<'_> {
@@ -71,7 +72,7 @@ impl Recipe<'_> {
     pub fn args(&self) -> Vec<OsString> {
         let given = &self.database.args;
         let mut args = Vec::from_iter(given.iter().map(OsString::from));
-        for (option, correction) in servers::of(self.database.kind).log_options {
+        for (option, correction) in self.log_options {
             if given.iter().any(|argument| argument.replace('-', "_").contains(option)) {
                 args.extend(correction.iter().map(OsString::from));
             }
