@@ -95,11 +95,11 @@ impl Socket {
 }
 
 impl Network {
-    pub fn new(id: &OsStr) -> Network {
+    pub fn new(id: &OsStr, interfaces: Vec<Ipv4Addr>) -> Network {
         Network {
             prefix: [id.as_bytes(), b":"].concat(),
             hosts: Hosts::new(Topology::default()),
-            interfaces: crate::kernel::sys::interface_addresses(),
+            interfaces,
             sockets: BTreeMap::new(),
             ports: Ports::default(),
             relay: Relay::default(),

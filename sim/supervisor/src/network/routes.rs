@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn an_address_of_the_machine_leads_only_to_the_ports_of_the_same_host() {
-        let mut network = Network::new("test".as_ref());
+        let mut network = Network::new("test".as_ref(), Vec::new());
         network.interfaces = vec![Ipv4Addr::new(203, 0, 113, 1)];
         network.ports.served.extend([(HostId(0), 8080), (HostId(1), 5432)]);
         for (address, name) in [

@@ -180,7 +180,10 @@ impl Supervisor {
             programs: Vec::new(),
             processes: BTreeMap::new(),
             threads: BTreeMap::new(),
-            network: Network::new(temporary.path().file_name().unwrap_or_default()),
+            network: Network::new(
+                temporary.path().file_name().unwrap_or_default(),
+                crate::kernel::sys::interface_addresses(),
+            ),
             files,
             segments: calls::Segments::default(),
             images: None,
