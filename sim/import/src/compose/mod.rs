@@ -15,7 +15,7 @@ use super::variables::{self, Variables};
 use super::yaml::Node;
 use container::Container;
 pub(crate) use project::{Project, Services, split_image};
-pub(crate) use service::Service;
+pub(crate) use service::{PRODUCTS, Service};
 
 /// A service that is no node, and its variables.
 pub(crate) struct Application {

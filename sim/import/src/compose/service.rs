@@ -4,10 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use super::container::PRODUCTS;
 use crate::placeholders::UNRESOLVED;
 use crate::variables::{self, Variables, starts_node};
 use crate::yaml::Node;
+
+/// The last parts of the names of images that contain a broker.
+pub(crate) const PRODUCTS: [&str; 7] = [
+    "kafka",
+    "kafka-native",
+    "cp-kafka",
+    "cp-server",
+    "cp-enterprise-kafka",
+    "confluent-local",
+    "fast-data-dev",
+];
 
 /// The definitions of a service, of which each overrides those before it.
 #[derive(Default)]

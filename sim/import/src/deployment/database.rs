@@ -8,7 +8,7 @@ use sim_security::named::is_secret;
 
 use super::Program;
 use super::dockerfile::Dockerfile;
-use super::ports::HealthCheck;
+use super::health::HealthCheck;
 use super::script::file_name;
 use crate::compose::container::Mount;
 use crate::compose::{Project, Service};

@@ -3,6 +3,7 @@
 mod broker;
 mod database;
 mod dockerfile;
+mod health;
 mod ports;
 mod program;
 mod script;
@@ -16,16 +17,16 @@ use std::env;
 
 use sim_scenario::scenario::{Ready, Stub, StubKind};
 
-use crate::compose::container::{Container, PRODUCTS};
-use crate::compose::{Project, Service, Services};
+use crate::compose::container::Container;
+use crate::compose::{PRODUCTS, Project, Service, Services};
 use crate::message::Message;
 use crate::placeholders::{STAND_IN, Syntax, UNRESOLVED};
 use crate::source::{Found, Options, Source};
 use crate::variables::{self, Variables};
 use crate::{distinct, formats};
-use ports::HealthCheck;
-pub use ports::{Port, is_docker_host, publisher};
-pub use program::Program;
+use health::HealthCheck;
+pub use ports::{Port, is_docker_host};
+pub use program::{Program, publisher};
 pub use topics::TopicSettings;
 
 const SET_BY_TRIAL: [&str; 3] = ["KAFKA_BOOTSTRAP_SERVERS", "SCHEMA_REGISTRY_URL", "PGDATA"];

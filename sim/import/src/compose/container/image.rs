@@ -13,17 +13,6 @@ pub(super) const SAMPLE: Defaults = &[
     ("transaction.state.log.min.isr", "1"),
 ];
 
-/// The last parts of the names of images that contain a broker.
-pub(crate) const PRODUCTS: [&str; 7] = [
-    "kafka",
-    "kafka-native",
-    "cp-kafka",
-    "cp-server",
-    "cp-enterprise-kafka",
-    "confluent-local",
-    "fast-data-dev",
-];
-
 /// The settings that Bitnami's image also takes from `KAFKA_NAME`, without `CFG`.
 const BITNAMI_ALIASES: &str = "advertised.listeners auto.create.topics.enable broker.id controller.quorum.voters \
     default.replication.factor delete.topic.enable inter.broker.listener.name listener.security.protocol.map listeners \

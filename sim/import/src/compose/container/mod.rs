@@ -19,7 +19,6 @@ use crate::security::jaas;
 use crate::source::{ConfiguredBy, Found, Settings, Source};
 use crate::variables::{self, Variables};
 use command::Command;
-pub(crate) use image::PRODUCTS;
 use image::{Image, SAMPLE};
 pub(crate) use mounts::Mount;
 
