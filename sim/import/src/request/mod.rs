@@ -19,7 +19,7 @@ use sim_scenario::encoding;
 
 use crate::message::Message;
 
-/// These describe one transfer, so whoever sends the request again sets its own.
+/// These headers describe one transfer, so the client sets them again for each request.
 const TRANSFER_HEADERS: [&str; 6] = [
     "accept-encoding",
     "connection",
