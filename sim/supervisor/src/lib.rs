@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `clock`, `scheduler`, `futexes`, `timers`, `process_ids`, `journal` | pure state: no system calls |
 //! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; `kernel::sys` has the only `unsafe` code |
+//! | `disk` | the unsynced changes of each host, and how a power loss undoes them |
 //! | `network` | hosts, their names and ports, and the relay between TCP sockets |
 //! | `snapshot` | saving and restoring the memory, descriptors and threads of processes |
 //! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `images` starts from snapshots |
@@ -18,6 +19,7 @@
 #![deny(unsafe_code)]
 
 mod clock;
+mod disk;
 mod futexes;
 mod journal;
 mod kernel;
@@ -29,7 +31,8 @@ mod supervisor;
 mod timers;
 
 pub use clock::{Clock, Clocks, Nanos};
+pub use disk::{ChangeKind, DiskEvent, DiskSettings, FileChange, Loss, Undone};
 pub use journal::{Difference, Journal};
 pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, survey};
 pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
-pub use supervisor::{Account, Event, FileUse, Images, Options, ProgramId, Supervisor, TEMPORARY};
+pub use supervisor::{Account, Event, FileUse, Images, Options, ProgramId, Stall, Supervisor, TEMPORARY};

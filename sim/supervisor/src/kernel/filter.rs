@@ -11,12 +11,12 @@ use seccompiler::{
 #[rustfmt::skip]
 const HARMLESS: &[c_long] = &[
     // Memory.
-    SYS_brk, SYS_munmap, SYS_mremap, SYS_mprotect, SYS_madvise, SYS_msync, SYS_mincore, SYS_mlock, SYS_mlock2,
+    SYS_brk, SYS_munmap, SYS_mremap, SYS_mprotect, SYS_madvise, SYS_mincore, SYS_mlock, SYS_mlock2,
     SYS_munlock, SYS_mlockall, SYS_munlockall, SYS_membarrier, SYS_mbind, SYS_get_mempolicy, SYS_set_mempolicy,
     SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect, SYS_mseal, SYS_memfd_create, SYS_shmat, SYS_shmdt,
     // Files.
     SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_lseek, SYS_pread64, SYS_preadv, SYS_ioctl, SYS_access,
-    SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getdents, SYS_getdents64, SYS_getcwd, SYS_chdir,
+    SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getdents, SYS_getcwd, SYS_chdir,
     SYS_fchdir, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_umask, SYS_fadvise64, SYS_readahead, SYS_statfs,
     SYS_fstatfs, SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_listxattr,
     SYS_llistxattr, SYS_flistxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr,
@@ -50,7 +50,7 @@ const WITH_IDS: &[c_long] = &[
 /// Those of the rest that name or list files, or change what an image does not hold.
 #[rustfmt::skip]
 pub const REHEARSED: &[c_long] = &[
-    SYS_chdir, SYS_execve, SYS_execveat, SYS_statfs, SYS_getdents, SYS_getdents64, SYS_getxattr, SYS_lgetxattr,
+    SYS_chdir, SYS_execve, SYS_execveat, SYS_statfs, SYS_getdents, SYS_getxattr, SYS_lgetxattr,
     SYS_listxattr, SYS_llistxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr,
     SYS_fremovexattr, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_inotify_init, SYS_inotify_init1,
     SYS_signalfd, SYS_signalfd4, SYS_pkey_alloc, SYS_setuid, SYS_setgid, SYS_setreuid, SYS_setregid, SYS_setresuid,
@@ -71,6 +71,7 @@ pub enum Traps {
 pub fn program(traps: Traps) -> Vec<u8> {
     use SeccompCmpOp::{Eq, MaskedEq, Ne};
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
+    let without = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), 0);
     // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
     let conditional = [
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
@@ -80,8 +81,12 @@ pub fn program(traps: Traps) -> Vec<u8> {
         (SYS_sendto, vec![flag(3, MSG_DONTWAIT), (5, Eq, 0)]),
         (SYS_flock, vec![flag(1, LOCK_NB)]),
         (SYS_fcntl, vec![(1, Ne, F_SETLKW), (1, Ne, F_OFD_SETLKW)]),
-        (SYS_mmap, vec![(2, MaskedEq(PROT_EXEC as u64), 0)]),
-        (SYS_mmap, vec![(3, MaskedEq(MAP_DENYWRITE as u64), 0)]),
+        (SYS_mmap, vec![flag(3, MAP_ANONYMOUS)]),
+        (SYS_mmap, vec![without(2, PROT_EXEC | PROT_WRITE)]),
+        (SYS_mmap, vec![without(2, PROT_EXEC), without(3, MAP_SHARED)]),
+        (SYS_mmap, vec![without(2, PROT_WRITE), without(3, MAP_DENYWRITE)]),
+        (SYS_mmap, vec![without(3, MAP_DENYWRITE | MAP_SHARED)]),
+        (SYS_msync, vec![without(2, MS_SYNC)]),
         (SYS_prctl, vec![(0, Ne, PR_SET_DUMPABLE), (0, Ne, PR_SET_TSC)]),
     ];
     let rule = |conditions: Vec<(u8, SeccompCmpOp, c_int)>| {

@@ -86,20 +86,34 @@ pub fn executable(tracee: Tracee) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{}/exe", tracee.0)).ok()
 }
 
-/// If an address is in a shared mapping: the device and inode of that, and the offset there.
-pub fn shared_location(tracee: Tracee, address: u64) -> Option<((u64, u64), u64)> {
+/// If an address is in a shared mapping: its distance from the start, and the fields that follow the permissions.
+fn shared_mapping(tracee: Tracee, address: u64) -> Option<(u64, String)> {
     let maps = fs::read(format!("/proc/{}/maps", tracee.0)).ok()?;
-    let hex = |text: &str| u64::from_str_radix(text, 16).ok();
     String::from_utf8_lossy(&maps).lines().find_map(|line| {
-        let mut fields = line.split(' ');
+        let mut fields = line.splitn(3, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let (start, end, is_shared) = (hex(start)?, hex(end)?, fields.next()?.ends_with('s'));
-        if !is_shared || !(start..end).contains(&address) {
-            return None;
-        }
-        let (offset, device) = (hex(fields.next()?)?, hex(&fields.next()?.replace(':', ""))?);
-        Some(((device, fields.next()?.parse().ok()?), offset + address - start))
+        let rest = fields.next()?;
+        (is_shared && (start..end).contains(&address)).then(|| (address - start, rest.to_owned()))
     })
+}
+
+fn hex(text: &str) -> Option<u64> {
+    u64::from_str_radix(text, 16).ok()
+}
+
+/// If an address is in a shared mapping: the device and inode of that, and the offset there.
+pub fn shared_location(tracee: Tracee, address: u64) -> Option<((u64, u64), u64)> {
+    let (distance, fields) = shared_mapping(tracee, address)?;
+    let mut fields = fields.split(' ');
+    let (offset, device) = (hex(fields.next()?)?, hex(&fields.next()?.replace(':', ""))?);
+    Some(((device, fields.next()?.parse().ok()?), offset + distance))
+}
+
+/// The thread's path for the file of such a mapping.
+pub fn shared_file(tracee: Tracee, address: u64) -> Option<PathBuf> {
+    let (_, fields) = shared_mapping(tracee, address)?;
+    Some(fields[fields.find('/')?..].into())
 }
 
 /// The signals that make a descriptor readable: it is a signalfd, or an epoll instance with some.

@@ -1,6 +1,7 @@
 //! A trapped system call, and what can become of it.
 
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 
 use rustix::event::PollFlags;
 use rustix::io::Result;
@@ -8,6 +9,7 @@ use rustix::io::Result;
 use super::ProgramId;
 use super::arguments::Time;
 use crate::clock::{Deadline, Nanos};
+use crate::disk::{Inode, Sequence};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::sys::Registers;
 use crate::kernel::tracee::{Tracee, arguments};
@@ -42,6 +44,20 @@ pub(super) struct Call {
     pub is_counted: bool,
     /// It could have gone ahead, but its thread was pre-empted.
     pub was_deferred: bool,
+    /// The sync that it waits for. All else about it is done.
+    pub sync: Option<Syncing>,
+    /// It has changed a watched disk, which the supervisor's caller must learn before any thread runs on.
+    pub ends_slice: bool,
+}
+
+pub(super) struct Syncing {
+    /// Without one, the whole disk is synced.
+    pub file: Option<Inode>,
+    pub name: PathBuf,
+    pub covered: Sequence,
+    pub started: Nanos,
+    /// What the call returns if the sync succeeds.
+    pub result: u64,
 }
 
 /// What a handler decides. An error is returned to the program.
@@ -105,6 +121,8 @@ impl Call {
             is_local: false,
             is_counted: false,
             was_deferred: false,
+            sync: None,
+            ends_slice: false,
         }
     }
 

@@ -4,10 +4,12 @@ mod arguments;
 mod call;
 mod calls;
 mod connections;
+mod disks;
 mod images;
 mod lifecycle;
 mod slice;
 mod spins;
+mod stalls;
 mod waits;
 
 use core::time::Duration;
@@ -26,6 +28,7 @@ use rand_core::SeedableRng;
 use tempfile::TempDir;
 
 use crate::clock::{Clocks, Nanos};
+use crate::disk::Disks;
 use crate::futexes::Futexes;
 use crate::journal::Journal;
 use crate::kernel::cpu::{Cpuid, Pinned};
@@ -42,6 +45,7 @@ pub use calls::FileUse;
 use calls::Files;
 pub use images::{Images, TEMPORARY};
 use lifecycle::{Process, Program, Thread};
+pub use stalls::Stall;
 
 /// Descriptors are looked at when no thread is due, and after this many slices even if some are.
 const SLICES_PER_POLL: u32 = 16;
@@ -74,10 +78,14 @@ pub enum Event {
     Readable,
     /// [`Supervisor::take_traffic`] has something.
     Traffic,
+    /// [`Supervisor::take_disk_events`] has something.
+    Disk,
     /// A program's first process has ended, and its others have been killed. After SIGTERM, its last one has ended.
     Exited(ProgramId, ExitStatus),
     /// A thread never gave control back, and its process was killed. The text names the thread.
     Stuck(String),
+    /// See [`Supervisor::begin_stalls`].
+    Stalled(Stall),
 }
 
 /// What is left of a run.
@@ -108,6 +116,7 @@ pub struct Account {
 pub struct Supervisor {
     now: Nanos,
     scheduler: Scheduler,
+    stalls: stalls::Stalls,
     futexes: Futexes,
     timers: Timers,
     /// By their tags.
@@ -120,6 +129,7 @@ pub struct Supervisor {
     ids: ProcessIds,
     network: Network,
     files: Files,
+    disks: Disks,
     segments: calls::Segments,
     /// Only a warm supervisor has them.
     images: Option<Arc<Images>>,
@@ -173,6 +183,7 @@ impl Supervisor {
         Ok(Supervisor {
             now: 0,
             scheduler: Scheduler::new(options.seed),
+            stalls: stalls::Stalls::new(options.seed),
             futexes: Futexes::default(),
             timers: Timers::default(),
             timer_descriptors: Vec::new(),
@@ -185,6 +196,7 @@ impl Supervisor {
                 crate::kernel::sys::interface_addresses(),
             ),
             files,
+            disks: Disks::new(temporary.path().to_owned()),
             segments: calls::Segments::default(),
             images: None,
             starts: BTreeMap::new(),
@@ -242,6 +254,7 @@ impl Supervisor {
         self.programs.push(Program {
             name: launch.name.clone(),
             host: launch.host,
+            cores: launch.cores.clamp(1, u64::BITS),
             clocks,
             monotonic_lead: 0,
             started: clocks.wall.at(self.now),
@@ -262,6 +275,7 @@ impl Supervisor {
     /// Draws the order of threads from another seed from now on.
     pub fn reseed(&mut self, seed: u64) {
         self.scheduler.reseed(seed);
+        self.stalls.reseed(seed);
     }
 
     /// Sets a program's clocks. Its timeouts follow them.
@@ -286,6 +300,9 @@ impl Supervisor {
     /// Runs the programs until the time is `until`, or something happens that the caller has to act on.
     pub fn run(&mut self, until: Nanos, watched: BorrowedFd<'_>) -> Event {
         loop {
+            if self.disks.has_events() {
+                return Event::Disk;
+            }
             if let Some(event) = self.events.pop_front() {
                 return event;
             }

@@ -71,7 +71,11 @@ impl Supervisor {
             match stop {
                 Stop::Trapped => {
                     let call = sys::registers(caller.tracee.0).map(|registers| Call::new(caller, registers));
-                    if call.is_ok_and(|call| !self.advance(Box::new(call))) {
+                    if let Ok(call) = call
+                        && !self
+                            .unless_stalled(Box::new(call))
+                            .is_some_and(|call| self.advance(call))
+                    {
                         return;
                     }
                 }
@@ -175,6 +179,10 @@ impl Supervisor {
                 let _ = sys::set_registers(tracee.0, &registers);
             }
             Step::Pass | Step::Made => {}
+        }
+        if call.ends_slice {
+            self.scheduler.wake_first(thread);
+            return false;
         }
         if call.is_local || call.was_deferred || !self.scheduler.preempts(thread, self.now) {
             return true;

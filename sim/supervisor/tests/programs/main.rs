@@ -8,6 +8,8 @@
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod cases;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod disks;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod harness;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod images;
@@ -19,8 +21,13 @@ fn main() {
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [flag, name, arguments @ ..] if flag == "--program" => programs::run(name, arguments),
         [flag, name, arguments @ ..] if flag == "--service" => images::services::run(name, arguments),
+        [flag, script] if flag == "--files" => disks::script::run(script),
         _ => {
-            let tests = cases::all().into_iter().chain(images::all()).collect();
+            let tests = cases::all()
+                .into_iter()
+                .chain(images::all())
+                .chain(disks::all())
+                .collect();
             libtest_mimic::run(&libtest_mimic::Arguments::from_args(), tests).exit()
         }
     }

@@ -164,15 +164,6 @@ impl Supervisor {
     }
 }
 
-/// `pwrite`, `truncate` and the like. They are frequent and rarely fail, so their result is not worth a second stop.
-pub(super) fn write(supervisor: &mut Supervisor, call: &mut Call, file: At) -> Result<Step> {
-    call.is_local = true;
-    if let Ok(file) = file.stat(supervisor, call, 0) {
-        supervisor.note_change(call, &file);
-    }
-    Ok(Step::Pass)
-}
-
 pub(super) fn change_mode(supervisor: &mut Supervisor, call: &mut Call, file: At) -> Result<Step> {
     change_attributes(supervisor, call, file, 0, Change::Attributes)
 }
@@ -219,18 +210,8 @@ fn change_attributes(
     Ok(Step::Pass)
 }
 
-/// `mkdir`, `mknod` and `symlink`.
-pub(super) fn create(supervisor: &mut Supervisor, call: &mut Call, entry: At) -> Result<Step> {
-    change_entries(supervisor, call, &[entry], Change::Created)
-}
-
-/// `link`, `unlink`, `rmdir` and `rename`.
-pub(super) fn relink(supervisor: &mut Supervisor, call: &mut Call, entries: &[At]) -> Result<Step> {
-    change_entries(supervisor, call, entries, Change::Attributes)
-}
-
-fn change_entries(supervisor: &mut Supervisor, call: &mut Call, entries: &[At], change: Change) -> Result<Step> {
-    call.is_local = true;
+/// Makes a call that creates, removes or renames these entries.
+pub(super) fn change_entries(supervisor: &mut Supervisor, call: &Call, entries: &[At], change: Change) -> Result<Step> {
     supervisor.make(call, call.args)?;
     for entry in entries {
         let At(directory, name) = *entry;

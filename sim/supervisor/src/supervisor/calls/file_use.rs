@@ -1,16 +1,14 @@
 //! Which programs keep data in files. A store that does can be killed without losing what it has acknowledged.
 
 use std::collections::BTreeSet;
-use std::os::fd::RawFd;
 use std::path::Path;
 
-use rustix::fs::{FileType, Stat, fstat};
-use rustix::io::Result;
+use rustix::fs::{FileType, Stat};
 
 use super::file_times::FileId;
 use crate::clock::SECOND;
 use crate::supervisor::Supervisor;
-use crate::supervisor::call::{Call, Step};
+use crate::supervisor::call::Call;
 
 const VOLATILE_FOLDERS: [&str; 4] = ["/proc", "/sys", "/run", "/var/run"];
 
@@ -76,17 +74,11 @@ impl Supervisor {
             summary.seconds.insert(second);
         }
     }
-}
 
-/// No fault takes a program's page cache, so syncing would only cost real time. `sync` and `syncfs` name no file.
-pub(super) fn sync(supervisor: &mut Supervisor, call: &mut Call, fd: Option<RawFd>) -> Result<Step> {
-    call.is_local = true;
-    let second = supervisor.now / SECOND;
-    if let Some(Ok(file)) = fd.map(|fd| supervisor.descriptor(call, fd).and_then(fstat))
-        && let Some(summary) = supervisor.file_use(call, &file)
-    {
-        summary.synced = true;
-        summary.seconds.insert(second);
+    pub(super) fn note_sync(&mut self, call: &Call, file: &Stat) {
+        self.note_write(call, file);
+        if let Some(summary) = self.file_use(call, file) {
+            summary.synced = true;
+        }
     }
-    Ok(Step::Return(0))
 }

@@ -9,9 +9,9 @@ use std::{fs, io};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fcntl_setfl, fstat};
 use rustix::io::{Errno, Result};
 
-use super::file_times::{self, At, Change, FileTimes};
+use super::file_times::{At, Change, FileTimes};
 use super::file_use::{FileUse, Writer};
-use super::{host, shared_memory, transfers};
+use super::{entries, host, places, shared_memory, transfers};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
@@ -129,12 +129,31 @@ pub(super) fn open(
         supervisor.files.inputs.insert(path.clone());
     }
     supervisor.files.outputs.insert(path.clone());
+    let found = (flags & (libc::O_CREAT | libc::O_TRUNC) != 0).then(|| places::reach(call, directory, &path));
+    let found = found.flatten();
+    // Only `existing` follows the links in /proc, and only `found` follows absolute links as the program does.
+    let is_new = flags & libc::O_CREAT != 0 && found.is_none() && existing.is_err();
+    if is_new {
+        supervisor.admit_creation(call, &path)?;
+    }
+    let truncation = match found {
+        Some(found) if flags & (libc::O_TRUNC | libc::O_EXCL) == libc::O_TRUNC => {
+            supervisor.prepare_resize(call, &found, 0)?
+        }
+        _ => None,
+    };
     let fd = supervisor.make(call, call.args)?;
-    let file = fstat(supervisor.descriptor(call, fd as RawFd)?)?;
+    let copy = supervisor.descriptor(call, fd as RawFd)?;
+    let file = fstat(&copy)?;
+    if let Some(truncation) = truncation {
+        supervisor.finish_edit(call, truncation);
+    } else if is_new || is_unnamed {
+        supervisor.note_creation(call, &copy, &file);
+    }
     supervisor.note_open_for_writing(call, &path, &file, flags);
     if is_unnamed {
         supervisor.stamp(call, &file, Change::Created);
-    } else if existing.is_err() && flags & libc::O_CREAT != 0 {
+    } else if is_new {
         supervisor.stamp(call, &file, Change::Created);
         supervisor.stamp_parent(call, &outside);
     } else if flags & libc::O_TRUNC != 0 {
@@ -159,7 +178,7 @@ pub(super) fn unlink(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Pt
     call.is_local = true;
     match shared_memory::private_path(supervisor, &call.tracee().read_path(path.value)?) {
         Some(private) if private.exists() => make_with_path(supervisor, call, path, &private),
-        _ => file_times::relink(supervisor, call, &[At::path(path.value)]),
+        _ => entries::remove(supervisor, call, At::path(path.value)),
     }
 }
 

@@ -31,7 +31,7 @@ const REPLACEMENT: [u8; 24] = [
     0xc3,                         // ret
 ];
 
-/// The filter traps `mmap` only for code that glibc's dynamic linker maps.
+/// `mmap` of code that glibc's dynamic linker maps.
 pub(super) fn map_code(
     supervisor: &mut Supervisor,
     call: &mut Call,

@@ -1,5 +1,7 @@
 //! What becomes of each trapped system call. A call that is neither here nor harmless fails, and is reported.
 
+mod edits;
+mod entries;
 mod file_times;
 mod file_use;
 mod files;
@@ -7,11 +9,14 @@ mod futex;
 mod host;
 mod ids;
 mod libraries;
+mod listings;
 mod network;
+mod places;
 mod polls;
 mod processes;
 mod shared_memory;
 mod socket_options;
+mod syncs;
 mod time;
 mod timers;
 mod transfers;
@@ -23,6 +28,7 @@ use super::Supervisor;
 use super::arguments::Argument;
 use super::call::{Call, Step};
 use crate::kernel::pointer::Ptr;
+use edits::Position;
 use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
@@ -30,7 +36,7 @@ pub(super) use host::is_hidden;
 pub(super) use network::{describe_refusal, reaches_trial};
 pub(super) use shared_memory::Segments;
 pub(super) use timers::TimerDescriptor;
-use transfers::Buffers;
+use transfers::{Buffers, Destination};
 
 /// Each row decodes a call: it names the arguments in their order, with `_` for one that is not needed. The handler's
 /// signature gives their types, after the supervisor and the call.
@@ -44,6 +50,9 @@ macro_rules! table {
         }
 
         pub(super) fn handle(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+            if let Some(sync) = call.sync.take() {
+                return syncs::resume(supervisor, call, sync);
+            }
             match call.number {
                 $($(libc::$number)|+ => {
                     decode!(call, 0, $($argument)*);
@@ -85,15 +94,22 @@ table! {
         => network::receive_from(fd, Buffers::One(buffer, length), flags, name, name_length),
     SYS_recvmsg (fd, message, flags) => network::receive_message(fd, message, flags),
     SYS_write (fd, buffer, length) => transfers::write(fd, Buffers::One(buffer, length)),
-    SYS_writev | SYS_pwritev2 (fd, vectors, count) => transfers::write(fd, Buffers::Vectors(vectors, count)),
+    SYS_writev (fd, vectors, count) => transfers::write(fd, Buffers::Vectors(vectors, count)),
+    SYS_pwrite64 (fd, buffer, length, offset)
+        => transfers::write_at(fd, Buffers::One(buffer, length), Position::at(offset, 0)),
+    SYS_pwritev (fd, vectors, count, offset)
+        => transfers::write_at(fd, Buffers::Vectors(vectors, count), Position::at(offset, 0)),
+    SYS_pwritev2 (fd, vectors, count, offset, _, flags)
+        => transfers::write_at(fd, Buffers::Vectors(vectors, count), Position::at(offset, flags)),
     SYS_sendto (fd, buffer, length, flags, name, name_length)
         => network::send_to(fd, Buffers::One(buffer, length), flags, name, name_length),
     SYS_sendmsg (fd, message, flags) => network::send_message(fd, message, flags),
     SYS_sendmmsg (fd, messages, count, flags) => network::send_many(fd, messages, count, flags),
     SYS_recvmmsg (fd, _, _, flags) => transfers::messages(fd, flags),
-    SYS_sendfile (to) => transfers::bulk(&[to], true),
-    SYS_splice (from, _, to, _, _, flags) => transfers::splice(from, to, flags),
-    SYS_tee (from, to, _, flags) => transfers::splice(from, to, flags),
+    SYS_sendfile (to, _, _, length) => transfers::send_file(Destination(to, Ptr::NULL, length)),
+    SYS_splice (from, _, to, offset, length, flags) => transfers::splice(from, Destination(to, offset, length), flags),
+    SYS_tee (from, to, length, flags) => transfers::splice(from, Destination(to, Ptr::NULL, length), flags),
+    SYS_copy_file_range (_, _, to, offset, length) => transfers::copy_range(Destination(to, offset, length)),
 
     SYS_socket (domain, kind, protocol) => network::socket(domain, kind, protocol),
     SYS_bind (fd, name, length) => network::bind(fd, name, length),
@@ -108,37 +124,42 @@ table! {
     SYS_open (path, flags) => files::open(AT_FDCWD, path, Some(flags)),
     SYS_openat (directory, path, flags) => files::open(directory, path, Some(flags)),
     SYS_creat (path) => files::open(AT_FDCWD, path, None),
+    SYS_getdents64 (fd, buffer) => listings::list(fd, buffer),
     SYS_flock (_, operation) => files::lock_file(operation),
     SYS_fcntl (_, command) => files::lock_range(command),
-    SYS_fsync | SYS_fdatasync | SYS_sync_file_range (fd) => file_use::sync(Some(fd)),
-    SYS_sync | SYS_syncfs () => file_use::sync(None),
+    SYS_truncate (path, size) => edits::truncate(path, size),
+    SYS_ftruncate (fd, size) => edits::truncate_descriptor(fd, size),
+    SYS_fallocate (fd, mode, offset, length) => edits::allocate(fd, mode, offset, length),
+    SYS_fsync | SYS_fdatasync (fd) => syncs::file(fd),
+    SYS_sync | SYS_syncfs () => syncs::all(),
+    SYS_sync_file_range () => syncs::range(),
+    SYS_msync (address) => syncs::mapping(address),
 
     SYS_stat | SYS_lstat (path, result) => file_times::stat_path(path, result),
     SYS_fstat (fd, result) => file_times::stat_descriptor(fd, result),
     SYS_newfstatat (directory, path, result, flags) => file_times::stat_at(directory, path, result, flags),
     SYS_statx (_, path, _, _, result) => file_times::statx(path, result),
-    SYS_pwrite64 | SYS_pwritev | SYS_ftruncate | SYS_fallocate (fd) => file_times::write(At::descriptor(fd)),
-    SYS_copy_file_range (_, _, fd) => file_times::write(At::descriptor(fd)),
-    SYS_truncate (path) => file_times::write(At::path(path)),
     SYS_chmod (path) => file_times::change_mode(At::path(path)),
     SYS_fchmod (fd) => file_times::change_mode(At::descriptor(fd)),
     SYS_fchmodat | SYS_fchmodat2 (directory, path) => file_times::change_mode(At(directory, path)),
     SYS_utime | SYS_utimes (path, times) => file_times::set_times(At::path(path), times),
     SYS_futimesat (directory, path, times) => file_times::set_times(At(directory, path), times),
     SYS_utimensat (directory, path, times, flags) => file_times::utimensat(At(directory, path), times, flags),
-    SYS_mkdir | SYS_mknod (path) => file_times::create(At::path(path)),
-    SYS_mkdirat | SYS_mknodat (directory, path) => file_times::create(At(directory, path)),
-    SYS_symlink (_, path) => file_times::create(At::path(path)),
-    SYS_symlinkat (_, directory, path) => file_times::create(At(directory, path)),
-    SYS_link (_, path) => file_times::relink(&[At::path(path)]),
-    SYS_linkat (_, _, directory, path) => file_times::relink(&[At(directory, path)]),
-    SYS_rmdir (path) => file_times::relink(&[At::path(path)]),
-    SYS_unlinkat (directory, path) => file_times::relink(&[At(directory, path)]),
-    SYS_rename (old, new) => file_times::relink(&[At::path(old), At::path(new)]),
-    SYS_renameat | SYS_renameat2 (old_directory, old, new_directory, new)
-        => file_times::relink(&[At(old_directory, old), At(new_directory, new)]),
+    SYS_mkdir | SYS_mknod (path) => entries::create(At::path(path)),
+    SYS_mkdirat | SYS_mknodat (directory, path) => entries::create(At(directory, path)),
+    SYS_symlink (_, path) => entries::create(At::path(path)),
+    SYS_symlinkat (_, directory, path) => entries::create(At(directory, path)),
+    SYS_link (_, path) => entries::link(At::path(path)),
+    SYS_linkat (_, _, directory, path) => entries::link(At(directory, path)),
+    SYS_rmdir (path) => entries::remove(At::path(path)),
+    SYS_unlinkat (directory, path) => entries::remove(At(directory, path)),
+    SYS_rename (old, new) => entries::rename(At::path(old), At::path(new), 0),
+    SYS_renameat (old_directory, old, new_directory, new)
+        => entries::rename(At(old_directory, old), At(new_directory, new), 0),
+    SYS_renameat2 (old_directory, old, new_directory, new, flags)
+        => entries::rename(At(old_directory, old), At(new_directory, new), flags),
 
-    SYS_mmap (_, length, _, _, fd, offset) => libraries::map_code(length, fd, offset),
+    SYS_mmap (_, length, _, flags, fd, offset) => map(length, flags, fd, offset),
     SYS_shmget (key, size, flags) => shared_memory::get(key, size, flags),
     SYS_shmctl (id, command) => shared_memory::control(id, command),
     SYS_unlink (path) => files::unlink(path),
@@ -211,6 +232,15 @@ pub(super) fn size(call: &Call) -> Option<u32> {
         libc::SYS_read | libc::SYS_write | libc::SYS_recvfrom | libc::SYS_sendto => Some(call.args[2] as u32),
         libc::SYS_getrandom => Some(call.args[1] as u32),
         _ => None,
+    }
+}
+
+/// The filter traps `mmap` only for code that glibc's dynamic linker maps, and for writable shared files.
+fn map(supervisor: &mut Supervisor, call: &mut Call, length: u64, flags: i32, fd: i32, offset: u64) -> Result<Step> {
+    if flags & libc::MAP_SHARED == 0 {
+        libraries::map_code(supervisor, call, length, fd, offset)
+    } else {
+        edits::map(supervisor, call, fd)
     }
 }
 

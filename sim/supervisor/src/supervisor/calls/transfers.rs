@@ -8,6 +8,7 @@ use rustix::io::{Errno, Result};
 use rustix::net::sockopt::{Timeout, socket_timeout};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
+use super::edits::{self, Position, Prepared};
 use super::host;
 use crate::clock::{MICROSECOND, MILLISECOND};
 use crate::kernel::pointer::Ptr;
@@ -22,6 +23,8 @@ const CHUNK: usize = 256 << 10;
 pub(super) enum Target {
     /// The kernel never blocks on it.
     Immediate,
+    /// A regular file, on which it does not either.
+    File(OwnedFd),
     Random,
     /// The call has got its wait.
     Blocking,
@@ -41,11 +44,11 @@ pub(super) fn classify(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, 
     let kind = FileType::from_raw_mode(stat.st_mode);
     match (kind, major(stat.st_rdev), minor(stat.st_rdev)) {
         (FileType::CharacterDevice, 1, 8 | 9) if !is_write => return Ok(Target::Random),
-        (FileType::RegularFile | FileType::Directory | FileType::BlockDevice, ..)
-        | (FileType::CharacterDevice, 1, _) => {
-            if is_write {
-                supervisor.note_change(call, &stat);
-            }
+        (FileType::RegularFile, ..) => {
+            call.is_local = true;
+            return Ok(Target::File(copy));
+        }
+        (FileType::Directory | FileType::BlockDevice, ..) | (FileType::CharacterDevice, 1, _) => {
             call.is_local = true;
             return Ok(Target::Immediate);
         }
@@ -87,7 +90,7 @@ pub(super) fn read(
         return Ok(Step::Pass);
     }
     match classify(supervisor, call, fd, PollFlags::IN)? {
-        Target::Immediate => return Ok(Step::Pass),
+        Target::Immediate | Target::File(_) => return Ok(Step::Pass),
         Target::Random => {
             let (address, length) = buffers.remaining(call)?.first().copied().unwrap_or((Ptr::NULL, 0));
             return host::fill(supervisor, call, address.address(), length);
@@ -122,11 +125,30 @@ fn receive_all(call: &mut Call, buffers: Buffers) -> Result<Step> {
     Ok(Step::Return(call.transferred as u64))
 }
 
-/// The kernel would block until everything is written, so the supervisor writes as much as fits each time.
 pub(super) fn write(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, buffers: Buffers) -> Result<Step> {
-    if !matches!(classify(supervisor, call, fd, PollFlags::OUT)?, Target::Blocking) {
-        return Ok(Step::Pass);
+    write_at(supervisor, call, fd, buffers, Position::default())
+}
+
+pub(super) fn write_at(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    fd: RawFd,
+    buffers: Buffers,
+    position: Position,
+) -> Result<Step> {
+    match classify(supervisor, call, fd, PollFlags::OUT)? {
+        Target::File(copy) => {
+            let lengths = buffers.remaining(call)?.into_iter().map(|(_, length)| length as u64);
+            edits::write(supervisor, call, &copy, position, lengths.fold(0, u64::saturating_add))
+        }
+        // The kernel refuses an offset for a pipe or a socket.
+        Target::Blocking if position.offset.is_none() => write_all(supervisor, call, buffers),
+        Target::Blocking | Target::Immediate | Target::Random => Ok(Step::Pass),
     }
+}
+
+/// The kernel would block until everything is written, so the supervisor writes as much as fits each time.
+fn write_all(supervisor: &mut Supervisor, call: &mut Call, buffers: Buffers) -> Result<Step> {
     loop {
         let mut bytes = Vec::new();
         for (address, length) in buffers.remaining(call)? {
@@ -168,12 +190,60 @@ pub(super) fn messages(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, 
     bulk(supervisor, call, &[fd], flags & libc::MSG_DONTWAIT == 0)
 }
 
-pub(super) fn splice(supervisor: &mut Supervisor, call: &mut Call, from: RawFd, to: RawFd, flags: u32) -> Result<Step> {
-    bulk(supervisor, call, &[from, to], flags & libc::SPLICE_F_NONBLOCK == 0)
+/// Where a call copies to: a descriptor, an optional offset, and the most bytes.
+#[derive(Clone, Copy)]
+pub(super) struct Destination(pub RawFd, pub Ptr<u64>, pub u64);
+
+impl Destination {
+    fn prepare(self, supervisor: &mut Supervisor, call: &Call) -> Result<Option<Prepared>> {
+        let Destination(fd, offset, length) = self;
+        let offset = offset.read_optional(call.tracee())?;
+        let position = offset.map_or_else(Position::default, |offset| Position::at(offset, 0));
+        supervisor.prepare_write(call, &supervisor.descriptor(call, fd)?, position, length)
+    }
+}
+
+pub(super) fn copy_range(supervisor: &mut Supervisor, call: &mut Call, to: Destination) -> Result<Step> {
+    call.is_local = true;
+    let prepared = to.prepare(supervisor, call)?;
+    let count = supervisor.make(call, call.args)?;
+    supervisor.finish_write(call, prepared, count)
+}
+
+pub(super) fn send_file(supervisor: &mut Supervisor, call: &mut Call, to: Destination) -> Result<Step> {
+    let prepared = to.prepare(supervisor, call)?;
+    try_bulk(supervisor, call, &[to.0], true, prepared)
+}
+
+pub(super) fn splice(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    from: RawFd,
+    to: Destination,
+    flags: u32,
+) -> Result<Step> {
+    let prepared = to.prepare(supervisor, call)?;
+    try_bulk(
+        supervisor,
+        call,
+        &[from, to.0],
+        flags & libc::SPLICE_F_NONBLOCK == 0,
+        prepared,
+    )
 }
 
 /// The rarer calls on descriptors, which may return less than was asked for. They are tried until they succeed.
 pub(super) fn bulk(supervisor: &mut Supervisor, call: &mut Call, fds: &[RawFd], is_blocking: bool) -> Result<Step> {
+    try_bulk(supervisor, call, fds, is_blocking, None)
+}
+
+fn try_bulk(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    fds: &[RawFd],
+    is_blocking: bool,
+    prepared: Option<Prepared>,
+) -> Result<Step> {
     let copies = fds.iter().map(|fd| supervisor.descriptor(call, *fd));
     let copies: Vec<OwnedFd> = copies.collect::<Result<_>>()?;
     let is_blocking = is_blocking
@@ -181,11 +251,15 @@ pub(super) fn bulk(supervisor: &mut Supervisor, call: &mut Call, fds: &[RawFd], 
             .iter()
             .all(|copy| fcntl_getfl(copy).is_ok_and(|flags| !flags.contains(OFlags::NONBLOCK)));
     if supervisor.is_interrupted(call) {
+        if let Some(prepared) = prepared {
+            // The kernel may write a part before it takes the signal.
+            supervisor.disks.write_back(prepared.edit.inode);
+        }
         return Ok(Step::Pass);
     }
     match without_blocking(&copies, || supervisor.make(call, call.args)) {
         Err(Errno::AGAIN) if is_blocking => retry(supervisor, call),
-        _ => Ok(Step::Made),
+        result => supervisor.finish_write(call, prepared, result.unwrap_or(0)),
     }
 }
 

@@ -3,18 +3,21 @@
 use core::time::Duration;
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::thread;
+
+use rustix::net::AddressFamily;
+use rustix::net::sockopt::socket_domain;
 
 use super::contacts::Rehearsal;
 use super::image::{Image, Recipe, Rehearsed};
 use super::{TEMPORARY, placeholder, renamed};
 use crate::clock::{Clock, Clocks, MILLISECOND, Nanos, SECOND};
 use crate::kernel::filter::Traps;
-use crate::kernel::launcher::{candidates, on_isolated_thread};
-use crate::kernel::sys;
+use crate::kernel::launcher::{borrow, candidates, on_isolated_thread};
+use crate::kernel::{procfs, sys};
 use crate::snapshot::folder::Renaming;
 use crate::snapshot::sources::Sources;
 use crate::supervisor::{Event, Options, Supervisor};
@@ -23,6 +26,8 @@ use crate::supervisor::{Event, Options, Supervisor};
 const IDLE_STEPS: usize = 10;
 const STEP: Nanos = 25 * MILLISECOND;
 const MAX_STEPS: u64 = 200;
+/// How long a name lookup may take.
+const LOOKUP: Nanos = 2 * MILLISECOND;
 /// A program is saved once it has printed this much, which has to fit into a pipe when it is restored.
 const MAX_OUTPUT: usize = 256 << 10;
 /// A start with fewer calls on files costs about as much as restoring it. CPU time would differ between runs.
@@ -114,10 +119,10 @@ impl Supervisor {
         let mut idle_steps = 0;
         for step in 1..=MAX_STEPS {
             let calls_before = self.rehearsal().file_calls;
-            match self.run(step * STEP, never_readable.as_fd()) {
+            match self.run_step(step * STEP, never_readable.as_fd()) {
                 Event::Exited(..) => return Err(io::Error::other("it exits without touching the trial")),
                 Event::Stuck(reason) => return Err(io::Error::other(reason)),
-                Event::Time | Event::Readable | Event::Traffic => {}
+                Event::Time | Event::Readable | Event::Stalled(_) | Event::Traffic | Event::Disk => {}
             }
             for (mut pipe, printed) in pipes.iter().zip(&mut output) {
                 // An error only means that the pipe is empty now.
@@ -131,6 +136,24 @@ impl Supervisor {
             }
         }
         Ok(output)
+    }
+
+    /// A name lookup briefly holds a netlink socket, which cannot be saved. Its thread gets the time to close it, while
+    /// any thread that has come to a contact waits.
+    fn run_step(&mut self, until: Nanos, watched: BorrowedFd<'_>) -> Event {
+        let mut event = self.run(until, watched);
+        let deadline = self.now + LOOKUP;
+        while event == Event::Time && self.now < deadline && self.has_netlink_socket() {
+            event = self.run(self.now + LOOKUP / 50, watched);
+        }
+        event
+    }
+
+    fn has_netlink_socket(&self) -> bool {
+        self.processes.values().any(|process| {
+            let mut copies = procfs::descriptors(process.leader).filter_map(|fd| borrow(process.leader, fd).ok());
+            copies.any(|copy| socket_domain(copy) == Ok(AddressFamily::NETLINK))
+        })
     }
 }
 

@@ -55,7 +55,7 @@ struct Session {
 }
 
 /// Its name must not be in this executable, or the services would count as using it.
-fn seed_variable() -> &'static str {
+pub fn seed_variable() -> &'static str {
     "seed_of_the_test".to_uppercase().leak()
 }
 
@@ -124,6 +124,7 @@ impl Session {
                 env::current_exe().unwrap().into(),
             ],
             host: HostId(0),
+            cores: 1,
             input: None,
             directory: None,
             environment: [

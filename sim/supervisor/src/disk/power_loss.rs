@@ -1,0 +1,100 @@
+//! Undoes a seeded part of what a host has not synced.
+//!
+//! The logs hold no descriptor. Files are found by walking the disk's folders without following links, so one that has
+//! left them is out of reach. No program runs meanwhile.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
+use rustix::fs::{FileType, Stat, lstat};
+
+use super::contents::Kept;
+use super::log::{Durable, draw};
+use super::names::direct;
+use super::{Disks, Inode, Loss};
+use crate::clock::Nanos;
+use crate::network::HostId;
+
+/// A regular file in a disk's folders.
+struct Found {
+    /// The first of its names there, in alphabetical order.
+    path: PathBuf,
+    links_elsewhere: usize,
+}
+
+impl Disks {
+    /// `living` are the other hosts that have a process. Also returns the folders that were made again.
+    pub fn lose_power(&mut self, host: HostId, seed: u64, now: Nanos, living: &[HostId]) -> (Loss, Vec<Stat>) {
+        let mut loss = Loss::default();
+        let mut created = Vec::new();
+        self.commit_all(host, Durable::WrittenBackBy(now));
+        let Some(disk) = self.disks.get_mut(&host).filter(|disk| disk.settings.may_lose_power) else {
+            return (loss, created);
+        };
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let loses_all = draw(random, 1) == 0;
+
+        let kept_names = if loses_all { 0 } else { draw(random, disk.names.len()) };
+        let lost_names = disk.names.drain(..).skip(kept_names).rev();
+        let mut undone: BTreeMap<_, _> = lost_names
+            .take_while(|entry| entry.undo.apply(&mut created).is_ok())
+            .map(|entry| entry.undone(1, 0))
+            .collect();
+
+        let mut found = BTreeMap::new();
+        for folder in disk.folders.iter().filter_map(|folder| direct(folder).ok()) {
+            walk(folder, &mut found);
+        }
+        let mut files: Vec<_> = self.files.iter_mut().collect();
+        files.retain(|(_, contents)| contents.is_dirty() && contents.writers.contains(&host));
+        files.sort_by_key(|(_, contents)| contents.oldest());
+        for (inode, contents) in files {
+            let Some(file) = found.get(inode) else { continue };
+            let is_shared = living.iter().any(|other| contents.writers.contains(other));
+            if contents.is_mapped || is_shared || contents.owner != Some(host) || file.links_elsewhere > 0 {
+                contents.is_mapped &= is_shared;
+                loss.unchecked.extend(disk.name_of(&file.path));
+                continue;
+            }
+            let kept = if loses_all {
+                Kept::Nothing
+            } else {
+                [Kept::Nothing, Kept::Prefix, Kept::PrefixPerSector][draw(random, 2)]
+            };
+            let opened = File::options().write(true).open(&file.path);
+            match opened.and_then(|opened| contents.undo(&opened, kept, random)) {
+                Ok(lost) => undone.extend(lost),
+                Err(_) => loss.unchecked.extend(disk.name_of(&file.path)),
+            }
+        }
+        self.commit_all(host, Durable::All);
+        loss.undone = undone.into_values().collect();
+        loss.unchecked.sort();
+        (loss, created)
+    }
+}
+
+fn walk(path: &Path, found: &mut BTreeMap<Inode, Found>) {
+    let Ok(stat) = lstat(path) else { return };
+    match FileType::from_raw_mode(stat.st_mode) {
+        FileType::Directory => {
+            for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+                walk(&entry.path(), found);
+            }
+        }
+        FileType::RegularFile => {
+            let file = found.entry(Inode::of(&stat)).or_insert_with(|| Found {
+                path: path.to_owned(),
+                links_elsewhere: stat.st_nlink as usize,
+            });
+            file.links_elsewhere = file.links_elsewhere.saturating_sub(1);
+            if path < file.path.as_path() {
+                file.path = path.to_owned();
+            }
+        }
+        _ => {}
+    }
+}
