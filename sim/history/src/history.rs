@@ -23,10 +23,12 @@ use crate::units::show_seconds;
 
 mod exchange;
 mod share;
+mod thread_stall;
 mod transaction;
 
 pub use exchange::{Exchange, ExchangeStep};
 pub use share::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep};
+pub use thread_stall::ThreadStall;
 pub use transaction::{Decision, TransactionNumber, TransactionStep, Transactional, Transformed};
 
 /// The node of the first client. Servers have lower ids.
@@ -560,6 +562,10 @@ pub enum Environment {
     },
     /// One of the scenario's HTTP requests has ended.
     RequestEnded(Box<crate::requests::RequestResult>),
+    /// A fault holds one thread of a real program for a moment.
+    ThreadStalled(Box<ThreadStall>),
+    /// Something has happened on the disk of a real program.
+    Disk(Box<crate::disks::DiskEvent>),
 }
 
 /// A line of a real program's standard output or standard error. It is not part of the history.
@@ -572,6 +578,23 @@ pub struct Printed {
     pub program: String,
     /// Without its line break.
     pub text: String,
+}
+
+impl Printed {
+    /// The stacks of a race's two accesses end within this many lines.
+    pub const RACE_REPORT_LINES: usize = 300;
+
+    /// If a race detector's report begins here: the length of what a wrapper has put before the line, and what was found.
+    #[must_use]
+    pub fn race_report(&self) -> Option<(usize, &str)> {
+        if let Some(prefix) = self.text.strip_suffix("WARNING: DATA RACE") {
+            return Some((prefix.len(), "data race"));
+        }
+        let (prefix, rest) = self.text.split_once("WARNING: ThreadSanitizer: ")?;
+        let (kind, _) = rest.split_once(" (pid=")?;
+        // A thread that nobody joins harms no record.
+        (kind != "thread leak").then_some((prefix.len(), kind))
+    }
 }
 
 /// What the source or the sink of a pipeline printed.
@@ -589,6 +612,9 @@ impl Environment {
     /// Whether it only gives the checks details. Traces and the histories of users leave it out.
     #[must_use]
     pub fn is_detail(&self) -> bool {
+        if let Environment::Disk(event) = self {
+            return !matches!(**event, crate::disks::DiskEvent::PowerLost { .. });
+        }
         matches!(
             self,
             Environment::FaultTargets(_)
@@ -816,6 +842,11 @@ pub trait Observer {
 
     /// Whether real programs that have caught up should keep running, because outputs may still follow.
     fn awaits_outputs(&self, _now: At) -> bool {
+        false
+    }
+
+    /// Whether the trial has a violation that fails it, whatever happens next.
+    fn has_failed(&self) -> bool {
         false
     }
 

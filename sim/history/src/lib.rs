@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 pub mod clocks;
+pub mod disks;
 pub mod history;
 pub mod mark;
 pub mod requests;

@@ -224,7 +224,9 @@ impl<F: Future> Gateway for Executor<'_, F> {
             | Emission::Process { .. }
             | Emission::Clocks { .. }
             | Emission::Fork(_)
+            | Emission::Stalls { .. }
             | Emission::Input { .. }
+            | Emission::Disk { .. }
             | Emission::Stream { .. } => {}
         }
     }

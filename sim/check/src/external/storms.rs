@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId};
 
-use crate::history::{At, Entry, What};
+use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
@@ -32,7 +32,7 @@ impl Rule for RebalanceStorms {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn entry(&mut self, _: &mut Scene<'_>, _: &Model, entry: &Entry) {
-        if matches!(entry.what, What::Environment(_)) {
+        if matches!(&entry.what, What::Environment(event) if !matches!(event, Environment::Disk(_))) {
             self.groups.clear();
         }
     }

@@ -153,7 +153,7 @@ impl Rule for IdleGroups {
     fn before_entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
         match &entry.what {
             What::Environment(Environment::Started) if scene.nodes.down_since(scene.node).is_none() => {}
-            What::Environment(Environment::Ended | Environment::Healed) => {}
+            What::Environment(Environment::Ended | Environment::Healed | Environment::Disk(_)) => {}
             What::Environment(_) => self.quiet_since = scene.at,
             _ => {}
         }

@@ -74,9 +74,11 @@ impl Disturbances {
             Environment::Healed
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
+            | Environment::ThreadStalled(_)
             | Environment::InvariantChecked { .. }
             | Environment::RequestEnded(_)
             | Environment::Listed(_)
+            | Environment::Disk(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_) => return,
             Environment::FaultBegan(name, effect) => {

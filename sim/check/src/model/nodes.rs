@@ -178,9 +178,11 @@ impl Nodes {
             | Environment::FaultTargets(_)
             | Environment::FaultEnded(_)
             | Environment::HostLagged(_)
+            | Environment::ThreadStalled(_)
             | Environment::InvariantChecked { .. }
             | Environment::RequestEnded(_)
             | Environment::Listed(_)
+            | Environment::Disk(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_)
             | Environment::Healed => return None,

@@ -676,8 +676,10 @@ impl Metrics {
             Environment::FaultTargets(_)
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
+            | Environment::ThreadStalled(_)
             | Environment::InvariantChecked { .. }
             | Environment::Listed(_)
+            | Environment::Disk(_)
             | Environment::Left
             | Environment::Stopping
             | Environment::SchemaRegistered(_) => {}

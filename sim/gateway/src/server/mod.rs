@@ -119,8 +119,10 @@ impl Server {
             | Emission::Process { .. }
             | Emission::Clocks { .. }
             | Emission::Fork(_)
+            | Emission::Stalls { .. }
             | Emission::Broker(_)
             | Emission::Input { .. }
+            | Emission::Disk { .. }
             | Emission::Stream { .. } => {}
         }
         Ok(())

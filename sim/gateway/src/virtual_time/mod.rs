@@ -4,6 +4,7 @@
 //! event, or until they have sent something. Everything happens on the world's thread, so a seed repeats the trial.
 
 mod brokers;
+mod disks;
 mod http2;
 mod labels;
 mod output;
@@ -21,11 +22,11 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use broker_core::digest::digest_of;
-use sim_history::history::{Printed, SimTime};
+use sim_history::history::{Printed, SimTime, ThreadStall};
 use sim_security::Realm;
 pub use sim_supervisor::{Account, on_isolated_thread, survey};
 pub use sim_supervisor::{Attachment, Host, HostId, Images, Refusal, Topology};
-use sim_supervisor::{ConnectionId, Event, Supervisor};
+use sim_supervisor::{ConnectionId, Event, Stall, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
 
@@ -34,6 +35,7 @@ use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::server::{Schemas, Server, raise_file_limit};
 use brokers::Brokers;
+use disks::Disks;
 use programs::Programs;
 use streams::Streams;
 
@@ -96,6 +98,7 @@ pub struct Supervised {
     server: Server,
     programs: Programs,
     streams: Streams,
+    disks: Disks,
     brokers: Option<Brokers>,
     addresses: Addresses,
     /// Time 0, for the server's deadlines. Only differences from it matter.
@@ -124,11 +127,15 @@ impl Supervised {
             Some(images) => Supervisor::start_warm(&supervision, Arc::clone(images))?,
             None => Supervisor::start(&supervision)?,
         };
+        let folders = [supervisor.folder().join(programs::STATE)];
+        for client in 0..options.commands.len() {
+            supervisor.add_disk(HostId(client), &folders, true);
+        }
         let brokers = options.kafka.map(|(cluster, logs)| {
             Brokers::set_up(
                 cluster,
                 &logs,
-                &supervisor,
+                &mut supervisor,
                 &mut options.commands,
                 &mut options.topology,
             )
@@ -179,6 +186,7 @@ impl Supervised {
         ));
         Ok(Supervised {
             streams,
+            disks: Disks::default(),
             brokers,
             lifecycle,
             programs: Programs::new(
@@ -268,7 +276,7 @@ impl Supervised {
         let now = self.now().since(SimTime(0));
         self.with_brokers(|brokers, supervisor, _| {
             brokers.watch_ports(supervisor, now);
-            brokers.serve()
+            brokers.serve(supervisor)
         });
     }
 
@@ -319,6 +327,11 @@ impl Supervised {
             }
             Event::Readable => self.serve_ready(Vec::new()),
             Event::Traffic => self.take_traffic(),
+            Event::Disk => {
+                let now = self.now();
+                let events = self.programs.supervisor.take_disk_events().into_iter();
+                self.arrivals.extend(events.map(|event| (now, disks::arrival(event))));
+            }
             Event::Exited(program, status) => {
                 // The program's last bytes leave before the world learns of its exit.
                 self.programs.supervisor.relay();
@@ -328,11 +341,22 @@ impl Supervised {
                 self.lifecycle.inspect(self.now(), &mut self.programs, &mut arrivals);
                 self.serve_ready(arrivals);
             }
+            Event::Stalled(stall) => self.arrivals.push_back((self.now(), stall_arrival(stall))),
             Event::Stuck(reason) => self.abort(reason),
         }
         self.programs.supervisor.touch();
         true
     }
+}
+
+fn stall_arrival(held: Stall) -> Arrival {
+    let mut stall = Box::<ThreadStall>::default();
+    stall.thread = held.thread;
+    stall.call = held.call;
+    stall.length = held.length;
+    stall.is_wait = held.is_wait;
+    let client = held.host.0;
+    Arrival::ThreadStalled { client, stall }
 }
 
 impl Gateway for Supervised {
@@ -354,10 +378,7 @@ impl Gateway for Supervised {
             Emission::Ready => self.lifecycle.begin(now, &mut self.programs),
             Emission::Process { client, run, order } => {
                 self.lifecycle.order(client, run, order, now, &mut self.programs);
-                self.with_brokers(|brokers, _, _| {
-                    brokers.process_ordered(client, order);
-                    Ok(())
-                });
+                self.with_brokers(|brokers, _, _| brokers.process_ordered(client, order));
             }
             Emission::Broker(order) => {
                 self.with_brokers(|brokers, supervisor, server| brokers.carry_out(order, supervisor, server));
@@ -367,6 +388,16 @@ impl Gateway for Supervised {
             Emission::Stream { id, order } => {
                 self.streams
                     .carry_out(ConnectionId(id), order, &mut self.programs.supervisor)
+            }
+            Emission::Stalls {
+                client,
+                longest,
+                begins,
+            } => self.programs.set_stalls(client, longest, begins),
+            Emission::Disk { client, order } => {
+                let loss = self.disks.carry_out(client, order, &mut self.programs.supervisor);
+                self.arrivals.extend(loss.map(|arrival| (now, arrival)));
+                self.with_brokers(|brokers, _, _| brokers.disk_ordered(client, order));
             }
             Emission::Fork(seed) => self.programs.reseed(seed),
             other => {
@@ -380,6 +411,10 @@ impl Gateway for Supervised {
 
     fn has_real_brokers(&self) -> bool {
         self.brokers.is_some()
+    }
+
+    fn lost_bytes(&self) -> u64 {
+        self.disks.lost_bytes
     }
 
     fn take_output(&mut self) -> Vec<Printed> {

@@ -5,7 +5,8 @@ use core::fmt;
 use broker_core::protocol::ApiKey;
 use broker_core::trace::TransactionPhase;
 
-use super::{Calls, Surroundings, Target, api, surroundings::Wrong};
+use super::surroundings::{Wrong, did_you_mean};
+use super::{Calls, Surroundings, Target, api};
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 
@@ -55,6 +56,8 @@ pub enum Counted {
     Calls(Calls),
     /// Replies that it has received.
     Replies(Calls),
+    /// Calls with which a program has changed its files, or the one with this path below `TRIAL_STATE`.
+    FileChanges(String, Option<String>),
 }
 
 const PHASES: [TransactionPhase; 6] = [
@@ -67,7 +70,7 @@ const PHASES: [TransactionPhase; 6] = [
 ];
 
 /// Every trigger with an example.
-pub const TRIGGERS: [(&str, &str); 17] = [
+pub const TRIGGERS: [(&str, &str); 18] = [
     (
         "high_watermark(orders/0) >= 500",
         "this many records of a partition are committed",
@@ -140,12 +143,17 @@ pub const TRIGGERS: [(&str, &str); 17] = [
         "a real program has received this many replies from another. Here and in `calls`, an optional label such as \
          `POST /mail` selects the requests",
     ),
+    (
+        "file_changes(invoicing/1) >= 1",
+        "a real program has written, resized, created, renamed or removed files in `TRIAL_STATE` this many times since \
+         then; the fault begins before its next call. `file_changes(invoicing/1, out/totals.json)` counts one file",
+    ),
 ];
 
 /// How a trigger is written.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
-    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*[^\s()]+\s*\)|(calls|replies)\(\s*[^\s(),]+\s*,\s*[^\s(),]+\s*(,\s*\S.*)?\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
+    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|file_changes\(\s*[^\s(),]+\s*(,\s*[^\s/$].*)?\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*[^\s()]+\s*\)|(calls|replies)\(\s*[^\s(),]+\s*,\s*[^\s(),]+\s*(,\s*\S.*)?\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
 };
 
 impl fmt::Display for Trigger {
@@ -166,6 +174,8 @@ impl fmt::Display for Trigger {
             Counted::ResponsesTo(api, client) => write!(f, "responses({api:?}, {client})")?,
             Counted::Calls(calls) => write!(f, "calls({calls})")?,
             Counted::Replies(calls) => write!(f, "replies({calls})")?,
+            Counted::FileChanges(program, None) => write!(f, "file_changes({program})")?,
+            Counted::FileChanges(program, Some(path)) => write!(f, "file_changes({program}, {path})")?,
             Counted::Transactions(phase) => write!(f, "transactions({phase:?})")?,
             Counted::Markers(topic, partition) => write!(f, "markers({topic}/{partition})")?,
         }
@@ -192,6 +202,12 @@ impl Trigger {
             let is_name = !client.is_empty() && !client.contains(['(', ')', ' ', '\t']);
             Some((api::named(api).filter(|_| is_name)?, client.to_owned()))
         };
+        let of_file = || {
+            let (program, path) = of.split_once(',').map(|(name, path)| (name.trim(), path.trim()))?;
+            let is_name = !program.is_empty() && !program.contains(['(', ')', ' ', '\t']);
+            let is_relative = !path.is_empty() && !path.starts_with(['/', '$']);
+            (is_name && is_relative).then(|| Counted::FileChanges(program.to_owned(), Some(path.to_owned())))
+        };
         let counted = match name {
             "high_watermark" => partition().map(|(topic, partition)| Counted::HighWatermark(topic, partition)),
             "elections" => partition().map(|(topic, partition)| Counted::Elections(topic, partition)),
@@ -208,6 +224,8 @@ impl Trigger {
             "requests" => api::named(of).map(Counted::Requests),
             "calls" => Calls::parse(of).map(Counted::Calls),
             "replies" => Calls::parse(of).map(Counted::Replies),
+            "file_changes" if of.contains(',') => of_file(),
+            "file_changes" => group().map(|program| Counted::FileChanges(program, None)),
             "transactions" => PHASES
                 .into_iter()
                 .find(|phase| format!("{phase:?}") == of)
@@ -255,9 +273,32 @@ impl Trigger {
                 scenario.target_exists(&Target::Client(client.clone()))
             }
             Counted::Calls(calls) | Counted::Replies(calls) => calls.can_happen(scenario),
+            Counted::FileChanges(program, _) => has_files(scenario, program),
             Counted::Controllers | Counted::Votes | Counted::Requests(_) => Ok(()),
         }
     }
+}
+
+/// `name` is an instance or its group.
+fn has_files(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
+    let group = name.split_once('/').map_or(name, |(group, _)| group);
+    let groups = || scenario.programs.iter().map(|group| &*group.name);
+    if !groups().any(|known| known == group) {
+        return Err((
+            format!("`{name}` is not one of the `[[programs]]`"),
+            did_you_mean(group, groups(), "only real programs have files"),
+        ));
+    }
+    if !scenario.has_virtual_time {
+        return Err((
+            "in real time, Trial does not see what programs do to files".to_owned(),
+            "set `time = \"virtual\"`".to_owned(),
+        ));
+    }
+    if name == group {
+        return Ok(());
+    }
+    scenario.target_exists(&Target::Client(name.to_owned()))
 }
 
 #[cfg(test)]
@@ -283,6 +324,8 @@ mod tests {
             "elections(/0) >= 1",
             "votes(orders/0) >= 1",
             "lag() >= 1",
+            "file_changes() >= 1",
+            "file_changes(billing/1, /data/ids) >= 1",
             "requests() >= 1",
             "requests(Join) >= 1",
             "requests(Fetch, ) >= 1",

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::{NodeId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sim_history::disks::DiskEvent;
 use sim_history::requests::RequestResult;
 use sim_schemas::Registration;
 use wire::{Absences, Catalog, Session};
@@ -17,7 +18,7 @@ use super::real_brokers::{BrokerEvent, BrokerOrder, RealBrokers};
 use super::segment::{Stream, StreamEvent, StreamOrder};
 use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
-use crate::history::{At, Printed, SimTime};
+use crate::history::{At, Printed, SimTime, ThreadStall};
 use crate::scenario::Query;
 
 /// The real world as a trial sees it.
@@ -36,6 +37,11 @@ pub trait Gateway {
     /// Whether the gateway runs real Kafka nodes in the place of the model's.
     fn has_real_brokers(&self) -> bool {
         false
+    }
+
+    /// How many bytes the latest [`DiskOrder::LosePower`] has undone. It is asked only for real Kafka nodes.
+    fn lost_bytes(&self) -> u64 {
+        0
     }
 }
 
@@ -95,6 +101,10 @@ pub enum Arrival {
     Broker(BrokerEvent),
     /// One of the scenario's HTTP requests has ended.
     RequestEnded(Box<RequestResult>),
+    /// A thread of a `client` begins a `stall`.
+    ThreadStalled { client: usize, stall: Box<ThreadStall> },
+    /// An `event` on the disk of a `client`.
+    Disk { client: usize, event: Box<DiskEvent> },
 }
 
 /// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
@@ -136,6 +146,12 @@ pub enum Emission {
     Process { client: usize, run: u32, order: Order },
     /// What the `clocks` of a `client` show from now on. Only virtual time can follow them.
     Clocks { client: usize, clocks: NodeClocks },
+    /// A fault `begins` or ends that stalls the threads of a `client`, each time for `longest` at most.
+    Stalls {
+        client: usize,
+        longest: Duration,
+        begins: bool,
+    },
     /// The environment draws from this seed from now on.
     Fork(u64),
     /// The state after the oldest control request, or why it was refused.
@@ -150,6 +166,38 @@ pub enum Emission {
     Stream { id: u64, order: StreamOrder },
     /// Only with real Kafka nodes.
     Broker(BrokerOrder),
+    /// An `order` for the disk of a `client` or of a real Kafka node. Only virtual time can follow it.
+    Disk { client: usize, order: DiskOrder },
+}
+
+/// What to do to the disk of a real process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[allow(missing_docs)] // the fields are named in the docs of the variants
+pub enum DiskOrder {
+    /// It behaves like this from now on.
+    Set(DiskState),
+    /// Undo a part of what is not synced, drawn from this `seed`. The process has ended.
+    LosePower { seed: u64 },
+}
+
+/// How the disk of a real process behaves.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct DiskState {
+    /// How long a sync takes.
+    pub sync_time: Duration,
+    /// No sync ends.
+    pub is_stuck: bool,
+    /// No file can grow.
+    pub is_full: bool,
+    /// All changes and syncs fail.
+    pub is_failing: bool,
+    /// A fault waits for a change, so the process must stop after each.
+    pub is_watched: bool,
+    /// A power loss may come. It is the same throughout a trial.
+    pub may_lose_power: bool,
+    /// That may also undo the creation, renaming and removal of files.
+    pub loses_names: bool,
 }
 
 /// What to do to a process.

@@ -40,6 +40,7 @@ impl World<'_> {
             }
             Kind::Client(place) => self.start_client(place, incarnation),
         }
+        self.update_real_disk(index);
         self.order_process(index, Order::Start);
         self.note(index, Environment::Started);
         self.show_disk(index);
@@ -200,7 +201,8 @@ impl World<'_> {
 
     /// Cuts the power of a node, whether its process runs or not.
     pub(super) fn cut_power(&mut self, index: usize) {
-        if self.nodes[index].is_alive() {
+        let was_alive = self.nodes[index].is_alive();
+        if was_alive {
             self.die(index, State::PowerOff);
         }
         let node = &mut self.nodes[index];
@@ -209,7 +211,18 @@ impl World<'_> {
         node.drives.clear(self.now);
         node.page_cache.clear();
         let label = format!("power {} loss {}", node.id, node.power_cycle);
-        let lost_bytes = node.disk.lose_power(&mut Random::new(self.seed, &label));
+        let mut random = Random::new(self.seed, &label);
+        let lost_bytes = match self.cut_real_power(index, &mut random) {
+            Some(lost_bytes) => lost_bytes,
+            None => self.nodes[index].disk.lose_power(&mut random),
+        };
+        if self.real_client(index).is_some() {
+            // The checks take it for a crash. What was undone follows as an arrival, so that a recording has it.
+            if was_alive {
+                self.note(index, Environment::Killed);
+            }
+            return;
+        }
         self.note(index, Environment::PowerLost { lost_bytes });
         self.show_disk(index);
         self.state_size(index);

@@ -114,6 +114,11 @@ impl Watch {
         come.map(|waiting| waiting.fault).collect()
     }
 
+    /// Whether a fault waits for something that `matches`.
+    pub(super) fn awaits(&self, matches: impl Fn(&Counted) -> bool) -> bool {
+        self.waiting.iter().any(|waiting| matches(&waiting.trigger.counted))
+    }
+
     /// What is not counted but measured.
     fn level(&self, cluster: &Cluster, counted: &Counted) -> Option<u64> {
         let records = |offset: Offset| u64::try_from(offset.0).unwrap_or(0);
@@ -144,6 +149,7 @@ impl Watch {
             | Counted::ResponsesTo(..)
             | Counted::Calls(_)
             | Counted::Replies(_)
+            | Counted::FileChanges(..)
             | Counted::Transactions(_)
             | Counted::Markers(..) => None,
         }

@@ -8,11 +8,13 @@
 //! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
 //! `dependencies` decides the order in which programs start and stop, and `streams` carries bytes between them.
 //! `brokers` puts real Kafka nodes in the place of the model. `requests` follows the HTTP load.
+//! `disks` passes on disk faults.
 
 mod brokers;
 mod connections;
 mod course;
 mod dependencies;
+mod disks;
 mod logins;
 mod programs;
 mod queries;
@@ -38,10 +40,10 @@ use crate::faults::FaultPlan;
 use crate::history::{Environment, Observer, SimTime};
 use crate::nemesis;
 use crate::program::{Role, cast};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Time};
 
 pub use super::cluster::PartitionState;
-pub use super::gateway::{Arrival, Control, Emission, Gateway, Login, Order, Site, State};
+pub use super::gateway::{Arrival, Control, DiskOrder, DiskState, Emission, Gateway, Login, Order, Site, State};
 pub use super::real_brokers::{BrokerEvent, BrokerOrder};
 pub use super::segment::{Direction, Payload, StreamEvent, StreamOrder};
 
@@ -156,6 +158,10 @@ impl World<'_> {
         let (Some(external), Some(until)) = (&mut self.external, self.queue.next_time()) else {
             return false;
         };
+        // Programs run while the gateway is asked, and would act on a reply before the fault that it has triggered.
+        if self.faults.due_at == Some(until) && self.scenario.time == Some(Time::Virtual) {
+            return false;
+        }
         let Some((time, arrival)) = external
             .is_paced
             .then(|| external.gateway.next(SimTime(until)))
@@ -185,6 +191,12 @@ impl World<'_> {
             Arrival::SchemaRegistered(schema) => self.note_everywhere(Environment::SchemaRegistered(schema)),
             Arrival::Stream { id, event } => self.on_stream(id, event),
             Arrival::RequestEnded(result) => self.request_ended(result),
+            Arrival::Disk { client, event } => self.on_disk_event(client, event),
+            Arrival::ThreadStalled { client, stall } => {
+                if let Some(node) = self.node_of(client) {
+                    self.note(node, Environment::ThreadStalled(stall));
+                }
+            }
             Arrival::Control(control) => self.control(control),
             Arrival::Lagged(lag) => self.note_everywhere(Environment::HostLagged(lag)),
             Arrival::Abort(reason) => self.end = Some(super::End::Limit(reason)),

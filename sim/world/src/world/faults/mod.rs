@@ -14,6 +14,7 @@ use super::network::Direction;
 use super::node::Membership;
 use super::plan::Course;
 use crate::faults::reassign::Reassign;
+use crate::faults::trigger::Counted;
 use crate::faults::{Applied, Fault, PlannedFault, Primitives};
 use crate::history::{Effect, Environment, SimTime};
 use crate::program::client::Admin;
@@ -41,6 +42,7 @@ impl World<'_> {
             if self.watch.wait(&self.cluster, number, trigger) {
                 self.trigger(number);
             }
+            self.watch_real_disks(&trigger.counted);
             return;
         }
         if occasions.recoverable && !self.is_recoverable(number) {
@@ -95,7 +97,16 @@ impl World<'_> {
     /// What a fault waited for has happened.
     pub(super) fn trigger(&mut self, number: usize) {
         self.faults.courses[number].is_due = true;
-        let begins_at = self.now + SimTime::after(self.faults.plan[number].occasions.delay).0;
+        let occasions = &self.faults.plan[number].occasions;
+        let begins_at = self.now + SimTime::after(occasions.delay).0;
+        let counted = occasions.when.as_ref().map(|trigger| &trigger.counted);
+        let is_step = matches!(
+            counted,
+            Some(Counted::Replies(_) | Counted::ResponsesTo(..) | Counted::FileChanges(..))
+        );
+        if begins_at == self.now && is_step {
+            self.faults.due_at = Some(begins_at);
+        }
         self.queue.push(begins_at, WorldEvent::Begin(number));
     }
 

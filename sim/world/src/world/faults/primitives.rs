@@ -12,6 +12,7 @@ use crate::faults::{Assignment, Drift, Filter, Member, Node, Primitives, Procedu
 use crate::history::ClockChange;
 use crate::history::Environment;
 use crate::world::engine::World;
+use crate::world::gateway::Emission;
 use crate::world::node::{Membership, State};
 
 /// The world, and the fault that acts on it.
@@ -132,27 +133,33 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn slow_disk(&mut self, node: Node, factor: f64) {
         self.world.nodes[node].disk_slowness.push(factor);
+        self.world.update_real_disk(node);
     }
 
     fn end_slow_disk(&mut self, node: Node, factor: f64) {
         take_out(&mut self.world.nodes[node].disk_slowness, factor);
         self.world.speed_up_disk(node, factor);
+        self.world.update_real_disk(node);
     }
 
     fn block_disk(&mut self, node: Node) {
         self.world.nodes[node].stuck_disks += 1;
+        self.world.update_real_disk(node);
     }
 
     fn end_block_disk(&mut self, node: Node) {
         self.world.release_disk(node);
+        self.world.update_real_disk(node);
     }
 
     fn fail_disk(&mut self, node: Node, error: DiskError) {
         self.world.nodes[node].disk_errors.push(error);
+        self.world.update_real_disk(node);
     }
 
     fn end_fail_disk(&mut self, node: Node, error: DiskError) {
         take_out(&mut self.world.nodes[node].disk_errors, error);
+        self.world.update_real_disk(node);
     }
 
     fn cut(&mut self, from: Node, to: Node) {
@@ -267,6 +274,16 @@ impl Primitives for Acting<'_, World<'_>> {
     fn end_slow_program(&mut self, node: Node, factor: f64) {
         if let Some(program) = self.world.headed_by(node) {
             take_out(&mut self.world.station.programs[program].slowness, factor);
+        }
+    }
+
+    fn set_stalls(&mut self, node: Node, longest: Duration, begins: bool) {
+        if let Some(client) = self.world.real_client(node) {
+            self.world.emit(Emission::Stalls {
+                client,
+                longest,
+                begins,
+            });
         }
     }
 

@@ -1,0 +1,89 @@
+//! The disks of real programs and of real Kafka nodes. The gateway has their files, and the world their faults.
+
+use core::time::Duration;
+
+use broker_core::disk::DiskError;
+use broker_core::random::Random;
+use sim_history::disks::DiskEvent;
+
+use super::{DiskOrder, DiskState, Emission, World};
+use crate::faults::power_loss::PowerLoss;
+use crate::faults::trigger::Counted;
+use crate::history::Environment;
+
+impl World<'_> {
+    /// Passes on the state of a node's disk, if it has a real process.
+    pub(in crate::world) fn update_real_disk(&mut self, index: usize) {
+        let (Some(client @ 1..), Some(external)) = (self.process_on(index), &self.external) else {
+            return;
+        };
+        let node = &self.nodes[index];
+        let slowness: f64 = node.disk_slowness.iter().product();
+        let sync_time = self.scenario.cluster.hardware.fsync.as_nanos() as f64 * slowness;
+        let mut plan = self.faults.plan[..external.planned].iter();
+        let is_loss_planned = plan.any(|planned| planned.fault.of_kind::<PowerLoss>().is_some());
+        let state = DiskState {
+            sync_time: Duration::from_nanos(sync_time as u64),
+            is_stuck: node.stuck_disks > 0,
+            is_full: node.disk_errors.contains(&DiskError::NoSpace),
+            is_failing: node.disk_errors.contains(&DiskError::Io),
+            is_watched: self.watch.awaits(|counted| counts_changes_of(counted, &node.name)),
+            // A command may inject any fault.
+            may_lose_power: is_loss_planned || !external.site.ends_with_duration,
+            loses_names: self.loses_names(index),
+        };
+        let order = DiskOrder::Set(state);
+        self.emit(Emission::Disk { client, order });
+    }
+
+    fn loses_names(&self, index: usize) -> bool {
+        let group = self.real_client(index).and_then(|client| self.group_of(client));
+        group.is_some_and(|group| group.loses_names)
+    }
+
+    /// A fault has begun to wait for something.
+    pub(in crate::world) fn watch_real_disks(&mut self, counted: &Counted) {
+        for index in self.roles.len()..self.nodes.len() {
+            if counts_changes_of(counted, &self.nodes[index].name) {
+                self.update_real_disk(index);
+            }
+        }
+    }
+
+    /// Has unsynced changes undone, if a node has a real process. Returns how many bytes a Kafka node has lost.
+    pub(in crate::world) fn cut_real_power(&mut self, index: usize, random: &mut Random) -> Option<u64> {
+        let client = self.process_on(index)?;
+        let order = DiskOrder::LosePower {
+            seed: random.next_u64(),
+        };
+        self.emit(Emission::Disk { client, order });
+        Some(self.external.as_ref()?.gateway.lost_bytes())
+    }
+
+    pub(super) fn on_disk_event(&mut self, client: usize, event: Box<DiskEvent>) {
+        let Some(index) = self.group_of(client).and_then(|_| self.node_of(client)) else {
+            return;
+        };
+        let name = &self.nodes[index].name;
+        let due = self.watch.count(|counted| match (counted, &*event) {
+            (Counted::FileChanges(_, path), DiskEvent::Changed(change)) => {
+                counts_changes_of(counted, name) && path.as_ref().is_none_or(|path| *path == change.path)
+            }
+            _ => false,
+        });
+        self.note(index, Environment::Disk(event));
+        for fault in due {
+            self.update_real_disk(index);
+            self.trigger(fault);
+        }
+    }
+}
+
+/// A trigger names an instance or its group.
+fn counts_changes_of(counted: &Counted, node: &str) -> bool {
+    let Counted::FileChanges(program, _) = counted else {
+        return false;
+    };
+    let rest = node.strip_prefix("client ").and_then(|name| name.strip_prefix(program));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
