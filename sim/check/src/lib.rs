@@ -92,6 +92,7 @@ pub use policy::{RuleInfo, RuleKind, Tier};
 pub use real_brokers::is_checked_on_kafka;
 pub use rules::RULES;
 #[doc(hidden)]
+pub use sequence::log_line::log_message;
 pub use sequence::{Sequence, Step, StepKind};
 #[doc(hidden)]
 pub use verdict::model_defect;

@@ -10,6 +10,7 @@ use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Model, Partition, Scene};
+use crate::sequence::log_line::is_error;
 use crate::sequence::wording::Wording;
 use crate::verdict::Unit;
 
@@ -222,7 +223,7 @@ pub fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -
     let mut newest_first = lines.rev().map(str::trim);
     let marked = newest_first
         .clone()
-        .find(|line| MARKS.iter().any(|mark| line.contains(mark)));
+        .find(|line| MARKS.iter().any(|mark| line.contains(mark)) || line.starts_with('{') && is_error(line));
     marked.or_else(|| newest_first.next())
 }
 

@@ -12,6 +12,7 @@ use super::backlog::{self, Task};
 use super::causes::{self, Causes};
 use super::crashes::{CRASHES, CrashLoops, SHAPE};
 use super::evictions::{self, Evictions};
+use super::races::Report;
 use super::stalls::{self, Stalls, last_progress};
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
@@ -19,10 +20,11 @@ use crate::model::external::Claim;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
+use crate::sequence::log_line::log_message;
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
-/// command-failed, crash-loop, slow-poll and stalled-consumer, and L5 for HTTP requests.
+/// command-failed, crash-loop, data-race, slow-poll and stalled-consumer, and L5 for HTTP requests.
 #[derive(Default)]
 pub(crate) struct Programs {
     availability: Availability,
@@ -35,6 +37,7 @@ pub(crate) struct Programs {
     has_stalled: bool,
     /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
     lag: Duration,
+    pub(super) races: Vec<Report>,
     /// What could not be checked.
     pub unchecked: Vec<String>,
     /// Why the trial is no pass, although nothing was held against the programs.
@@ -98,6 +101,9 @@ impl Rule for Programs {
             return;
         }
         self.note_unchecked(model);
+        for race in &self.races {
+            race.judge(scene, model);
+        }
         let (nodes, contract) = (scene.nodes, &model.contract);
         let Some(healed) = model.external.healed.filter(|_| end.cut_off.is_none()) else {
             return;
@@ -201,9 +207,13 @@ impl Programs {
         };
         let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(scene, model), scene.at);
         let mut text = format!("{name} {}", lines.next().unwrap_or_default());
-        text.extend(causes::error_line(lines.clone()).map(|line| format!(" after printing `{line}`")));
+        text.extend(
+            causes::error_line(lines.clone())
+                .map(log_message)
+                .map(|line| format!(" after printing `{line}`")),
+        );
         text.extend(records.first().map(|record| format!("; {}", record.text)));
-        let printed = lines.map(|line| Line {
+        let printed = lines.map(log_message).map(|line| Line {
             at,
             text: format!("{name} printed: {line}"),
         });

@@ -375,6 +375,12 @@ pub(crate) struct Subject {
     /// How a program may name the inputs in its output.
     pub ids: Vec<String>,
     pub outputs: Vec<Uid>,
+    /// The index of the pipeline, and the id that the first input has in it.
+    pub traced: Option<(usize, Vec<u8>)>,
+    /// When a share consumer accepted the input.
+    pub accepted: Option<At>,
+    /// The first sentence, if the input never reached a program and so has no path.
+    pub cause: Option<String>,
     /// What an instance printed before it failed. These take the place of other lines.
     pub last_lines: Vec<String>,
     /// An output is missing, so what happened just after the period matters too.

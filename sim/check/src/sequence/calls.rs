@@ -7,6 +7,7 @@ use broker_core::protocol::ApiKey;
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 
+use super::routine::Routine;
 use super::wording::Wording;
 use super::{Scope, Step, StepKind, keep_ends};
 use crate::history::At;
@@ -157,6 +158,8 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
         let overlaps = call.sent.time <= horizon && call.ended.time >= since;
         overlaps && (call.has_failed() || call.duration() >= SLOW) && is_work(call) && scope.includes(call.client)
     }));
+    let routine = Routine::before(scope.model, scope.period.end);
+    failures.retain(|call| !routine.includes(call));
     let is_at_work = |call: &&Call| scope.is_at_work(call.client, call.sent.time);
     if failures.iter().any(is_at_work) {
         failures.retain(is_at_work);

@@ -2,16 +2,22 @@
 //!
 //! A rule names the [`Subject`] of its finding. When the trial is over, each module here selects a few steps of its
 //! kind, so that a sequence stays short however busy the programs were. A step states an observation, never a cause.
+//! [`cause`] words the finding's first sentence.
 
 mod calls;
+mod cause;
+mod disks;
 mod faults;
+pub(crate) mod log_line;
 mod output;
 mod records;
+pub(crate) mod routine;
+mod stalls;
 pub(crate) mod wording;
 
 use core::ops::Range;
 use core::time::Duration;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::types::{NodeId, TopicPartition};
 
@@ -33,6 +39,8 @@ pub struct Sequence {
     pub at: At,
     /// One for each line of its witness.
     pub steps: Vec<Step>,
+    /// The sentence that was put before the finding's evidence.
+    pub lead: Option<String>,
 }
 
 /// One observation.
@@ -147,12 +155,14 @@ impl Scope<'_> {
     }
 }
 
-/// Replaces the witness of the first finding of each check that fails the trial, if it has a subject.
+/// Replaces the witness of the first finding of each check that fails the trial, if it has a subject, and gives
+/// it its first sentence.
 pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findings: &mut Findings) -> Vec<Sequence> {
     let mut sequences = Vec::new();
     if model.contract.real_clients.is_empty() {
         return sequences;
     }
+    let mut leads = BTreeMap::new();
     let mut explained = BTreeSet::new();
     findings.rewrite_witnesses(|finding| {
         let is_violation = finding.ruling == Worded::Violation;
@@ -161,7 +171,19 @@ pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findi
             return None;
         }
         let draft = drafts.iter().find(|draft| draft.is_of(finding))?;
-        let steps = steps(model, draft, output);
+        let subject = &draft.subject;
+        let mut scope = Scope {
+            model,
+            subject,
+            period: subject.period.start.time..subject.period.end.time,
+            work: Vec::new(),
+        };
+        let steps = steps(&mut scope, draft, output);
+        let lead = cause::sentence(&scope, finding.check, output);
+        leads.extend(
+            lead.clone()
+                .map(|lead| ((finding.check, finding.evidence.clone()), lead)),
+        );
         let witness = steps
             .iter()
             .map(|step| format!("{} {}", step.at.time, step.text))
@@ -170,25 +192,26 @@ pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findi
             check: finding.check,
             at: finding.at,
             steps,
+            lead,
         });
         Some(witness)
     });
+    findings.lead_with(|finding| leads.remove(&(finding.check, finding.evidence.clone())));
     sequences
 }
 
-fn steps(model: &Model, draft: &Draft, output: &[Printed]) -> Vec<Step> {
-    let subject = &draft.subject;
-    let mut scope = Scope {
-        model,
-        subject,
-        period: subject.period.start.time..subject.period.end.time,
-        work: Vec::new(),
-    };
-    let mut steps = records::deliveries(&mut scope);
-    steps.extend(records::assignments(&scope));
-    steps.extend(calls::steps(&scope));
-    steps.extend(faults::steps(&scope));
-    steps.extend(output::steps(&scope, output));
+fn steps(scope: &mut Scope<'_>, draft: &Draft, output: &[Printed]) -> Vec<Step> {
+    let mut steps = records::deliveries(scope);
+    steps.extend(records::assignments(scope));
+    steps.extend(calls::steps(scope));
+    steps.extend(faults::steps(scope));
+    steps.extend(stalls::steps(scope));
+    if let Some(damage) = disks::step(scope) {
+        // It says more than the kill that comes with it.
+        steps.retain(|step| (step.kind, step.node, step.at.time) != (damage.kind, damage.node, damage.at.time));
+        steps.push(damage);
+    }
+    steps.extend(output::steps(scope, output));
     for line in &draft.causes {
         if !steps.iter().any(|step| step.at == line.at && step.text == line.text) {
             steps.push(Step::new(line.at, StepKind::Note, None, line.text.clone()));

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 
+use super::log_line::{excerpt, is_error, is_of_kafka_client, is_stack_frame, log_message, names, pattern};
 use super::wording::Wording;
 use super::{Scope, Step, StepKind};
 use crate::history::{At, Printed};
@@ -15,7 +16,6 @@ use crate::history::{At, Printed};
 const LINES: usize = 5;
 /// How many of them may be of [`Interest::Incidental`] or less.
 const ORDINARY_LINES: usize = 2;
-const COLUMNS: usize = 200;
 
 /// Why a line is worth showing, the weakest reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +46,7 @@ pub(super) fn steps(scope: &Scope<'_>, output: &[Printed]) -> Vec<Step> {
                 scope.subject.period.end,
                 StepKind::Output,
                 Some(*node),
-                wording.printed(*node, line),
+                wording.printed(*node, &log_message(line)),
             )
         };
         return lines.iter().map(step).collect();
@@ -76,10 +76,7 @@ pub(super) fn steps(scope: &Scope<'_>, output: &[Printed]) -> Vec<Step> {
         let Candidate {
             node, line, similar, ..
         } = candidates[index];
-        let mut text = wording.printed(node, &String::from_iter(line.text.chars().take(COLUMNS)));
-        if line.text.chars().count() > COLUMNS {
-            text.push('…');
-        }
+        let mut text = wording.printed(node, &excerpt(&line.text));
         if similar > 0 {
             text += &format!(" (and {})", counted(similar, "similar line"));
         }
@@ -178,93 +175,4 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
         }
     }
     candidates
-}
-
-/// The words of a line that have no digits.
-fn pattern(line: &str) -> String {
-    let words = line.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
-    words.filter(|word| !word.contains(char::is_numeric)).collect()
-}
-
-fn is_error(line: &str) -> bool {
-    const MARKS: [&str; 16] = [
-        "error",
-        "exception",
-        "fail",
-        "fatal",
-        "panic",
-        "warn",
-        "could not",
-        "cannot",
-        "unable",
-        "timed out",
-        "refused",
-        "retry",
-        "skip",
-        "drop",
-        "discard",
-        "giving up",
-    ];
-    let line = line.to_ascii_lowercase();
-    MARKS.iter().any(|mark| line.contains(mark))
-}
-
-fn is_stack_frame(line: &str) -> bool {
-    line.starts_with("  ")
-        || line.starts_with('\t')
-        || line.starts_with("Traceback ")
-        || !line.contains(char::is_alphanumeric)
-}
-
-/// These clients log every broken connection, which would crowd out the application's lines.
-fn is_of_kafka_client(line: &str) -> bool {
-    const MARKS: [&str; 7] = [
-        "[thrd:",
-        "ms in state ",
-        " brokers are down",
-        "[Consumer clientId=",
-        "[Producer clientId=",
-        "\"logger\":\"kafkajs\"",
-        "[Sarama]",
-    ];
-    MARKS.iter().any(|mark| line.contains(mark))
-}
-
-/// Whether `id` stands by itself in a line, and not within a word, a time or an address.
-fn names(line: &str, id: &str) -> bool {
-    fn continues(mut letters: impl Iterator<Item = char>) -> bool {
-        match letters.next() {
-            Some('.' | ':' | '-' | ',' | '/') => letters.next().is_some_and(char::is_numeric),
-            letter => letter.is_some_and(char::is_alphanumeric),
-        }
-    }
-    let mut starts = line.match_indices(id).map(|(start, _)| start);
-    !id.is_empty()
-        && starts.any(|start| !continues(line[..start].chars().rev()) && !continues(line[start + id.len()..].chars()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_id_is_not_found_within_other_numbers() {
-        for line in [
-            "could not store 17: full",
-            r#"{"id":17,"a":1}"#,
-            "GET /rows/17",
-            "é17 order 17.",
-        ] {
-            assert!(names(line, "17"), "{line}");
-        }
-        for line in ["order 170", "10:17:03 started", "10.0.0.17", "2024-03-17", "a17f"] {
-            assert!(!names(line, "17"), "{line}");
-        }
-    }
-
-    #[test]
-    fn lines_that_differ_in_ids_share_a_pattern() {
-        assert_eq!(pattern("10:00 stored 6f1c-abcd"), pattern("10:01 stored 77aa-12ef"));
-        assert_ne!(pattern("stored 1"), pattern("skipped 1"));
-    }
 }

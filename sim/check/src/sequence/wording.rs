@@ -14,7 +14,11 @@ pub(crate) struct Wording<'a>(pub &'a Model);
 impl Wording<'_> {
     /// `Produce`, `POST /charges`.
     pub fn operation(self, call: &Call) -> String {
-        match call.operation {
+        self.name_of(call.operation)
+    }
+
+    pub fn name_of(self, operation: Operation) -> String {
+        match operation {
             Operation::Kafka(api) => format!("{api:?}"),
             Operation::Exchange(Some(label)) => self.0.external.handling.calls.text(label).to_owned(),
             Operation::Exchange(None) => "a request".to_owned(),

@@ -117,7 +117,9 @@ impl Run {
         let (name, (_, failure)) = programs.find_map(|(name, client)| Some((name, client.last_failure.as_ref()?)))?;
         let mut lines = failure.lines();
         let how = lines.next().unwrap_or_default();
-        let printed = sim_check::error_line(lines).map(|line| format!(" after printing `{line}`"));
+        let printed = sim_check::error_line(lines)
+            .map(sim_check::log_message)
+            .map(|line| format!(" after printing `{line}`"));
         Some(terminal(&format!("{name} {how}{}", printed.unwrap_or_default())))
     }
 

@@ -185,6 +185,16 @@ impl Findings {
         }
     }
 
+    /// Begins the evidence of each kept finding with the sentence that `lead` returns for it, if any.
+    #[doc(hidden)]
+    pub fn lead_with(&mut self, mut lead: impl FnMut(&Finding) -> Option<String>) {
+        for finding in &mut self.kept {
+            if let Some(sentence) = lead(finding) {
+                finding.evidence = format!("{sentence}. Result: {}", finding.evidence);
+            }
+        }
+    }
+
     fn total(&self, check: Check, kind: Kind) -> u64 {
         self.tallies.get(&(check, kind)).map_or(0, |tally| tally.count)
     }

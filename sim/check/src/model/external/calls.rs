@@ -1,4 +1,4 @@
-//! The requests that programs sent to brokers and to each other, and how each ended. Only explanations read them.
+//! The requests that programs sent to brokers and to each other, and how each ended.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -148,6 +148,11 @@ impl Calls {
         &self.texts[id.0 as usize]
     }
 
+    /// Whether a Redis client introduces itself. Older servers refuse that, and clients go on regardless.
+    pub fn is_greeting(&self, call: &Call) -> bool {
+        matches!(call.operation, Operation::Exchange(Some(label)) if matches!(self.text(label), "CLIENT" | "HELLO"))
+    }
+
     /// Returns the call's index, if it is kept.
     pub(super) fn asked(&mut self, at: At, link: Link, id: RequestId, request: &Request) -> Option<usize> {
         let api = request.api_key();
@@ -213,6 +218,7 @@ impl Calls {
             (ExchangeStep::Responded, Some(index)) => self.list[index].progress = Progress::Responded,
             (ExchangeStep::Returned, Some(index)) => {
                 let ending = match &exchange.status {
+                    Some(_) if self.is_greeting(&self.list[index]) => Ending::Answered,
                     Some(status) if exchange.is_error() => Ending::ErrorStatus(self.intern(status)),
                     Some(status) => Ending::Status(self.intern(status)),
                     None => Ending::Answered,

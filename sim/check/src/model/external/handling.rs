@@ -1,15 +1,16 @@
 //! Which process owned, received and committed which records, and what disturbed it.
 
+use core::cmp::Reverse;
 use core::ops::Range;
 use std::collections::BTreeMap;
 
 use broker_core::machine::RequestId;
-use broker_core::protocol::Request;
+use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::calls::{Call, Calls};
-use crate::history::{At, Environment, Link};
+use crate::history::{At, Environment, Link, SimTime, ThreadStall};
 
 /// Every list is in the order of time.
 #[derive(Default)]
@@ -20,6 +21,9 @@ pub(crate) struct Handling {
     commits: BTreeMap<TopicPartition, Vec<(Offset, usize)>>,
     pub assignments: Vec<Assignment>,
     pub incidents: Vec<Incident>,
+    thread_stalls: Vec<(At, NodeId, ThreadStall)>,
+    /// The topics that Metadata responses have called unknown, with the first time for each client.
+    pub unknown_topics: BTreeMap<(NodeId, String), At>,
     /// When Trial began to stop the programs for good.
     pub stopping: Option<At>,
 }
@@ -92,6 +96,21 @@ impl Handling {
         work
     }
 
+    /// The stalls of a node's threads while it handled what it received at `time`. Those in the middle of some work
+    /// come first, and among them the longest.
+    pub fn stalls_at(&self, node: NodeId, time: SimTime) -> Vec<(At, &ThreadStall)> {
+        /// Other stalls delay a record on its way to the application.
+        const HANDOVER: core::time::Duration = core::time::Duration::from_millis(100);
+        let mut stalls = Vec::new();
+        for (at, stalled, stall) in &self.thread_stalls {
+            if *stalled == node && at.time <= time + HANDOVER && time <= at.time + stall.length {
+                stalls.push((*at, stall));
+            }
+        }
+        stalls.sort_by_key(|(_, stall)| (stall.is_wait, Reverse(stall.length)));
+        stalls
+    }
+
     /// The exits and pauses of a node's process after a moment.
     pub fn incidents_of(&self, node: NodeId, after: At) -> impl Iterator<Item = &Incident> {
         let all = self.incidents.iter();
@@ -112,6 +131,18 @@ impl Handling {
                 .entry(*partition)
                 .or_default()
                 .push((committed.offset, call));
+        }
+    }
+
+    pub(super) fn returned(&mut self, at: At, link: Link, id: RequestId, response: &Response) {
+        self.calls.returned(at, link, id, response);
+        let Response::Metadata(body) = response else { return };
+        for topic in &body.topics {
+            if topic.error == ErrorCode::UnknownTopicOrPartition {
+                self.unknown_topics
+                    .entry((link.client, topic.name.to_string()))
+                    .or_insert(at);
+            }
         }
     }
 
@@ -137,6 +168,7 @@ impl Handling {
         match event {
             E::Stopping => self.stopping = Some(at),
             _ if self.stopping.is_some() => {}
+            E::ThreadStalled(stall) => self.thread_stalls.push((at, node, (**stall).clone())),
             E::Started | E::Resumed | E::FaultEnded(_) => {
                 let is_ended = |incident: &&mut Incident| match (&incident.began.1, event) {
                     (E::FaultBegan(began, _), E::FaultEnded(ended)) => began == ended,

@@ -6,6 +6,7 @@
 mod calls;
 mod claims;
 mod dependencies;
+mod disks;
 mod handling;
 pub(crate) mod id_set;
 pub(crate) mod ids;
@@ -33,6 +34,7 @@ use crate::history::{At, Entry, Environment, Link, What};
 pub(crate) use calls::{Call, Ending, Operation, Progress, first_error};
 pub(crate) use claims::{Claim, Claims};
 use dependencies::Dependencies;
+use disks::Disks;
 pub(crate) use handling::{Delivery, Handling, Incident};
 pub(crate) use listings::ListedRequest;
 use matcher::Matcher;
@@ -64,6 +66,7 @@ pub(crate) struct External {
     pub handling: Handling,
     pub healed: Option<At>,
     pub dependencies: Dependencies,
+    pub disks: Disks,
     /// The last stable offset of each partition when the programs were asked to stop for good.
     final_offsets: Option<BTreeMap<TopicPartition, Offset>>,
     /// What leaders have appended to the topics that invariants read, with the index of each partition.
@@ -111,6 +114,7 @@ impl External {
 
     pub fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         self.handling.environment_changed(at, node, event);
+        self.disks.environment_changed(at, node, event);
         match event {
             Environment::Listed(listing) => {
                 self.pipelines[listing.pipeline].listed(&mut self.matcher, at, listing);
@@ -158,10 +162,12 @@ impl Model {
             Request::Fetch(body) => {
                 for wanted in &body.partitions {
                     connection.positions.insert(wanted.partition, wanted.fetch_offset);
-                    external.resets.fetches(scene, wanted.partition, wanted.fetch_offset);
                     external
                         .reads
                         .fetches(scene.node, wanted.partition, wanted.fetch_offset, body.isolation);
+                }
+                for wanted in &body.partitions {
+                    self.note_position(scene, wanted.partition, wanted.fetch_offset);
                 }
             }
             Request::ElectLeaders(body) if body.is_unclean => {
@@ -188,7 +194,7 @@ impl Model {
 
     pub fn wire_returned(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, response: &Response) {
         let external = &mut self.external;
-        external.handling.calls.returned(scene.at, link, id, response);
+        external.handling.returned(scene.at, link, id, response);
         if let Response::Produce(body) = response {
             return external.sends.returned(scene, link, id, body, &mut external.derived);
         }

@@ -11,6 +11,7 @@ use crate::model::external::{Call, Delivery, Ending, Handling, Operation, Progre
 use crate::model::share::{self, SharePartition};
 use crate::model::witness::Subject;
 use crate::sequence::AFTERMATH;
+use crate::sequence::routine::Routine;
 use crate::sequence::wording::Wording;
 use crate::words::{self, Names};
 
@@ -43,6 +44,7 @@ impl Pipeline<'_> {
             let nodes = self.model.contract.real_clients.iter().copied();
             subject.nodes = nodes.filter(|node| self.is_of_service(*node)).collect();
         }
+        subject.traced = inputs.first().and_then(|(id, _)| self.traced(id));
         // A sink is read long after the service was done.
         let mut done = None;
         for &(id, input) in inputs {
@@ -70,6 +72,28 @@ impl Pipeline<'_> {
         subject
     }
 
+    pub(super) fn traced(&self, id: &[u8]) -> Option<(usize, Vec<u8>)> {
+        let mut pipelines = self.model.external.pipelines.iter();
+        let index = pipelines.position(|pipeline| core::ptr::eq(pipeline, self.pipeline))?;
+        Some((index, id.to_vec()))
+    }
+
+    /// How the service moved past an input that it never received.
+    fn bypass(&self, input: &Input<'_>) -> Option<String> {
+        let record = input
+            .record
+            .filter(|record| self.deliveries(*record).next().is_none())?;
+        let how = match input.passed?.1 {
+            Passed::SkippedToEnd(_) => {
+                "it had no committed offset, and began at the end (auto.offset.reset=latest)".to_owned()
+            }
+            Passed::Reset(offset, _) => format!("it had no valid offset, and began at offset {offset}"),
+            Passed::Commit(_, offset) => format!("it committed offset {offset} without fetching that record"),
+            Passed::Finished(..) | Passed::LaterOutput => return None,
+        };
+        Some(format!("the service never received {}: {how}", self.location(record)))
+    }
+
     pub(super) fn subject_of_input(&self, input: &Input<'_>, matched: &Matched<Self>) -> Subject {
         let mut subject = match input.record {
             Some(record) => self.subject_of(&[(input.id, record)], matched.at),
@@ -83,12 +107,17 @@ impl Pipeline<'_> {
                 let after = after.or(period.filter(|_| is_missing).map(|period| period.end));
                 Subject {
                     ids: vec![words::key(input.id)],
+                    traced: self.traced(input.id),
                     outputs: self.pipeline.by_id[input.id].sent.clone(),
                     ..Subject::during(since..after.max(last_output).unwrap_or(matched.at).max(since))
                 }
             }
         };
         subject.is_loss = matched.count(&Fate::Stored) < matched.inputs.len();
+        subject.cause = self.bypass(input).filter(|_| subject.is_loss);
+        if let Some((at, Passed::Finished(_, share::Ending::Accepted))) = input.passed {
+            subject.accepted = Some(at);
+        }
         if let Some((passed, _)) = input
             .passed
             .filter(|_| subject.is_loss && matched.count(&Fate::Stored) > 0)
@@ -112,7 +141,7 @@ impl Pipeline<'_> {
             Passed::Finished(share, ending) => return Some(self.explain_finish(input, share, (at, ending))),
             Passed::SkippedToEnd(end) => {
                 return Some(format!(
-                    "it arrived after the service had started, but the partition had no committed offset, so \
+                    "It arrived after the service had started, but the partition had no committed offset, so \
                      auto.offset.reset=latest skipped to offset {end}"
                 ));
             }
@@ -153,7 +182,6 @@ impl Pipeline<'_> {
             "{name} received it at {}, and {committed}{shortfall}",
             delivery.at.time
         )];
-        sentences.extend(self.failed_calls(input, delivery, commit));
         sentences.extend(self.backlog(delivery, commit));
         sentences.extend(self.overtaken(input, offset, commit));
         let incident = self.handling().incidents_of(commit.client, commit.sent).next();
@@ -263,20 +291,6 @@ impl Pipeline<'_> {
         ))
     }
 
-    fn failed_calls(&self, input: Traced, delivery: &Delivery, commit: &Call) -> Option<String> {
-        let work = self
-            .handling()
-            .work_on(self.partition(input), input.offset, delivery, commit.sent);
-        let calls = self.handling().calls.between(work.start.time, work.end.time).iter();
-        let mut failed =
-            calls.filter(|call| call.client == commit.client && call.is_to_dependency() && call.has_failed());
-        let first = Wording(self.model).call(failed.next()?);
-        Some(match failed.count() {
-            0 => format!("In between, a call failed: {first}"),
-            more => format!("In between, {} failed, first {first}", counted(more as u64 + 1, "call")),
-        })
-    }
-
     fn backlog(&self, delivery: &Delivery, commit: &Call) -> Option<String> {
         delivery.backlog()?;
         let calls = self.handling().calls.all().iter();
@@ -365,12 +379,16 @@ impl Pipeline<'_> {
         let work = self
             .handling()
             .work_on(self.partition(input), input.offset, delivery, until);
+        let routine = Routine::before(self.model, until.time);
         let failed = calls.between(work.start.time, work.end.time).iter().find(|call| {
             let is_write = match self.pipeline.spec.sink {
                 Some(_) => call.is_to_dependency(),
                 None => call.operation == Operation::Kafka(ApiKey::Produce),
             };
-            let may_have_applied = call.has_failed() && call.ending != Ending::Open && call.progress > Progress::Sent;
+            let may_have_applied = call.has_failed()
+                && !routine.includes(call)
+                && call.ending != Ending::Open
+                && call.progress > Progress::Sent;
             call.client == delivery.node && is_write && may_have_applied
         })?;
         let next = calls.next_like(failed).filter(|next| next.sent <= work.end)?;

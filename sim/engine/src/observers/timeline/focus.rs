@@ -52,7 +52,12 @@ pub(super) fn time_of(finding: &FindingLine) -> At {
 
 impl Focus {
     pub fn of(finding: &FindingLine, sequences: &[Sequence], observed: Observed<'_>) -> Focus {
-        let (at, evidence) = (time_of(finding), &finding.evidence);
+        let at = time_of(finding);
+        let is_own = |sequence: &&Sequence| sequence.at == at && sequence.check.id() == finding.check;
+        let sequence = sequences.iter().find(is_own);
+        // The first sentence may quote a program, or name other records.
+        let rest = sequence.and_then(|sequence| finding.evidence.strip_prefix(sequence.lead.as_deref()?));
+        let evidence = rest.unwrap_or(&finding.evidence);
         let before = observed.until(at);
         let mut nodes = observed.nodes_in(evidence);
         if nodes.is_empty() {
@@ -82,8 +87,7 @@ impl Focus {
             nodes,
             witness: Vec::new(),
         };
-        let is_own = |sequence: &&Sequence| sequence.at == at && sequence.check.id() == finding.check;
-        focus.witness = match sequences.iter().find(is_own) {
+        focus.witness = match sequence {
             Some(sequence) => sequence.steps.iter().map(|step| observed.locate_step(step)).collect(),
             None => focus.witness(finding, observed),
         };

@@ -423,6 +423,7 @@ impl<'a> Aggregator<'a> {
                 period: since..until,
                 partitions: key.inputs.iter().map(|(input, _)| service.partition(*input)).collect(),
                 ids: vec![words::key(key.id)],
+                traced: service.traced(key.id),
                 ..service.subject_of(&[], until)
             },
         }
