@@ -15,7 +15,7 @@ pub const ENTRY: Entry = Entry {
         "disk_full",
         Type::Target,
         "every write to the node's disk fails for lack of space. The broker has no other log directory, so it halts; \
-         it restarts when the fault ends",
+         it restarts when the fault ends. A real program gets ENOSPC",
     ),
     allows: "everything that `power_loss` allows: writes that did not reach the disk are lost with the process",
     examples: &["\"broker 1\""],
@@ -45,7 +45,7 @@ impl FaultKind for DiskFull {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of("disk_full".to_owned(), scenario.has_disk(&self.0))
+        Objection::of("disk_full".to_owned(), scenario.has_disk_or_state(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -53,7 +53,7 @@ impl FaultKind for DiskFull {
     }
 
     fn keeps_down(&self) -> Option<&Target> {
-        Some(&self.0)
+        FailingDisk::halts(&self.0)
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {

@@ -11,6 +11,11 @@ pub(super) struct FailingDisk {
 }
 
 impl FailingDisk {
+    /// The target, unless it is a program, which may carry on.
+    pub(super) fn halts(target: &Target) -> Option<&Target> {
+        (!matches!(target, Target::Client(_))).then_some(target)
+    }
+
     pub(super) fn apply(world: &mut dyn Primitives, target: &Target, error: DiskError) -> Applied {
         let nodes = world.resolve(target);
         if nodes.is_empty() {

@@ -12,8 +12,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "power_loss",
         Type::Target,
-        "cuts the node's power: writes since the last fsync may be lost or torn. The node restarts when the fault \
-         ends",
+        "cuts the power of a node or a real program: writes since the last fsync may be lost or torn. It restarts when \
+         the fault ends",
     ),
     allows: "everything that `kill` allows. Even at acks=all, acknowledged records are lost if every in-sync replica \
              loses power before flushing them (`lost-write`); with `flush.messages` = 1 that is a violation",
@@ -73,7 +73,7 @@ impl FaultKind for PowerLoss {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.has_disk(&self.0))
+        Objection::of(ENTRY.key.name, scenario.has_disk_or_state(&self.0))
     }
 
     fn keeps_down(&self) -> Option<&Target> {

@@ -11,7 +11,7 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "slow_disk",
         Type::Table(&SECTION),
-        "slows a node's disk down by a factor",
+        "slows the disk of a node or a real program down by a factor",
     ),
     allows: "no anomaly by itself: a slow disk only causes delay. If the leader is replaced as a result, everything \
              that `pause` allows",
@@ -29,7 +29,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_disk",
-    meaning: "slows a node's disk down by a factor",
+    meaning: "slows the disk of a node or a real program down by a factor",
     rules: &[],
     keys: &slowed::keys("the node"),
 };
@@ -56,7 +56,7 @@ impl FaultKind for SlowDisk {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(slowed::path(&ENTRY), scenario.has_disk(&self.0))
+        Objection::of(slowed::path(&ENTRY), scenario.has_disk_or_state(&self.0))
     }
 
     fn never_fires(&self, scenario: &Surroundings) -> Option<String> {

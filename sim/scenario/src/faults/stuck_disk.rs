@@ -14,7 +14,8 @@ pub const ENTRY: Entry = Entry {
         "stuck_disk",
         Type::Target,
         "makes a node's disk hang until the fault ends, then completes all pending I/O. The process keeps running \
-         from memory, so a broker may stay leader while it can neither flush nor read older records",
+         from memory, so a broker may stay leader while it can neither flush nor read older records. A real \
+         program waits in its syncs",
     ),
     allows: "no anomaly by itself: requests that wait for the disk are not acknowledged",
     examples: &["\"broker 2\""],
@@ -44,7 +45,7 @@ impl FaultKind for StuckDisk {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.has_disk(&self.0))
+        Objection::of(ENTRY.key.name, scenario.has_disk_or_state(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {

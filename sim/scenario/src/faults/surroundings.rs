@@ -294,19 +294,43 @@ impl Surroundings {
         }
     }
 
-    /// Whether a target has a disk.
+    /// Whether a target has a disk with Kafka's logs.
     ///
     /// # Errors
     /// If it has none.
     pub fn has_disk(&self, target: &Target) -> Result<(), Wrong> {
         let mut each = target.each().iter();
         match each.find(|target| matches!(target, Target::Client(_))) {
+            Some(client) if self.is_real_program(client) => Err((
+                "this fault applies only to the disks of brokers and controllers".to_owned(),
+                "for a program, use `power_loss`, `disk_full`, `disk_error`, `slow_disk` or `stuck_disk`".to_owned(),
+            )),
             Some(_) => Err((
                 "a client has no disk in the simulation".to_owned(),
                 "aim at a broker, or use `kill` or `pause`".to_owned(),
             )),
             None => Ok(()),
         }
+    }
+
+    /// Whether a target has a disk that can lose power, fail or be slow. Real programs have one in virtual time.
+    pub(super) fn has_disk_or_state(&self, target: &Target) -> Result<(), Wrong> {
+        target.each().iter().try_for_each(|target| {
+            if !self.is_real_program(target) {
+                self.has_disk(target)
+            } else if self.has_virtual_time {
+                Ok(())
+            } else {
+                Err((
+                    "in real time, Trial does not control a program's disk".to_owned(),
+                    "set `time = \"virtual\"`, or `pause` or `kill` the program instead".to_owned(),
+                ))
+            }
+        })
+    }
+
+    fn is_real_program(&self, target: &Target) -> bool {
+        self.programs.iter().any(|group| target.is_instance_of(&group.name))
     }
 
     /// Whether the metadata quorum keeps a majority if these targets vote no more. Who is known only when a fault begins is

@@ -83,6 +83,10 @@ impl Target {
             one => core::slice::from_ref(one),
         }
     }
+
+    pub(crate) fn is_instance_of(&self, group: &str) -> bool {
+        matches!(self, Target::Client(name) if name.split('/').next() == Some(group))
+    }
 }
 
 /// How targets are written, and which nodes they mean when the fault begins.

@@ -66,6 +66,15 @@ section! {
     killable: Option<bool>,
         key("killable", Boolean, Words("yes, except for load generators and servers that keep nothing on disk"),
             "whether derived faults may kill and stop them");
+    durable: Option<bool>,
+        key("durable", Boolean, Words("yes for services that write state, and for databases that sync each commit"),
+            "whether derived faults may cut their power and make their disks fail");
+    loses_names: bool => value(|value| value.boolean(), |loses| loses.then(|| true.to_string())),
+        key("loses_names", Boolean, Value("false"),
+            "a power loss may also undo the creation, renaming or removal of a file, unless a sync has followed it");
+    cores: Option<u32>,
+        key("cores", Whole(1, 64), Words("1, but 4 under some derived faults"),
+            "in virtual time, how many cores they see, which sizes thread pools. Threads still run one at a time");
     capture: bool => value(|value| value.boolean(), |capture| capture.then(|| true.to_string())),
         key("capture", Boolean, Value("false"),
             "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");

@@ -371,3 +371,28 @@ fn a_stub_refuses_what_it_cannot_serve() {
         assert!(refused(&program(keys)).contains(expected), "{keys}");
     }
 }
+
+#[test]
+fn disk_faults_need_a_real_program_in_virtual_time() {
+    let stub = "[[programs]]\nname = \"mail\"\nstub = \"http\"\n";
+    let error = |time: &str, line: &str| {
+        let text = format!("time = \"{time}\"\n{TOPIC}{PRODUCER}{PROGRAMS}{stub}{}", fault(line));
+        let error = parse("test", "test.toml", &text).err();
+        error.map(|error| error.render(false)).unwrap_or_default()
+    };
+    for line in [
+        "power_loss = 'client billing/1'",
+        "disk_full = 'client billing/1'",
+        "disk_error = 'client billing/1'",
+        "stuck_disk = 'client billing/1'",
+        "slow_disk = { target = 'client billing/1', factor = 10 }",
+    ] {
+        assert_eq!(error("virtual", line), "");
+        assert!(error("real", line).contains("does not control a program's disk"));
+        assert!(error("virtual", &line.replace("billing", "app")).contains("has no disk"));
+        assert!(error("virtual", &line.replace("billing", "mail")).contains("is a stub"));
+    }
+    for line in ["wipe = 'client billing/1'", "bit_rot = 'client billing/1'"] {
+        assert!(error("virtual", line).contains("only to the disks of brokers"));
+    }
+}

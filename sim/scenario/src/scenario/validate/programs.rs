@@ -12,6 +12,7 @@ use crate::scenario::ProgramGroup;
 const MOST_LISTED: usize = 64;
 /// Each invariant gets its own copy of the records.
 const MOST_INVARIANTS: usize = 16;
+const DISK_FAULTS: [&str; 5] = ["power_loss", "disk_full", "disk_error", "slow_disk", "stuck_disk"];
 
 impl Judge<'_> {
     pub(super) fn programs(&mut self) {
@@ -36,8 +37,24 @@ impl Judge<'_> {
                 let hint = "remove `count`; `aliases` gives it more host names";
                 self.add(&format!("programs.{index}.count"), "a stub has one instance", hint);
             }
+            if group.stub.is_some() {
+                self.disk_faults_of_stub(&group.name);
+            }
             instances += group.count;
             self.dependencies(index, group);
+        }
+    }
+
+    /// A stub's file is the evidence of what it has received, so damage to it would be blamed on the service.
+    fn disk_faults_of_stub(&mut self, stub: &str) {
+        for (index, planned) in self.scenario.faults.iter().enumerate() {
+            let is_of_disk = DISK_FAULTS.contains(&planned.fault.entry().key.name);
+            for (path, target) in planned.fault.targets() {
+                if is_of_disk && target.each().iter().any(|target| target.is_instance_of(stub)) {
+                    let message = format!("`{stub}` is a stub, whose disk cannot fail");
+                    self.add(&format!("faults.{index}.{path}"), message, "use `kill` or `pause`");
+                }
+            }
         }
     }
 
