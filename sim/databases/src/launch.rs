@@ -13,19 +13,21 @@ use sim_scenario::scenario::{Database, DatabaseKind};
 use crate::installation::Installation;
 use crate::{Error, scripts, servers, setup, template};
 
-/// Takes the template and the server's command. Only a complete folder gets its final name, so a kill while it is
-/// unpacked does no harm. A killed server leaves its process id behind, which another process may have by now.
+/// Takes the template, a command that makes it durable, and the server's command. Only a complete folder gets its final
+/// name, so a crash while it is unpacked does no harm. A killed server leaves its process id behind, which another
+/// process may have by now.
 const LAUNCHER: &str = r#"set -e
 data=$TRIAL_STATE/databases/$TRIAL_PROGRAM
 if [ ! -d "$data" ]; then
     mkdir -p "$data.new"
     tar -x -m -b 2048 -f "$1" -C "$data.new"
+    "$2"
     mv "$data.new" "$data"
 else
     rm -f "$data"/*.pid
 fi
 cd "$data"
-shift
+shift 2
 exec "$@""#;
 
 /// A server that is ready to be started.
@@ -62,6 +64,8 @@ pub fn prepare(
     let template = template::get(&recipe, server)?;
     let mut argv = Vec::from(["sh", "-c", LAUNCHER, database.kind.word()].map(OsString::from));
     argv.push(template.clone().into());
+    // Real time has no power losses, and there `sync` would flush the whole machine.
+    argv.push(if start.is_some() { "sync" } else { ":" }.into());
     argv.extend((server.command)(&recipe)?);
     argv.extend(recipe.args());
     let scripts = recipe

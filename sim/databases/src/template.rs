@@ -14,6 +14,8 @@ use crate::setup::{Recipe, Setup, argv};
 
 /// How long before a trial in virtual time its setup starts, in nanoseconds.
 const LEAD: u64 = 5_000_000_000;
+/// Raise this when the same recipe gives another template, so that cached ones are built again.
+const FORMAT: u32 = 2;
 
 /// The path of the recipe's template, which is built if it is missing.
 pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error> {
@@ -63,7 +65,7 @@ fn key(recipe: &Recipe<'_>) -> io::Result<u64> {
     let server = &recipe.installation.server;
     let executable = fs::metadata(server)?;
     let mut hasher = DefaultHasher::new();
-    (env!("CARGO_PKG_VERSION"), rustix::process::geteuid().as_raw()).hash(&mut hasher);
+    (FORMAT, env!("CARGO_PKG_VERSION"), rustix::process::geteuid().as_raw()).hash(&mut hasher);
     (server, executable.len(), executable.mtime()).hash(&mut hasher);
     (recipe.variables, &recipe.database.args, recipe.start).hash(&mut hasher);
     for script in &recipe.scripts {

@@ -29,13 +29,11 @@ pub(super) const SERVER: Server = Server {
 /// The user and group that the server runs as in place of root, which it refuses.
 const NOBODY: u32 = 65_534;
 
-/// No fault takes the host's page cache, so commits survive a kill without `fsync`.
 const SETTINGS: &str = "
 unix_socket_directories = ''
 shared_buffers = 8MB
 dynamic_shared_memory_type = mmap
 autovacuum = off
-fsync = off
 ";
 
 /// Each database is 300 files for every trial to unpack. `CREATE DATABASE` needs only `template1`.
@@ -127,7 +125,8 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
             name
         ]
     };
-    let server = [command(recipe)?, recipe.args(), argv!["-h", "", "-p5432", "-k", data]].concat();
+    let setup_options = argv!["--fsync=off", "-h", "", "-p5432", "-k", data];
+    let server = [command(recipe)?, recipe.args(), setup_options].concat();
     let creation = format!("CREATE DATABASE \"{}\"", database.replace('"', "\"\""));
     let mut steps = Vec::new();
     if database != "postgres" {

@@ -18,17 +18,9 @@ pub(super) const SERVER: Server = Server {
     command,
 };
 
-/// The append-only file keeps acknowledged writes through a kill.
+/// The append-only file keeps the data through a restart.
 fn persistent(recipe: &Recipe<'_>) -> Vec<OsString> {
-    argv![
-        &recipe.installation.server,
-        "--save",
-        "",
-        "--appendonly",
-        "yes",
-        "--appendfsync",
-        "no"
-    ]
+    argv![&recipe.installation.server, "--save", "", "--appendonly", "yes"]
 }
 
 fn command(recipe: &Recipe<'_>) -> Result<Vec<OsString>, Error> {
