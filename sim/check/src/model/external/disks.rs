@@ -1,0 +1,161 @@
+//! What faults have done to the files of programs.
+
+use core::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use broker_core::types::NodeId;
+use reports::numbers::counted;
+use sim_history::disks::{ChangeKind, DiskEvent, FileChange, Undone};
+
+use crate::history::{At, Environment, SimTime};
+use crate::model::Model;
+
+/// How many files of one power loss are named.
+const NAMED_FILES: usize = 2;
+
+#[derive(Default)]
+pub(crate) struct Disks {
+    /// Oldest first.
+    pub damage: Vec<DiskDamage>,
+    writers: BTreeMap<NodeId, Writer>,
+}
+
+/// A write that was undone, refused or left unfinished.
+pub(crate) struct DiskDamage {
+    pub node: NodeId,
+    pub at: At,
+    /// When the last of several refusals in a row happened, or else `at`.
+    pub until: At,
+    /// Continues the program's name.
+    event: &'static str,
+    /// Continues `event`.
+    detail: String,
+}
+
+#[derive(Default)]
+struct Writer {
+    last_change: Option<(SimTime, FileChange)>,
+    /// The length that the file of that change had before it was truncated, until it is as long again.
+    truncated_from: Option<u64>,
+    /// The index of the damage that further refusals add to, until a fault ends.
+    refusals: Option<usize>,
+}
+
+impl Disks {
+    pub(super) fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
+        match event {
+            Environment::Killed => {
+                let writer = self.writers.remove(&node);
+                if let Some(detail) = writer.and_then(|writer| writer.interrupted(at.time)) {
+                    self.add(at, node, "was killed", detail);
+                }
+            }
+            Environment::FaultEnded(_) => self.writers.values_mut().for_each(|writer| writer.refusals = None),
+            Environment::Disk(event) => match &**event {
+                DiskEvent::Changed(change) => self.writers.entry(node).or_default().changed(at.time, change),
+                DiskEvent::Refused { change, is_full } => {
+                    let event = if *is_full { "got ENOSPC" } else { "got EIO" };
+                    self.refused(at, node, event, format!(" for {change}"));
+                }
+                DiskEvent::SyncFailed { path } => {
+                    self.refused(at, node, "got EIO", format!(" for a sync of `{}`", path.escape_debug()));
+                }
+                DiskEvent::PowerLost { undone, .. } if !undone.is_empty() => {
+                    self.add(at, node, "lost power", describe(undone));
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    fn refused(&mut self, at: At, node: NodeId, event: &'static str, detail: String) {
+        let refusals = &mut self.writers.entry(node).or_default().refusals;
+        let index = *refusals.get_or_insert(self.damage.len());
+        match self.damage.get_mut(index) {
+            Some(damage) => damage.until = at,
+            None => self.add(at, node, event, detail),
+        }
+    }
+
+    fn add(&mut self, at: At, node: NodeId, event: &'static str, detail: String) {
+        self.damage.push(DiskDamage {
+            node,
+            at,
+            until: at,
+            event,
+            detail,
+        });
+    }
+}
+
+impl Writer {
+    fn changed(&mut self, time: SimTime, change: &FileChange) {
+        let is_same_file = self
+            .last_change
+            .as_ref()
+            .is_some_and(|(_, last)| last.path == change.path);
+        self.truncated_from = match change.kind {
+            ChangeKind::Resize { from, to } if to < from => Some(from),
+            ChangeKind::Write { offset, length } if is_same_file => {
+                self.truncated_from.filter(|from| offset + length < *from)
+            }
+            _ => None,
+        };
+        self.last_change = Some((time, change.clone()));
+    }
+
+    /// The rewrite that a kill at `now` cuts short.
+    fn interrupted(self, now: SimTime) -> Option<String> {
+        let (time, change) = self.last_change?;
+        let old_length = counted(self.truncated_from?, "byte");
+        let path = change.path.escape_debug();
+        let rewritten = match change.kind {
+            ChangeKind::Write { .. } if now.since(time).as_millis() > 0 => return None,
+            ChangeKind::Write { offset, length } => format!("only {}", offset + length),
+            _ => "nothing".to_owned(),
+        };
+        Some(format!(
+            ", when it had truncated `{path}` from {old_length} and written {rewritten} back"
+        ))
+    }
+}
+
+/// Names the files that have lost the most.
+fn describe(undone: &[Undone]) -> String {
+    let mut files = Vec::from_iter(undone);
+    files.sort_by_key(|file| Reverse(file.bytes));
+    let mut parts = Vec::from_iter(files.iter().take(NAMED_FILES).map(|file| {
+        let later = match file.calls {
+            0 | 1 => String::new(),
+            calls => format!(" and {} to that file", counted(calls - 1, "later change")),
+        };
+        format!("{} (made at {}, never synced){later}", file.first, SimTime(file.time))
+    }));
+    if files.len() > NAMED_FILES {
+        parts.push(format!(
+            "changes to {}",
+            counted((files.len() - NAMED_FILES) as u64, "other file")
+        ));
+    }
+    format!(", which undid {}", parts.join(", and "))
+}
+
+impl DiskDamage {
+    /// A sentence about `program`, without the time.
+    pub fn text(&self, program: &str) -> String {
+        format!("{program} {}{}", self.event, self.detail)
+    }
+}
+
+impl Model {
+    /// The first damage that can have hit what was stored from `since` on, as a sentence without its full stop.
+    pub fn disk_damage(&self, since: At) -> Option<String> {
+        let damage = self.external.disks.damage.iter().find(|damage| damage.until >= since)?;
+        let program = self.contract.names.get(&damage.node)?;
+        Some(format!(
+            "{program} {} at {}{}",
+            damage.event, damage.at.time, damage.detail
+        ))
+    }
+}
