@@ -11,6 +11,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicId, TopicPartition};
 use codecs::CODECS;
 use reports::checked::Counts;
+use sim_history::disks::{ChangeKind, DiskEvent, FileChange};
 use sim_history::requests::RequestResult;
 
 use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, FIRST_CLIENT, SimTime, What};
@@ -22,6 +23,10 @@ const LARGEST_SAMPLE: u64 = 256 << 10;
 const MOST_REQUESTS: usize = 1_000;
 /// Further calls of a client count as unlabelled.
 const MOST_LABELS: usize = 256;
+/// Further files of a client are not told apart.
+const MOST_FILES: usize = 256;
+/// Changes that follow each other within this time belong to one update.
+const UPDATE_GAP: Duration = Duration::from_millis(10);
 
 /// The traffic of a trial's real clients.
 #[derive(Clone, Debug, Default)]
@@ -111,9 +116,65 @@ pub struct Client {
     pub calls: BTreeMap<Call, Step>,
     /// The starts of the seconds in which it wrote to a file. Only virtual time shows them.
     pub file_writes: BTreeSet<SimTime>,
+    /// Its changes below `TRIAL_STATE`, until load and faults ended. Only virtual time shows them.
+    pub state: Option<Updates>,
+    /// Those of each file that it has truncated or removed, from then on.
+    pub replaced_files: BTreeMap<String, Updates>,
+    /// Whether it has synced any of its state.
+    pub syncs: bool,
+}
+
+/// Changes to files, in groups that are close in time.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Updates {
+    /// When the groups began.
+    pub step: Step,
+    /// How many changes the last group has.
+    pub changes: u32,
+    /// When the last change was made.
+    pub last_change: SimTime,
+}
+
+impl Updates {
+    fn new(time: SimTime) -> Updates {
+        Updates {
+            step: Step::new(time),
+            changes: 0,
+            last_change: time,
+        }
+    }
+
+    fn add(&mut self, time: SimTime) {
+        // A busy program leaves no gaps.
+        let is_long = time.since(self.step.last) > UPDATE_GAP * 10;
+        if self.step.count == 0 || time.since(self.last_change) > UPDATE_GAP || is_long {
+            self.step.add(time);
+            self.changes = 0;
+        }
+        self.changes += 1;
+        self.last_change = time;
+    }
 }
 
 impl Client {
+    fn changed(&mut self, time: SimTime, change: &FileChange) {
+        self.state.get_or_insert(Updates::new(time)).add(time);
+        let discards_data = match change.kind {
+            ChangeKind::Resize { from, to } => to < from,
+            ChangeKind::Remove => true,
+            _ => false,
+        };
+        if discards_data && self.replaced_files.len() < MOST_FILES {
+            self.replaced_files
+                .entry(change.path.clone())
+                .or_insert(Updates::new(time));
+        }
+        if let Some(updates) = self.replaced_files.get_mut(&change.path) {
+            updates.add(time);
+        }
+    }
+
     fn acknowledge(&mut self, at: At, api: ApiKey, partitions: &[(TopicPartition, Vec<AcknowledgementBatch>)]) {
         let is_final = |kind: &&AcknowledgeType| matches!(kind, AcknowledgeType::Accept | AcknowledgeType::Reject);
         for batch in partitions.iter().flat_map(|(_, batches)| batches) {
@@ -191,6 +252,9 @@ impl Observation {
             What::Environment(Environment::RequestEnded(result)) if self.requests.len() < MOST_REQUESTS => {
                 return self.requests.push((**result).clone());
             }
+            What::Environment(Environment::Disk(event)) if self.healed.is_none() => {
+                return self.used_disk(entry.at, entry.process, event);
+            }
             What::Exchange(exchange) if exchange.step == ExchangeStep::Requested => {
                 return self.called(entry.at, exchange);
             }
@@ -205,6 +269,15 @@ impl Observation {
                 client.last_failure = Some((entry.at.time, failure));
             }
             client.early_exit.get_or_insert(exit);
+        }
+    }
+
+    fn used_disk(&mut self, at: At, node: NodeId, event: &DiskEvent) {
+        let client = self.names.get(&node).and_then(|name| self.clients.get_mut(name));
+        match (client, event) {
+            (Some(client), DiskEvent::Changed(change)) => client.changed(at.time, change),
+            (Some(client), DiskEvent::Synced { .. }) => client.syncs = true,
+            _ => {}
         }
     }
 

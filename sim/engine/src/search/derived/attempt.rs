@@ -3,12 +3,14 @@
 use core::time::Duration;
 
 use sim_scenario::faults::kill::Kill;
+use sim_scenario::faults::power_loss::PowerLoss;
 use sim_scenario::faults::restart::Restart;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::{PlannedFault, Target};
 
 use super::kinds::Kind;
 use super::odd::Odd;
+use super::prices::Prices;
 use super::seconds;
 
 /// How long the programs work undisturbed between two attempts.
@@ -16,8 +18,8 @@ const REST: Duration = seconds(2);
 /// The middle of a longer attempt gets a tenth of the input: it is there for timeouts, and backlogs have their own.
 const THINNED_FROM: Duration = seconds(60);
 const THINNING_MARGIN: Duration = seconds(10);
-/// A second with thinned input costs about this share of another.
-const THINNED_COST: f64 = 0.4;
+/// How long a new partition has the trial to itself. Other attempts may use the wait for its discovery.
+const NEW_PARTITION_LEAD: Duration = seconds(15);
 
 pub(super) struct Attempt {
     pub kind: Kind,
@@ -36,8 +38,12 @@ pub(super) struct Attempt {
     pub recovery: Duration,
     /// What it adds to the trial's `settle`.
     pub settle: Duration,
+    /// An estimate of the CPU time that it adds to a trial, in seconds of the usual load.
+    pub cost: f64,
     /// The programs that need a second instance for it.
     pub doubled: Option<String>,
+    /// The programs that see several cores in its trial.
+    pub multicore: Option<String>,
 }
 
 /// How promising an attempt is among those of its kind.
@@ -87,7 +93,9 @@ impl Attempt {
             odd: None,
             recovery: Duration::ZERO,
             settle: Duration::ZERO,
+            cost: 0.0,
             doubled: None,
+            multicore: None,
         }
     }
 
@@ -122,6 +130,11 @@ impl Attempt {
         self
     }
 
+    pub fn with_cores(mut self, programs: &str) -> Attempt {
+        self.multicore = Some(programs.to_owned());
+        self
+    }
+
     pub fn with_burst(mut self, burst: Burst) -> Attempt {
         self.settle += burst.usual_time;
         self.burst = Some(burst);
@@ -140,7 +153,10 @@ impl Attempt {
 
     /// From its start to that of the next attempt.
     pub fn span(&self) -> Duration {
-        self.length + self.recovery + REST
+        match self.kind {
+            Kind::NewPartition => NEW_PARTITION_LEAD,
+            _ => self.length + self.recovery + REST,
+        }
     }
 
     /// The start and the length of the stretch that gets less input.
@@ -150,21 +166,28 @@ impl Attempt {
         is_thinned.then(|| (THINNING_MARGIN, self.length - THINNING_MARGIN * 2))
     }
 
-    /// An estimate of its CPU time, in seconds of the usual load.
-    pub fn cost(&self) -> f64 {
+    /// Sets its cost, once it is complete.
+    pub fn priced(mut self, prices: &Prices) -> Attempt {
         let thinned = self.thinned().map_or(0.0, |(_, length)| length.as_secs_f64());
-        self.span().as_secs_f64() - thinned * (1.0 - THINNED_COST) + self.burst.map_or(0.0, |burst| burst.cost)
+        let unthinned = (self.length + self.recovery + REST).as_secs_f64() - thinned;
+        let starts = self.restarted().count() + usize::from(self.doubled.is_some());
+        self.cost = unthinned * prices.second
+            + thinned * prices.thinned_second
+            + starts as f64 * prices.restart
+            + self.burst.map_or(0.0, |burst| burst.cost);
+        self
     }
 
     /// How likely it is to find something, for what it costs.
     pub fn promise(&self) -> f64 {
-        f64::from(self.kind.weight() as u32 * self.importance as u32) / self.cost().sqrt()
+        f64::from(self.kind.weight() as u32 * self.importance as u32) / self.cost.sqrt()
     }
 
     /// The clients that it kills or stops.
     pub fn restarted(&self) -> impl Iterator<Item = &str> {
         self.faults.iter().filter_map(|PlannedFault { fault, .. }| {
             let restarts = fault.of_kind::<Kill>().is_some()
+                || fault.of_kind::<PowerLoss>().is_some()
                 || fault.of_kind::<Stop>().is_some()
                 || fault.of_kind::<Restart>().is_some();
             match fault.target() {

@@ -9,7 +9,7 @@ pub(super) enum Weight {
     Occasional = 3,
     /// It runs an error path or a recovery that tests seldom do.
     Frequent = 8,
-    /// It breaks the obvious code. The first pass aims it at each step that moves data.
+    /// It breaks the obvious code. The first pass aims it at several steps that move data.
     Classic = 20,
     /// The user has asked for it.
     Requested = 200,
@@ -91,6 +91,9 @@ kinds! {
     StopInBatch            "stop-in-batch"            Service     Stop         Frequent;
     StopWhileBlocked       "stop-while-blocked"       Service     Stop         Frequent;
     Zombie                 "zombie"                   Service     Pause        Frequent;
+    ZombieAfterRead        "zombie-after-read"        Service     Pause        Classic;
+    KillWhenOvertaken      "kill-when-overtaken"      Service     LoseAndKill  Classic;
+    ThreadsStall           "threads-stall"            Service     Delay        Classic;
     PartitionReturns       "partition-returns"        Service     Stop         Classic;
     InstanceCrashes        "instance-crashes"         Service     Kill         Occasional;
     RollingDeploy          "rolling-deploy"           Service     Stop         Occasional;
@@ -106,6 +109,14 @@ kinds! {
     MessageLate            "message-late"             Service     Delay        Occasional;
     ClusterUnreachable     "cluster-unreachable"      Service     Lose         Frequent;
     IdleConnections        "idle-connections"         Service     Lose         Rare;
+
+    PowerLoss              "power-loss"               Service     Kill         Classic;
+    KillInRewrite          "kill-in-rewrite"          Service     Kill         Classic;
+    CrashInWrite           "crash-in-write"           Service     Kill         Occasional;
+    DiskFull               "disk-full"                Service     Lose         Frequent;
+    DiskError              "disk-error"               Service     Lose         Occasional;
+    DiskStuck              "disk-stuck"               Service     Pause        Occasional;
+    DiskSlow               "disk-slow"                Service     Delay        Rare;
 
     CallFails              "call-fails"               Dependency  Lose         Classic;
     CallTimesOut           "call-times-out"           Dependency  Lose         Occasional;
@@ -135,6 +146,9 @@ kinds! {
     RollingRestart         "rolling-restart"          Cluster     Stop         Occasional;
     BelowMinIsr            "below-min-isr"            Cluster     Stop         Occasional;
     NewPartition           "new-partition"            Cluster     Other        Frequent;
+    RetentionOvertakes     "retention-overtakes"      Cluster     Other        Frequent;
+    TopicRecreated         "topic-recreated"          Cluster     Other        Occasional;
+    RightRevoked           "right-revoked"            Cluster     Other        Frequent;
     BrokerReplaced         "broker-replaced"          Cluster     Other        Rare;
     MoveCancelled          "move-cancelled"           Cluster     Other        Rare;
     QuotaExceeded          "quota-exceeded"           Cluster     Delay        Rare;

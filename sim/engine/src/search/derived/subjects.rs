@@ -9,8 +9,9 @@ use sim_history::history::SimTime;
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::DatabaseKind;
-use sim_scenario::scenario::{ProgramGroup, Request, Scenario};
+use sim_scenario::scenario::{Listed, ProgramGroup, Request, Scenario, Time};
 
+use super::prices::Prices;
 use super::seconds;
 use crate::observers::observation::{Client, Observation, Step};
 
@@ -18,6 +19,8 @@ use crate::observers::observation::{Client, Observation, Step};
 const WARM_UP: Duration = seconds(2);
 /// If the load is too brief for that, faults begin this long before the programs work.
 const HEAD_START: Duration = Duration::from_millis(100);
+/// Programs that keep up with their load may take this long for their last commit.
+const LAST_COMMIT: Duration = seconds(8);
 
 pub(super) struct Subjects {
     pub all: Vec<Subject>,
@@ -26,6 +29,9 @@ pub(super) struct Subjects {
     pub command: Option<CommandRun>,
     /// How many records and requests the scenario's loads sent.
     pub inputs: f64,
+    pub prices: Prices,
+    /// The seconds that the programs need for one second of the usual load, if they fell behind it.
+    pub slowness: Option<f64>,
 }
 
 /// What the scenario's command did without faults.
@@ -72,10 +78,11 @@ impl Subjects {
     /// `None` if no real client spoke to the cluster.
     pub fn of(scenario: &Scenario, observation: &Observation) -> Option<Subjects> {
         let healed = observation.healed?;
+        let unused = unused_databases(scenario, observation);
         let groups = scenario
             .programs
             .iter()
-            .filter(|group| !group.is_load)
+            .filter(|group| !group.is_load && !unused.contains(&group.name))
             .map(Some)
             .chain([None]);
         let all = Vec::from_iter(groups.filter_map(|group| Subject::of(group, scenario, observation)));
@@ -101,6 +108,16 @@ impl Subjects {
             is_brief: end < warm + WARM_UP,
         });
         let has_time_to_warm_up = has_load(scenario) || command.is_none_or(|command| !command.is_brief);
+        let records = scenario
+            .producers
+            .iter()
+            .map(|group| group.records(Duration::ZERO, end));
+        let inputs = records
+            .chain(scenario.requests.iter().map(|load| load.count(end)))
+            .sum();
+        let load_time = healed.since(origin).max(seconds(1));
+        let last_work = clients().filter_map(|subject| subject.client.last_commit.max(subject.client.last_write));
+        let overtime = last_work.fold(healed, SimTime::max).since(healed);
         Some(Subjects {
             begin: if has_time_to_warm_up {
                 warm
@@ -108,12 +125,9 @@ impl Subjects {
                 working.saturating_sub(HEAD_START)
             },
             command,
-            inputs: scenario
-                .producers
-                .iter()
-                .map(|group| group.records(Duration::ZERO, end))
-                .chain(scenario.requests.iter().map(|load| load.count(end)))
-                .sum(),
+            inputs,
+            prices: Prices::of(scenario, observation, inputs, load_time),
+            slowness: (overtime > LAST_COMMIT).then(|| (load_time + overtime).div_duration_f64(load_time)),
             all,
         })
     }
@@ -223,6 +237,11 @@ impl Subject {
         Some(format!("{name} {reason}; `killable = true` restarts it anyway"))
     }
 
+    /// How long it had been working at `time`, unless it was still warming up.
+    pub fn time_until(&self, time: SimTime) -> Option<Duration> {
+        Some(time.since(self.working)).filter(|elapsed| *elapsed > WARM_UP)
+    }
+
     pub fn is_command(&self) -> bool {
         self.name == EXTERNAL
     }
@@ -286,6 +305,22 @@ pub fn with_second_instances(mut scenario: Scenario, is_meant: impl Fn(&str) -> 
         }
     }
     scenario
+}
+
+/// The built-in databases that no program called in a run in virtual time, and that no query reads.
+#[must_use]
+pub fn unused_databases(scenario: &Scenario, observation: &Observation) -> BTreeSet<String> {
+    let is_used = |group: &ProgramGroup| {
+        let mut calls = observation.clients.values().flat_map(|client| client.calls.keys());
+        let mut listings = scenario.queries().filter_map(|(query, _)| scenario.listed_by(query));
+        calls.any(|call| instances(group).contains(&call.server))
+            || listings.any(|listed| matches!(listed, Listed::Database(query) if query.program == group.name))
+    };
+    let databases = scenario.programs.iter().filter(|group| group.database.is_some());
+    databases
+        .filter(|group| scenario.time == Some(Time::Virtual) && !is_used(group))
+        .map(|group| group.name.clone())
+        .collect()
 }
 
 /// The programs that cannot have two instances, each with the reason, judging from a run of `doubled` without faults.

@@ -5,7 +5,7 @@ use sim_scenario::scenario::write::to_toml;
 
 use super::kinds::{Kind, Weight};
 use super::*;
-use crate::observers::observation::{Call, Client, Step};
+use crate::observers::observation::{Call, Client, Step, Updates};
 
 const SCENARIO: &str = r#"
 duration = "20s"
@@ -28,22 +28,37 @@ fn step(last: u64, count: u32) -> Step {
     }
 }
 
-/// A transactional service that joins once, and then works until the end. It inserts two rows for each record.
+fn updates(count: u32) -> Updates {
+    Updates {
+        step: step(20, count),
+        changes: 2,
+        last_change: at(20),
+    }
+}
+
+/// A transactional service that joins once, and then works until the end. It reads a row and inserts two for each record.
 fn observation() -> Observation {
     let steady = [ApiKey::Fetch, ApiKey::Produce, ApiKey::EndTxn].map(|api| (api, step(20, 40)));
     let insert = Call {
         server: "db/1".to_owned(),
         label: Some("INSERT".into()),
     };
+    let select = Call {
+        label: Some("SELECT".into()),
+        ..insert.clone()
+    };
     let billing = Client {
         steps: steady.into_iter().chain([(ApiKey::JoinGroup, step(1, 2))]).collect(),
-        calls: [(insert, step(20, 400))].into(),
+        calls: [(insert, step(20, 400)), (select, step(20, 200))].into(),
         groups: ["billing".to_owned()].into(),
         transactional_ids: ["billing-1".to_owned()].into(),
         reads: (0..3).map(|partition| ("orders".to_owned(), partition)).collect(),
         writes: [("invoices".to_owned(), 0)].into(),
         session_timeout: Some(seconds(6)),
         timeouts: [seconds(60)].into(),
+        state: Some(updates(200)),
+        replaced_files: [("totals.json".to_owned(), updates(5))].into(),
+        syncs: true,
         ..Client::default()
     };
     let database = Client {
@@ -193,6 +208,28 @@ fn a_share_consumer_is_hit_at_its_acknowledgements_and_beyond_its_lock() {
 }
 
 #[test]
+fn races_get_several_cores_unless_the_file_sets_them() {
+    let overtaken = "kill-when-overtaken at billing: Produce request";
+    let trial = trial_with(&seeded(0), overtaken);
+    assert_eq!([trial.programs[0].cores, trial.programs[1].cores], [Some(4), None]);
+    assert!(to_toml(&trial).contains("one_connection = true"));
+    let text = SCENARIO.replace(r#"command = "billing""#, "command = 'billing', cores = 1");
+    let search = Search::new(&scenario(&text), &observation(), &Options::default()).unwrap();
+    assert_eq!(trial_with(&search, overtaken).programs[0].cores, Some(1));
+}
+
+#[test]
+fn stalls_stay_far_below_the_session_timeout() {
+    for (session, longest) in [(45, "200ms"), (3, "100ms")] {
+        let mut observation = observation();
+        observation.clients.get_mut("billing/1").unwrap().session_timeout = Some(seconds(session));
+        let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+        let text = to_toml(&trial_with(&search, "threads-stall at billing: its threads"));
+        assert!(text.contains(&format!("longest = \"{longest}\"")), "{text}");
+    }
+}
+
+#[test]
 fn the_manual_lists_every_kind() {
     let manual = include_str!("../../../../../docs/services.md");
     for kind in Kind::ALL {
@@ -263,6 +300,40 @@ fn a_store_is_killed_only_if_it_keeps_its_data_or_the_user_asks() {
         assert!(reason.is_none_or(|reason| is_left_out(&search, reason)));
         assert!(kinds(&search).is_superset(&[Kind::DependencyFrozen, Kind::LongOutage].into()));
     }
+}
+
+#[test]
+fn a_store_gets_disk_faults_only_if_it_promises_durability_or_the_user_asks() {
+    let with_args = |kind: &str, args: &str| format!("database = {{ kind = '{kind}', args = [{args}] }}");
+    for (keys, is_hit) in [
+        (with_args("postgresql", ""), true),
+        (with_args("postgresql", "'-c', 'synchronous_commit=off'"), false),
+        (with_args("postgresql", "'--fsync=off', '-c', 'fsync=on'"), true),
+        (with_args("postgresql", "") + ", durable = false", false),
+        (with_args("postgresql", "") + ", killable = false", false),
+        (with_args("mysql", ""), true),
+        (with_args("mysql", "'--loose-innodb-flush-log-at-trx-commit=2'"), false),
+        (with_args("redis", ""), false),
+        (with_args("redis", "'--appendfsync', 'always'"), true),
+        (with_args("mongodb", ""), false),
+        ("command = 'db'".to_owned(), false),
+        ("command = 'db', durable = true".to_owned(), true),
+    ] {
+        let mut observation = observation();
+        observation.clients.get_mut("db/1").unwrap().state = Some(updates(200));
+        let text = SCENARIO.replace(r#"command = "db""#, &keys);
+        let search = Search::new(&scenario(&text), &observation, &Options::default()).unwrap();
+        let has_faults = search.attempts.iter().any(|attempt| attempt.target == "db: the disk");
+        assert_eq!(has_faults, is_hit, "{keys}");
+        assert_eq!(is_left_out(&search, "faults of the disk of db"), !is_hit, "{keys}");
+    }
+}
+
+#[test]
+fn a_rare_rewrite_is_aimed_at_by_its_file() {
+    let name = "kill-in-rewrite at billing: the disk (totals.json #1)";
+    let text = to_toml(&trial_with(&seeded(0), name));
+    assert!(text.contains("file_changes(billing/1, totals.json) >= 1"), "{text}");
 }
 
 #[test]
@@ -385,4 +456,40 @@ fn the_first_pass_has_overlaps_and_a_nemesis_that_spares_dependencies() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn a_right_is_revoked_in_the_scenarios_authorizer_or_in_one_that_allows_the_rest() {
+    let name = "right-revoked at Read on topic orders is denied (12 s)";
+    let added = trial_with(&seeded(0), name).authorizer.unwrap();
+    assert!(added.allow_everyone_if_no_acl_found);
+    assert_eq!(added.super_users, ["checkout"]);
+
+    let acl = r#"{ user = "billing", allow = ["All"], topic = "ord", prefixed = true }"#;
+    let base = scenario(&format!("{SCENARIO}authorizer.acls = [{acl}]"));
+    let search = Search::new(&base, &observation(), &Options::default()).unwrap();
+    let trial = trial_with(&search, name);
+    assert_eq!(trial.authorizer, base.authorizer);
+    assert!(to_toml(&trial).contains(&format!("revoke_acl = {acl}")));
+    assert!(is_left_out(
+        &search,
+        "Write on topic invoices is denied, because no ACL"
+    ));
+}
+
+#[test]
+fn records_are_not_deleted_in_the_middle_of_a_pipeline() {
+    let mut observation = observation();
+    let billing = observation.clients.get_mut("billing/1").unwrap();
+    billing.reads.insert(("invoices".to_owned(), 0));
+    let is_spared = |end: &str| {
+        let second = "{ input = 'invoices', sink = 'cat', match = 'key' }";
+        let base = scenario(&format!(
+            "{SCENARIO}pipelines = [{{ input = 'orders', {end}, match = 'key' }}, {second}]"
+        ));
+        let search = Search::new(&base, &observation, &Options::default()).unwrap();
+        is_left_out(&search, "the deletion of records in invoices")
+    };
+    assert!(is_spared("sink = 'cat'"));
+    assert!(!is_spared("outputs = ['invoices']"));
 }

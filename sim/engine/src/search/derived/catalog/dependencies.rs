@@ -17,7 +17,7 @@ use crate::search::derived::seconds;
 use crate::search::derived::subjects::Subject;
 
 /// Time for a server to recover, and for its clients to reconnect.
-const RECONNECT: Duration = seconds(4);
+pub(super) const RECONNECT: Duration = seconds(4);
 /// The latency that a slow dependency adds in each direction.
 const LATENCIES: [(Duration, Importance); 2] = [
     (Duration::from_millis(600), Importance::Primary),
@@ -129,11 +129,11 @@ impl Catalog<'_> {
     }
 }
 
-/// Servers are killed, because on SIGTERM some wait until their clients have disconnected. MongoDB is stopped: by
-/// default it acknowledges a write before its journal has it.
+/// Servers are killed, because on SIGTERM some wait until their clients have disconnected. MongoDB and Redis are
+/// stopped: by default they can acknowledge a write before their journal has it.
 fn down(server: &Subject, length: Duration) -> Vec<PlannedFault> {
     let fault = |instance| match server.database {
-        Some(DatabaseKind::Mongodb) => lasting(NOW, length, Stop(instance)),
+        Some(DatabaseKind::Mongodb | DatabaseKind::Redis) => lasting(NOW, length, Stop(instance)),
         _ => lasting(NOW, length, Kill(instance)),
     };
     server.targets().map(fault).collect()

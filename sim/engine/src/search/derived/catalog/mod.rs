@@ -2,10 +2,14 @@
 
 mod cluster;
 mod dependencies;
+mod disks;
+mod equivalence;
 mod inputs;
 mod instances;
+mod operators;
 mod points;
 mod steps;
+mod threads;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -66,10 +70,13 @@ pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) 
     for subject in &subjects.all {
         catalog.add_steps(subject);
         catalog.add_instances(subject);
+        catalog.add_stalls(subject);
         catalog.add_dependency(subject);
+        catalog.add_disk(subject);
         catalog.add_backlogs(subject);
     }
     catalog.add_cluster();
+    catalog.add_operator_faults();
     catalog.add_odd_records();
     let refused = catalog.refused.iter().map(|(reason, attempts)| match &attempts[..] {
         [attempt] => format!("{}, because {reason}", attempt.name()),
@@ -81,7 +88,7 @@ pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) 
 impl Catalog<'_> {
     fn add(&mut self, attempt: Attempt) {
         match self.refusal(&attempt) {
-            None => self.attempts.push(attempt),
+            None => self.attempts.push(attempt.priced(&self.subjects.prices)),
             Some(reason) => self.refused.entry(reason).or_default().push(attempt),
         }
     }

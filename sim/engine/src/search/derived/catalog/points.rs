@@ -9,6 +9,7 @@ use sim_scenario::faults::hold::Hold;
 use sim_scenario::faults::trigger::Counted;
 use sim_scenario::faults::{Calls, Ends, ExchangeFault, Fate, Fault, Messages, PlannedFault, Target, Trigger};
 
+use super::equivalence::Effect;
 use super::{Catalog, lasting};
 use crate::observers::observation::{Call, Step};
 use crate::search::derived::attempt::Importance;
@@ -22,7 +23,10 @@ const MOST_REPEATS: u64 = 4;
 pub(super) struct Point {
     pub name: String,
     pub role: Role,
+    pub effect: Effect,
     pub is_response: bool,
+    /// Whether the program may decide something from what another program replies.
+    pub is_read: bool,
     pub importance: Importance,
     /// How often the program gets here; `None` if only when it starts, rebalances or stops.
     pub period: Option<Duration>,
@@ -31,6 +35,7 @@ pub(super) struct Point {
     /// Fires at the step before, if the message's label does not tell the two apart.
     previous: Option<Trigger>,
     lose: Fault,
+    lose_one: Fault,
     hold: Fault,
 }
 
@@ -65,6 +70,11 @@ impl Point {
         self.after_previous(lasting(at, length, self.lose.clone()))
     }
 
+    /// Like [`Point::lost`], but the program's other connections go on.
+    pub fn lost_on_one_connection(&self, at: Duration, length: Duration) -> PlannedFault {
+        self.after_previous(lasting(at, length, self.lose_one.clone()))
+    }
+
     pub fn held(&self, at: Duration, length: Duration) -> PlannedFault {
         self.after_previous(lasting(at, length, self.hold.clone()))
     }
@@ -76,11 +86,16 @@ impl Point {
 }
 
 impl Catalog<'_> {
-    pub(super) fn points(&mut self, subject: &Subject) -> Vec<Point> {
+    pub(super) fn kafka_points(&self, subject: &Subject) -> Vec<Point> {
         let mut points = Vec::new();
         for (&api, step) in &subject.client.steps {
             points.extend([false, true].map(|is_response| self.kafka_point(subject, api, step, is_response)));
         }
+        points
+    }
+
+    pub(super) fn points(&mut self, subject: &Subject) -> Vec<Point> {
+        let mut points = self.kafka_points(subject);
         let mut calls = Vec::from_iter(&subject.client.calls);
         if calls.len() > MOST_CALLS {
             calls.sort_by_key(|(_, step)| Reverse(step.count));
@@ -129,6 +144,8 @@ impl Catalog<'_> {
         Point {
             name: format!("{}: {api:?} {}", subject.name, direction(is_response)),
             role,
+            effect: Effect::of_api(api),
+            is_read: false,
             is_response,
             importance,
             period: self.subjects.period(subject, step),
@@ -138,6 +155,7 @@ impl Catalog<'_> {
             },
             previous: None,
             lose: Drop(messages.clone()).into(),
+            lose_one: Drop(messages.clone()).on_one_connection(),
             hold: Hold(messages).into(),
         }
     }
@@ -164,6 +182,8 @@ impl Catalog<'_> {
                 direction(is_response)
             ),
             role: Role::Call,
+            effect: Effect::of_call(what),
+            is_read: label.as_deref().is_none_or(is_read),
             is_response,
             importance: period.map_or(Importance::Minor, |_| importance_of_call(what)),
             period: period.map(|period| period * number as u32),
@@ -176,6 +196,7 @@ impl Catalog<'_> {
                 bound: number - 1,
             }),
             lose: fault(Fate::Lost).into(),
+            lose_one: fault(Fate::Lost).on_one_connection().into(),
             hold: fault(Fate::Held).into(),
         }
     }
@@ -185,11 +206,18 @@ impl Catalog<'_> {
 fn importance_of_call(label: &str) -> Importance {
     match label.split(' ').next() {
         Some("PING" | "BEGIN" | "hello" | "EHLO" | "HELO" | "MAIL" | "RCPT" | "DATA" | "NOOP") => Importance::Minor,
-        Some("GET" | "HEAD" | "SELECT" | "HGET" | "MGET" | "EXISTS" | "SISMEMBER" | "find") => Importance::Secondary,
+        _ if is_read(label) => Importance::Secondary,
         // A client may take a failure after its mail for a failure of the mail.
         Some("QUIT" | "RSET") => Importance::Secondary,
         _ => Importance::Primary,
     }
+}
+
+fn is_read(label: &str) -> bool {
+    const READS: &str = "GET HEAD SELECT MGET EXISTS TTL GETBIT HGET HMGET HGETALL HEXISTS SISMEMBER SMISMEMBER SMEMBERS \
+                         SCARD LPOS LRANGE LINDEX LLEN ZSCORE ZRANK ZRANGE ZCARD find count aggregate";
+    let verb = label.split(' ').next();
+    READS.split(' ').any(|read| Some(read) == verb)
 }
 
 fn ends(client: Target, server: Target, is_response: bool) -> Ends {
