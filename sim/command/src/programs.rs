@@ -117,6 +117,7 @@ pub fn commands(
         watch,
         redacted: redacted.clone(),
         wants_image: false,
+        cores: 1,
         plan: None,
         secrets: None,
     };
@@ -141,6 +142,7 @@ pub fn commands(
             let mut command = of(name, log, &group.command, watch);
             // A database opens its files at once.
             command.wants_image = group.database.is_none();
+            command.cores = group.cores.unwrap_or(1);
             command.env.clone_from(&group.env);
             if let Some((_, server)) = servers.iter().find(|(name, _)| *name == group.name) {
                 command.argv.clone_from(&server.argv);
@@ -191,6 +193,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         watch: Watch::Failure,
         redacted: Vec::new(),
         wants_image: true,
+        cores: 1,
         plan: None,
         secrets: None,
     }

@@ -46,6 +46,8 @@ pub struct Command {
     pub redacted: Vec<String>,
     /// Whether it starts from an image in a trial that has images.
     pub wants_image: bool,
+    /// How many cores it sees in virtual time.
+    pub cores: u32,
     /// For one of Trial's own hosts, the standard input of each run.
     pub plan: Option<Vec<u8>>,
     /// What it needs to log in. The gateway fills it in.

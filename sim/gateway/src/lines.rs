@@ -58,7 +58,13 @@ impl Lines {
             return kept.first.push(line);
         }
         if kept.last.len() == KEPT_LINES {
-            kept.last.pop_front();
+            let Kept { first, last } = &mut *kept;
+            // A check reads these reports, so a talkative program must not push them out.
+            if first.len() < 2 * KEPT_LINES && last[0].race_report().is_some() {
+                first.extend(last.drain(..Printed::RACE_REPORT_LINES));
+            } else {
+                last.pop_front();
+            }
         }
         kept.last.push_back(line);
     }
@@ -94,5 +100,26 @@ impl Splitter {
             });
         }
         self.line.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_race_report_outlasts_any_number_of_lines() {
+        let lines = Lines::default();
+        let mut splitter = Splitter {
+            lines: Some(lines.clone()),
+            program: "billing/1".to_owned(),
+            line: Vec::new(),
+        };
+        let chatter = "stored\n".repeat(2 * KEPT_LINES);
+        let output = format!("{chatter}dropped\nWARNING: DATA RACE\nRead at 0x10:\n{chatter}");
+        splitter.push(output.as_bytes(), SimTime(0));
+        let kept = lines.take().into_iter().map(|line| line.text);
+        let others = Vec::from_iter(kept.filter(|text| text != "stored"));
+        assert_eq!(others, ["WARNING: DATA RACE", "Read at 0x10:"]);
     }
 }

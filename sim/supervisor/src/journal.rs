@@ -48,6 +48,11 @@ impl Journal {
         ThreadId(self.threads.len() as u32 - 1)
     }
 
+    /// A thread's number within its program.
+    pub(crate) fn number(&self, thread: ThreadId) -> impl core::fmt::Display {
+        self.threads[thread.0 as usize].1
+    }
+
     /// `thread 3 of billing/1`
     pub(crate) fn name(&self, thread: ThreadId) -> String {
         let (program, number) = self.threads[thread.0 as usize];

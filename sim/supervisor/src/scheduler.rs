@@ -32,6 +32,7 @@ pub(crate) struct Scheduler {
     random: ChaCha8Rng,
     /// The thread that runs next whatever the seed says.
     urgent: Option<ThreadId>,
+    runs_urgently: bool,
 }
 
 struct Entry {
@@ -55,6 +56,7 @@ impl Scheduler {
             threads: Vec::new(),
             random: ChaCha8Rng::seed_from_u64(seed),
             urgent: None,
+            runs_urgently: false,
         }
     }
 
@@ -141,6 +143,7 @@ impl Scheduler {
             (_, 0 | 1) => due.next()?,
             (_, count) => due.nth(self.random.next_u32() as usize % count)?,
         };
+        self.runs_urgently = urgent == Some(id);
         let entry = self.entry(id);
         if entry.waiting_since.take().is_some_and(|since| now - since >= REST) {
             entry.used = 0;
@@ -148,6 +151,11 @@ impl Scheduler {
             entry.spun = 0;
         }
         Some(id)
+    }
+
+    /// Whether the latest thread was picked because of [`Scheduler::wake_first`].
+    pub fn runs_urgently(&self) -> bool {
+        self.runs_urgently
     }
 
     /// Counts time that a thread has used, and returns what is left of its share.

@@ -90,6 +90,7 @@ impl Session<'_> {
             environment: environment(),
             input: Some(step.input.to_vec()),
             host: HostId(0),
+            cores: 1,
         };
         // Clients that generate ids must not all draw the same numbers.
         let seed = self.supervisor.now();
@@ -134,8 +135,8 @@ impl Session<'_> {
             let ending = match event {
                 Event::Time => format!("timed out after {} s", TIMEOUT.as_secs()),
                 Event::Stuck(reason) => reason,
-                Event::Traffic => "init scripts cannot use the network".to_owned(),
-                Event::Readable | Event::Exited(..) => {
+                Event::Traffic | Event::Disk => "init scripts cannot use the network".to_owned(),
+                Event::Readable | Event::Stalled(_) | Event::Exited(..) => {
                     self.supervisor.touch();
                     continue;
                 }

@@ -47,6 +47,7 @@ fn start(backend: &mut Scripted) -> Lifecycle {
         watch: Watch::Failure,
         redacted: Vec::new(),
         wants_image: false,
+        cores: 1,
         plan: None,
         secrets: None,
     };

@@ -11,11 +11,12 @@ use std::time::Duration;
 use broker_core::broker::Roles;
 use broker_core::machine::RequestId;
 use broker_core::protocol::Request;
+use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId};
 use bytes::{Buf, Bytes, BytesMut};
-use sim_kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, advertised_port};
+use sim_kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, advertised_port, login};
 use sim_supervisor::{Attachment, Host, HostId, Supervisor, Topology};
-use sim_world::world::external::{Arrival, BrokerEvent, BrokerOrder, Order};
+use sim_world::world::external::{Arrival, BrokerEvent, BrokerOrder, DiskOrder, Order};
 use socket2::Socket;
 
 use crate::command::{Command, Echo, Watch};
@@ -54,6 +55,8 @@ struct Link {
     socket: Socket,
     is_real: bool,
     client_id: Option<ClientId>,
+    /// The responses to the gateway's login that are still to come. The client does not get them.
+    login_responses: usize,
     pending: VecDeque<(RequestId, Pending)>,
     unsent: BytesMut,
     received: BytesMut,
@@ -65,7 +68,7 @@ impl Brokers {
     pub fn set_up(
         cluster: Cluster,
         logs: &Path,
-        supervisor: &Supervisor,
+        supervisor: &mut Supervisor,
         commands: &mut Vec<Option<Command>>,
         topology: &mut Topology,
     ) -> io::Result<Brokers> {
@@ -73,7 +76,9 @@ impl Brokers {
         let first_process = commands.len();
         let mut facts = Facts::new(&cluster)?;
         for node in &cluster.nodes {
-            facts.disk_formatted(node.id, &cluster.format(node, &folder)?)?;
+            let directory = cluster.format(node, &folder)?;
+            facts.disk_formatted(node.id, &directory)?;
+            supervisor.add_disk(HostId(commands.len()), &[directory], false);
             commands.push(Some(Command {
                 name: node.name.clone(),
                 argv: cluster.configure(node, &folder, &supervisor.inner_folder().join(FOLDER))?,
@@ -84,6 +89,7 @@ impl Brokers {
                 watch: Watch::KafkaNode,
                 redacted: Vec::new(),
                 wants_image: false,
+                cores: 1,
                 plan: None,
                 secrets: None,
             }));
@@ -120,6 +126,10 @@ impl Brokers {
         index.expect("the world has the same nodes")
     }
 
+    fn node_of(&self, process: usize) -> Option<NodeId> {
+        Some(self.cluster.nodes[process.checked_sub(self.first_process)?].id)
+    }
+
     /// Replaces a real client's frame with its description.
     pub fn describe(&mut self, arrival: Arrival) -> Arrival {
         match arrival {
@@ -142,20 +152,30 @@ impl Brokers {
     }
 
     /// The world has given an order for a process, which need not be a node's.
-    pub fn process_ordered(&mut self, process: usize, order: Order) {
-        let Some(index) = process.checked_sub(self.first_process) else {
-            return;
+    pub fn process_ordered(&mut self, process: usize, order: Order) -> io::Result<()> {
+        let Some(node) = self.node_of(process) else {
+            return Ok(());
         };
-        let node = self.cluster.nodes[index].id;
         match order {
             Order::Start => self.facts.started(node),
             Order::Kill => {
                 self.listening.remove(&node);
                 self.links.retain(|_, link| link.broker != node);
+                self.facts.ended(node)?;
             }
             Order::Stop | Order::Pause | Order::Resume => {}
         }
         self.take_facts();
+        Ok(())
+    }
+
+    /// The supervisor has carried out an order for the disk of a process, which need not be a node's.
+    pub fn disk_ordered(&mut self, process: usize, order: DiskOrder) -> io::Result<()> {
+        if let (Some(node), DiskOrder::LosePower { .. }) = (self.node_of(process), order) {
+            self.facts.power_lost(node)?;
+            self.take_facts();
+        }
+        Ok(())
     }
 
     pub fn carry_out(
@@ -186,12 +206,21 @@ impl Brokers {
                     socket,
                     is_real,
                     client_id,
+                    login_responses: 0,
                     pending: VecDeque::new(),
                     unsent: BytesMut::new(),
                     received: BytesMut::new(),
                     is_closing: false,
                 };
                 self.links.insert(link, opened);
+            }
+            BrokerOrder::LogIn { link, user } => {
+                if let Some(link) = self.links.get_mut(&link) {
+                    let frames = login(&user).map_err(io::Error::other)?;
+                    link.login_responses = frames.len();
+                    link.unsent.extend(frames);
+                    link.write();
+                }
             }
             BrokerOrder::Forward { link, id, request } => self.forward(link, id, request)?,
             BrokerOrder::Close { link } => {
@@ -206,6 +235,7 @@ impl Brokers {
                     .cluster
                     .format(&self.cluster.nodes[self.index_of(node)], &self.folder)?;
                 self.facts.disk_formatted(node, &directory)?;
+                supervisor.add_disk(HostId(self.first_process + self.index_of(node)), &[directory], false);
             }
         }
         Ok(())
@@ -238,8 +268,11 @@ impl Brokers {
     }
 
     /// Reads what the nodes have written and sent.
-    pub fn serve(&mut self) -> io::Result<()> {
-        self.facts.read_logs()?;
+    pub fn serve(&mut self, supervisor: &Supervisor) -> io::Result<()> {
+        self.facts.read_logs(&|node, path| {
+            let index = self.cluster.nodes.iter().position(|known| known.id == node)?;
+            supervisor.unsynced_from(HostId(self.first_process + index), path)
+        })?;
         self.take_facts();
         while let Some(number) = self.touched.pop_first() {
             let Some(mut link) = self.links.remove(&number) else {
@@ -247,6 +280,9 @@ impl Brokers {
             };
             link.write();
             let is_open = link.read();
+            while link.login_responses > 0 && link.next_frame().is_some() {
+                link.login_responses -= 1;
+            }
             while let Some(frame) = link.next_frame()
                 && let Some((id, pending)) = link.pending.pop_front()
             {
@@ -285,6 +321,11 @@ impl Brokers {
     fn take_facts(&mut self) {
         for (node, event) in self.facts.take() {
             self.codec.observe(&event);
+            if let Event::TopicCreated(topic) = &event
+                && let Some(change) = self.cluster.missing_config(topic)
+            {
+                self.events.push(BrokerEvent::ConfigNeeded(topic.name.clone(), change));
+            }
             self.events.push(BrokerEvent::Fact(node, event));
         }
     }

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{env, fs, io};
 
 use broker_core::random::Random;
@@ -147,6 +148,15 @@ impl Programs {
         }
     }
 
+    pub fn set_stalls(&mut self, client: usize, longest: Duration, begins: bool) {
+        if begins {
+            let state = self.supervisor.inner_folder().join(STATE);
+            self.supervisor.begin_stalls(HostId(client), longest, &state);
+        } else {
+            self.supervisor.end_stalls(HostId(client), longest);
+        }
+    }
+
     pub fn exited(&mut self, program: ProgramId, status: ExitStatus) {
         if let Some(run) = self.running.values_mut().find(|run| run.program == program) {
             run.status = Some(status);
@@ -203,6 +213,7 @@ impl Backend for Programs {
             environment,
             input: invocation.input,
             host: HostId(client),
+            cores: command.cores,
         };
         let seed = Random::new(self.seed, &format!("program {} run {run}", command.name)).next_u64();
         let clocks = self.clocks.get(&client).copied().unwrap_or(Clocks {

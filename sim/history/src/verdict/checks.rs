@@ -230,9 +230,20 @@ checks! {
         record without a dead letter";
     WrongAuthorization = "wrong-authorization", Times: "a node served or denied an operation against its ACLs, or \
         decided before it had loaded them";
+    DataRace = "data-race", Times: "a program printed a report of Go's race detector or of ThreadSanitizer";
+    NeedlessRepeat = "needless-repeat", Records: "an at-least-once pipeline repeated an output without a crash, a rebalance, \
+        a fault or a failed request";
+    OverdueCommit = "overdue-commit", Consumers: "a group member of an at-least-once pipeline kept processing records without \
+        committing any, for longer than the usual commit intervals";
+    ScatteredKey = "scattered-key", Keys: "a pipeline that promises the order of each key wrote the outputs of one key to \
+        several partitions of a topic";
 }
 
 impl Check {
+    /// The checks of pipelines whose findings are warnings, unless a scenario names them.
+    #[doc(hidden)]
+    pub const ADVISORY: [Check; 3] = [Check::NeedlessRepeat, Check::OverdueCommit, Check::ScatteredKey];
+
     /// The name in words: `isr-member-lacks-committed`, `lost-write`.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -21,7 +21,11 @@ impl Check {
             Check::WrongAggregate => {
                 "store a key's state together with its offset, and load both whenever a partition is assigned"
             }
+            Check::NeedlessRepeat => "write each output once, and commit what is done before closing the consumer",
+            Check::OverdueCommit => "commit at an interval, and not only when idle or at shutdown",
+            Check::ScatteredKey => "give each output its input's key, and use one partitioner that hashes it",
             Check::CrashLoop => "skip a record that cannot be processed, or send it to a dead-letter topic",
+            Check::DataRace => "hold one lock during both accesses, or hand the data over through a queue",
             Check::RebalanceStorm => "keep one consumer open, and poll it within max.poll.interval.ms",
             Check::TimedOutTransaction => "commit more often, or raise transaction.timeout.ms",
             Check::UndeliveredCommit => "commit the offset after the last record that was processed",

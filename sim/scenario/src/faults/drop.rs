@@ -4,7 +4,9 @@ use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
 use super::messages::{API, Between};
-use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims};
+use super::{
+    Applied, Drawn, Ends, Entry, Fate, Fault, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims,
+};
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
 /// See [`Drop`].
@@ -15,9 +17,9 @@ pub const ENTRY: Entry = Entry {
              heartbeats are lost is replaced, as with `pause`",
     examples: &[
         "{ from = \"client billing/1\", to = \"the coordinator of billing-group\", api = \"ConsumerGroupHeartbeat\", response = true }",
-        "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false }",
+        "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false, one_connection = true }",
     ],
-    read: |value| exchanges::read(value, Fate::Lost, |messages| Drop(messages).into()),
+    read: |value| exchanges::read(value, Fate::Lost, for_api),
     drawn: &[
         Drawn {
             weight: weight("drop", "0", "drop the messages of one API"),
@@ -62,13 +64,35 @@ const SECTION: Section = Section {
             Value("false"),
             "drop the API's responses instead of its requests",
         ),
+        key(
+            "one_connection",
+            Type::Boolean,
+            Value("false"),
+            "spare all connections but the first that has such a message, so that work on the others overtakes it",
+        ),
     ],
 };
+
+fn for_api(messages: Messages, one_connection: bool) -> Fault {
+    if one_connection {
+        Drop(messages).on_one_connection()
+    } else {
+        Drop(messages).into()
+    }
+}
 
 /// Messages of an API from one to the other are lost. TCP delivers nothing behind a gap, so their connections go silent in that
 /// direction; the other direction goes on, and so do other connections.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Drop(pub Messages);
+
+impl Drop {
+    /// The same for the first connection that has such a message.
+    #[must_use]
+    pub fn on_one_connection(self) -> Fault {
+        DropFirst(self).into()
+    }
+}
 
 impl FaultKind for Drop {
     fn entry(&self) -> &'static Entry {
@@ -103,5 +127,33 @@ impl Filter for Between {
             true => Fate::Lost,
             false => Fate::Sent,
         }
+    }
+}
+
+#[derive(PartialEq, Debug)]
+struct DropFirst(Drop);
+
+impl FaultKind for DropFirst {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        format!("{}, one_connection = true }}", self.0.write().trim_end_matches(" }"))
+    }
+
+    fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
+        format!("{} on one connection", self.0.text(name))
+    }
+
+    fn ends(&self) -> Option<&Ends> {
+        self.0.ends()
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        let DropFirst(Drop(messages)) = self;
+        let first = messages.between(world).first(Fate::Lost);
+        world.filter(Box::new(first));
+        Applied::Lasting(Box::new(Filtering))
     }
 }

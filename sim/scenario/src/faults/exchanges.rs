@@ -36,6 +36,8 @@ pub struct ExchangeFault {
     pub response: bool,
     /// [`Fate::Held`] for `hold`, and [`Fate::Lost`] for `drop`.
     pub fate: Fate,
+    /// Whether a `drop` spares all connections but the first that has such a message, as a `hold` always does.
+    pub one_connection: bool,
 }
 
 impl ExchangeFault {
@@ -47,24 +49,42 @@ impl ExchangeFault {
             label,
             response,
             fate,
+            one_connection: false,
         }
+    }
+
+    /// The same `drop` for one connection only.
+    #[must_use]
+    pub fn on_one_connection(mut self) -> ExchangeFault {
+        self.one_connection = true;
+        self
     }
 }
 
 /// Reads the table of `hold` or `drop`. `for_api` makes the fault if the table names one of Kafka's APIs.
-pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages) -> Fault) -> Option<Fault> {
+/// It is also told whether the table has `one_connection`.
+pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages, bool) -> Fault) -> Option<Fault> {
     let table = value.table()?;
+    let one_connection = match fate {
+        Fate::Lost => table.get("one_connection").map_or(Some(false), |value| value.boolean()),
+        _ => Some(false),
+    };
     let ends = Ends::read(&table);
     let response = table.get("response").map_or(Some(false), |value| value.boolean());
     match (table.get("api"), table.get("exchange")) {
-        (Some(api), None) => Some(for_api(Messages {
-            api: super::api::read(&api)?,
-            ends: ends?,
-            response: response?,
-        })),
+        (Some(api), None) => {
+            let messages = Messages {
+                api: super::api::read(&api)?,
+                ends: ends?,
+                response: response?,
+            };
+            Some(for_api(messages, one_connection?))
+        }
         (None, Some(label)) => {
             let label = Some(label.text()?.to_owned()).filter(|label| label != ANY);
-            Some(ExchangeFault::new(ends?, label, response?, fate).into())
+            let mut fault = ExchangeFault::new(ends?, label, response?, fate);
+            fault.one_connection = one_connection?;
+            Some(fault.into())
         }
         _ if table.has_unknown_key => None,
         _ => {
@@ -84,8 +104,13 @@ impl FaultKind for ExchangeFault {
 
     fn write(&self) -> String {
         let label = quoted(self.label.as_deref().unwrap_or(ANY));
+        let only = if self.one_connection {
+            ", one_connection = true"
+        } else {
+            ""
+        };
         format!(
-            "{{ {}, exchange = {label}, response = {} }}",
+            "{{ {}, exchange = {label}, response = {}{only} }}",
             self.ends.write(),
             self.response
         )
@@ -97,6 +122,8 @@ impl FaultKind for ExchangeFault {
         let route = format!("from {} to {}", name(&self.ends.from), name(&self.ends.to));
         if self.fate == Fate::Held {
             format!("hold the next {label}{kind} {route}")
+        } else if self.one_connection {
+            format!("drop {label}{kind}s {route} on one connection")
         } else {
             format!("drop {label}{kind}s {route}")
         }
@@ -134,7 +161,7 @@ impl FaultKind for ExchangeFault {
 
 struct Matching {
     fault: ExchangeFault,
-    /// Senders and receivers. A `hold` clears them once it has caught its one message.
+    /// Senders and receivers. A fault for one connection clears them once it has caught a message.
     pairs: Vec<(Node, Node)>,
 }
 
@@ -151,7 +178,7 @@ impl Filter for Matching {
         if !matches {
             return Fate::Sent;
         }
-        if self.fault.fate == Fate::Held {
+        if self.fault.fate == Fate::Held || self.fault.one_connection {
             self.pairs.clear();
         }
         self.fault.fate
@@ -220,7 +247,7 @@ fn group_of(target: &str) -> &str {
     target.split_once('/').map_or(target, |(group, _)| group)
 }
 
-fn is_program(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
+pub(super) fn is_program(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
     let groups = || scenario.programs.iter().map(|group| &*group.name).chain([EXTERNAL]);
     if groups().any(|group| group == group_of(name)) {
         return Ok(());

@@ -3,8 +3,8 @@
 use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
-use super::messages::{API, Between};
-use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims};
+use super::messages::API;
+use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Messages, Primitives, Target, Victims};
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
 /// See [`Hold`].
@@ -17,7 +17,7 @@ pub const ENTRY: Entry = Entry {
         "{ from = \"broker 1\", to = \"broker 2\", api = \"AlterPartition\", response = true }",
         "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false }",
     ],
-    read: |value| exchanges::read(value, Fate::Held, |messages| Hold(messages).into()),
+    read: |value| exchanges::read(value, Fate::Held, |messages, _| Hold(messages).into()),
     drawn: &[
         Drawn {
             weight: weight("hold", "0", "delay a message of one API, and those queued after it"),
@@ -89,27 +89,8 @@ impl FaultKind for Hold {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        let first = First {
-            messages: self.0.between(world),
-            is_caught: false,
-        };
+        let first = self.0.between(world).first(Fate::Held);
         world.filter(Box::new(first));
         Applied::Lasting(Box::new(Filtering))
-    }
-}
-
-/// Catches the first of these messages.
-struct First {
-    messages: Between,
-    is_caught: bool,
-}
-
-impl Filter for First {
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
-        if self.is_caught || !self.messages.has(message) {
-            return Fate::Sent;
-        }
-        self.is_caught = true;
-        Fate::Held
     }
 }

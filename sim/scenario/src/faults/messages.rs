@@ -2,7 +2,7 @@
 
 use broker_core::protocol::ApiKey;
 
-use super::{Ends, Node, Passing, Primitives};
+use super::{Ends, Fate, Filter, Node, Passing, Primitives};
 use crate::toml_file::keys::{Default::*, Key, Type, key};
 
 /// Which messages.
@@ -50,11 +50,31 @@ pub(super) struct Between {
 }
 
 impl Between {
+    /// Catches only the first of them, and so one connection.
+    pub(super) fn first(self, fate: Fate) -> First {
+        First {
+            messages: self,
+            fate: Some(fate),
+        }
+    }
+
     /// Whether this message is one of them, and not held anyway.
     pub(super) fn has(&self, message: &Passing<'_>) -> bool {
         !message.is_held
             && self.api == message.api
             && self.response == message.response.is_some()
             && self.pairs.contains(&(message.from, message.to))
+    }
+}
+
+pub(super) struct First {
+    messages: Between,
+    /// `None` once a message has met it.
+    fate: Option<Fate>,
+}
+
+impl Filter for First {
+    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
+        self.fate.take_if(|_| self.messages.has(message)).unwrap_or(Fate::Sent)
     }
 }

@@ -56,6 +56,7 @@ pub mod rolling_restart;
 pub mod service_down;
 pub mod slow_disk;
 pub mod slow_program;
+pub mod stall;
 pub mod stop;
 pub mod stop_in_sync;
 pub mod stuck_disk;

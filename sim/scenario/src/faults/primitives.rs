@@ -112,6 +112,8 @@ pub trait Primitives {
     fn slow_program(&mut self, node: Node, factor: f64);
     /// It does no more.
     fn end_slow_program(&mut self, node: Node, factor: f64);
+    /// One more fault stalls the threads of a node's real process, in this run and later ones, or one less does.
+    fn set_stalls(&mut self, _node: Node, _longest: Duration, _begins: bool) {}
     /// A program is paused, and all else in its process goes on. Returns which run of the process.
     fn hold_program(&mut self, node: Node) -> u32;
     /// It goes on, if that run is still alive.

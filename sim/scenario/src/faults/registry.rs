@@ -41,6 +41,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::throttle_replication::ENTRY,
     &super::load_balancer::ENTRY,
     &super::revoke_acl::ENTRY,
+    &super::stall::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -113,6 +113,8 @@ pub struct Launch {
     pub input: Option<Vec<u8>>,
     /// The host that it runs on.
     pub host: HostId,
+    /// How many cores it sees, up to 64.
+    pub cores: u32,
 }
 
 pub struct Launcher {

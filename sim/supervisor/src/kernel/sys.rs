@@ -438,7 +438,7 @@ impl Drop for SharedWords {
 }
 
 /// Where programs have the page that `vdso.s` reads.
-pub const PAGE_ADDRESS: u64 = 0x6f00_0001_0000;
+pub const PAGE_ADDRESS: u64 = 0x7e80_0001_0000;
 /// The virtual time that a clock read takes, so that a loop that waits for the clock ends.
 pub const CLOCK_READ_COST: u64 = 1_000;
 const VDSO_CODE_SIZE: usize = 512;

@@ -15,7 +15,8 @@ use super::sys::{CLOCK_READ_COST, PAGE_ADDRESS, SharedWords, VDSO_CODE};
 use super::tracee::{Injector, Tracee, Tracer};
 use crate::clock::{Clock, Clocks, Nanos};
 
-const IMAGE_ADDRESS: u64 = 0x6f00_0000_0000;
+/// ThreadSanitizer refuses to start if anything is mapped outside the ranges that it leaves to the application.
+const IMAGE_ADDRESS: u64 = 0x7e80_0000_0000;
 /// Where its two mappings begin.
 pub const ADDRESSES: [u64; 2] = [IMAGE_ADDRESS, PAGE_ADDRESS];
 /// Executable memory that no program uses.

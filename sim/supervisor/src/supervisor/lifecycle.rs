@@ -12,6 +12,7 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 
 use super::call::{Call, Caller};
 use super::spins::Spinning;
+use super::stalls::LastCalls;
 use super::{Event, PAGE, ProgramId, Supervisor};
 use crate::clock::{Clock, Clocks, NEVER, Nanos};
 use crate::futexes::Key;
@@ -25,6 +26,7 @@ use crate::timers::TimerId;
 pub(super) struct Program {
     pub name: String,
     pub host: HostId,
+    pub cores: u32,
     pub clocks: Clocks,
     /// How far its monotonic clock is ahead of its host's. That of an image goes on from where it was saved.
     pub monotonic_lead: i64,
@@ -77,6 +79,7 @@ pub(super) struct Thread {
     /// How many of them were calls of `epoll_wait` that timed out after a millisecond.
     pub idle_ticks: u32,
     pub spinning: Spinning,
+    pub last_calls: LastCalls,
 }
 
 impl Supervisor {
@@ -184,6 +187,7 @@ impl Supervisor {
             empty_polls: 0,
             idle_ticks: 0,
             spinning: Spinning::default(),
+            last_calls: LastCalls::default(),
         };
         self.threads.insert(id, thread);
         self.scheduler.add(id);

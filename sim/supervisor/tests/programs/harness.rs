@@ -67,6 +67,7 @@ impl Setup<'_> {
                     .chain(self.arguments.iter().map(Into::into))
                     .collect(),
                 host: sim_supervisor::HostId(0),
+                cores: 1,
                 input: None,
                 directory: Some(supervisor.inner_folder().to_owned()),
                 environment: [

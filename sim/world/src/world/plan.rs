@@ -18,6 +18,8 @@ pub(super) struct Faults {
     /// The only node whose disk recoverable faults may damage.
     pub(super) damaged: Option<usize>,
     pub(super) healed: bool,
+    /// The latest instant at which a reply triggered a fault without a delay.
+    pub(super) due_at: Option<u64>,
 }
 
 /// What has become of one fault.

@@ -1,4 +1,4 @@
-//! The machine that programs see: one core, 8 GiB of memory, no load, and random numbers from the seed.
+//! The machine that programs see: their cores, 8 GiB of memory, no load, and random numbers from the seed.
 
 use std::path::Path;
 
@@ -18,19 +18,19 @@ const MEMORY: u64 = 8 << 30;
 const MAX_RANDOM: usize = 32 << 20;
 
 /// These tell the state of the host, and programs cope without them. The JVM shares its counters through the last.
-const HIDDEN: [&str; 8] = [
+const HIDDEN: [&str; 7] = [
     "/sys/fs/cgroup",
     "/proc/cgroups",
     "/proc/pressure",
     "/proc/vmstat",
     "/proc/diskstats",
     "/proc/net/",
-    "/sys/devices/system/cpu/cpu0/cpufreq",
     "/tmp/hsperfdata_",
 ];
 
 pub(in crate::supervisor) fn is_hidden(path: &str) -> bool {
-    HIDDEN.iter().any(|hidden| path.starts_with(hidden))
+    let is_frequency = path.starts_with("/sys/devices/system/cpu/cpu") && path.contains("/cpufreq");
+    is_frequency || HIDDEN.iter().any(|hidden| path.starts_with(hidden))
 }
 
 /// The contents that stand in for a file: `Some(None)` if it does not exist, and `None` if the real file is used.
@@ -42,11 +42,12 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
     if let Some(contents) = network_file(supervisor, call, path) {
         return Some(Some(contents));
     }
+    let cores = supervisor.programs[call.caller.program.0].cores;
     if matches!(
         path.strip_prefix("/sys/devices/system/cpu/"),
         Some("online" | "possible" | "present")
     ) {
-        return Some(Some("0\n".to_owned()));
+        return Some(Some(core_list(cores) + "\n"));
     }
     let (name, clocks) = (path.strip_prefix("/proc/")?, supervisor.clocks(call));
     let [uptime, wall] =
@@ -66,13 +67,16 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
             " 0".repeat(28)
         ),
         (_, Some("statm")) => "65536 16384 0 0 0 0 0\n".to_owned(),
-        (_, Some("status")) => status(call, pid),
-        ("cpuinfo", _) => "processor\t: 0\nmodel name\t: Trial\ncpu MHz\t\t: 1000.000\ncpu cores\t: 1\n\n".to_owned(),
+        (_, Some("status")) => status(call, pid, cores),
+        ("cpuinfo", _) => for_each_core(cores, |core| {
+            format!("processor\t: {core}\nmodel name\t: Trial\ncpu MHz\t\t: 1000.000\ncpu cores\t: {cores}\n\n")
+        }),
         ("loadavg", _) => "0.00 0.00 0.00 1/1 1\n".to_owned(),
         ("uptime", _) => format!("{uptime}.00 0.00\n"),
         ("stat", _) => format!(
-            "cpu {0}\ncpu0{0}\nctxt 0\nbtime {1}\n",
+            "cpu {}\n{}ctxt 0\nbtime {}\n",
             " 0".repeat(10),
+            for_each_core(cores, |core| format!("cpu{core}{}\n", " 0".repeat(10))),
             wall.saturating_sub(uptime)
         ),
         ("meminfo", _) => format!(
@@ -91,8 +95,20 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
     }))
 }
 
+fn core_list(cores: u32) -> String {
+    if cores == 1 {
+        "0".to_owned()
+    } else {
+        format!("0-{}", cores - 1)
+    }
+}
+
+fn for_each_core(cores: u32, lines: impl Fn(u32) -> String) -> String {
+    (0..cores).map(lines).collect()
+}
+
 /// `/proc/self/status`, with those of the real fields that are the same in every run.
-fn status(call: &Call, pid: i32) -> String {
+fn status(call: &Call, pid: i32, cores: u32) -> String {
     const REAL_FIELDS: &str = "Name Umask Uid Gid Groups Threads SigBlk SigIgn SigCgt CapInh CapPrm CapEff CapBnd";
     let real = Status::of(call.tracee());
     let real: Vec<String> = REAL_FIELDS
@@ -101,8 +117,9 @@ fn status(call: &Call, pid: i32) -> String {
         .collect();
     format!(
         "{}\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{pid}\nTracerPid:\t0\nVmSize:\t262144 kB\nVmHWM:\t65536 kB\n\
-         VmRSS:\t65536 kB\nCpus_allowed_list:\t0\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
-        real.join("\n")
+         VmRSS:\t65536 kB\nCpus_allowed_list:\t{}\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
+        real.join("\n"),
+        core_list(cores)
     )
 }
 
@@ -165,11 +182,12 @@ pub(super) fn times(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<li
     Ok(Step::Return(uptime / (SECOND / 100)))
 }
 
-pub(super) fn affinity(_: &mut Supervisor, call: &mut Call, size: u32, cores: Ptr<u64>) -> Result<Step> {
+pub(super) fn affinity(supervisor: &mut Supervisor, call: &mut Call, size: u32, cores: Ptr<u64>) -> Result<Step> {
     if size < 8 {
         return Err(Errno::INVAL);
     }
-    cores.write(call.tracee(), &1).map(|()| Step::Return(8))
+    let mask = u64::MAX >> (u64::BITS - supervisor.programs[call.caller.program.0].cores);
+    cores.write(call.tracee(), &mask).map(|()| Step::Return(8))
 }
 
 pub(super) fn current_cpu(_: &mut Supervisor, call: &mut Call, core: Ptr<u32>, node: Ptr<u32>) -> Result<Step> {
