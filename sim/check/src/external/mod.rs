@@ -15,6 +15,7 @@ mod migration;
 pub(crate) mod owners;
 pub(crate) mod producers;
 pub(crate) mod progress;
+mod races;
 mod route;
 pub(crate) mod stalls;
 pub(crate) mod storms;

@@ -82,8 +82,11 @@ impl Checks {
         self.model.wire_fact(&scene!(self, at, node), event);
     }
 
-    /// Takes what the programs have printed, for the witnesses of findings. Call it before [`Checks::finish`].
+    /// Takes what the programs have printed, for `data-race` and for witnesses. Call it before [`Checks::finish`].
     pub fn set_output(&mut self, output: Vec<Printed>) {
+        if let Some(programs) = &mut self.rules.programs {
+            programs.races = super::races::reports(&output);
+        }
         self.output = output;
     }
 

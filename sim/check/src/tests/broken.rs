@@ -791,14 +791,15 @@ fn every_check_has_a_story() {
         // and `test_search.py` for a rebalance storm.
         let is_of_user = matches!(
             check,
-            Check::Own | Check::Panic | Check::CommandFailed | Check::CrashLoop
+            Check::Own | Check::Panic | Check::CommandFailed | Check::CrashLoop | Check::DataRace
         );
         let is_from_wire = matches!(
             check,
             Check::UndeliveredCommit | Check::OutputOrder | Check::RebalanceStorm | Check::WrongAggregate
         );
-        // Exhausted deliveries are always allowed, so the test of their clause covers them.
-        if is_of_user || is_from_wire || *check == Check::DeliveriesExhausted || name.ends_with("-output") {
+        // The tests of their clauses cover these.
+        let is_always_allowed = *check == Check::DeliveriesExhausted || Check::ADVISORY.contains(check);
+        if is_of_user || is_from_wire || is_always_allowed || name.ends_with("-output") {
             continue;
         }
         let is_caught = match check {

@@ -94,8 +94,10 @@ fn needs(check: Check) -> &'static [Need] {
         C::UndeliveredCommit => &[Need::Wire, Need::Group],
         C::MissingOutput | C::DuplicateOutput => &[Need::Pipeline],
         C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Need::Reports, Need::TransactionalWorker],
-        C::CommandFailed | C::CrashLoop | C::RebalanceStorm => &[Need::RealClients],
-        C::InventedOutput | C::OutputOrder => &[Need::Wire, Need::Pipeline],
+        C::CommandFailed | C::CrashLoop | C::DataRace | C::RebalanceStorm => &[Need::RealClients],
+        C::InventedOutput | C::OutputOrder | C::NeedlessRepeat | C::OverdueCommit | C::ScatteredKey => {
+            &[Need::Wire, Need::Pipeline]
+        }
         C::WrongAggregate => &[Need::Aggregate],
         C::Panic => &[Need::Rust],
         C::Own => &[Need::RustOrInvariant],
