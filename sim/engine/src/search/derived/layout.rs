@@ -6,18 +6,26 @@ use broker_core::random::Random;
 use sim_scenario::faults::PlannedFault;
 use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::trigger::Counted;
-use sim_scenario::scenario::{RateChange, Scenario};
+use sim_scenario::scenario::{RateChange, Scenario, Time};
 
 use super::attempt::{Attempt, Sender};
+use super::prices::thinned_rate;
+use super::rights::with_authorizer;
 use super::subjects::with_second_instances;
 use super::{Derived, Search, seconds, with_restarts, with_spare_broker};
+use crate::runner::{Outcome, Word};
 
 /// How many milliseconds after a response a program may be hit.
 const DELAYS: [u64; 7] = [0, 1, 5, 20, 60, 200, 600];
 /// Clients back off for up to 30 s, and the checks wait for that on top of a session timeout.
 const SETTLE: Duration = seconds(90);
+const LONGEST_SETTLE: Duration = seconds(12 * 3_600);
+/// Time for a program to show what becomes of it after a violation, for the report.
+const AFTER_VIOLATION: Duration = seconds(15);
 /// How long the load goes on after the last fault.
 const TAIL: Duration = seconds(2);
+/// A pool with a worker for each core has no race on one.
+const CORES: u32 = 4;
 
 impl Search {
     /// The attempts of a group overlap, and the groups follow each other.
@@ -53,7 +61,7 @@ impl Search {
         let name =
             |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| self.attempts[*index].name())).join(" + ");
         Derived {
-            scenario: Scenario { faults, ..scenario },
+            scenario: with_authorizer(Scenario { faults, ..scenario }),
             names: groups.iter().map(name).collect(),
             owners,
             groups,
@@ -70,8 +78,33 @@ impl Search {
             (Some(_), _) => scenario.duration,
             (None, _) => end + TAIL,
         };
-        resize(scenario, duration, self.subjects.patience() + SETTLE + extra_settle);
+        let catch_up = match self.subjects.slowness {
+            // At worst it has done nothing by the end of the faults, and does each record twice.
+            Some(slowness) => seconds((duration + extra_settle).mul_f64(2.0 * slowness).as_secs()).min(LONGEST_SETTLE),
+            None => extra_settle,
+        };
+        resize(scenario, duration, self.subjects.patience() + SETTLE + catch_up);
+        scenario.limits.after_violation.get_or_insert(AFTER_VIOLATION);
         duration
+    }
+}
+
+impl Derived {
+    /// The same trial with more time to catch up, if `outcome` is inconclusive because its `settle` was used up.
+    #[must_use]
+    pub fn prolonged(&self, outcome: &Outcome) -> Option<Scenario> {
+        let Scenario { duration, settle, .. } = self.scenario;
+        let planned = duration + settle;
+        let is_undecided = outcome.judgement.word == Word::Inconclusive && !outcome.judgement.is_model_defect();
+        (is_undecided && outcome.sim_seconds >= planned.as_secs_f64()).then(|| {
+            let mut scenario = self.scenario.clone();
+            resize(
+                &mut scenario,
+                duration,
+                seconds(planned.as_secs() * 4).min(LONGEST_SETTLE),
+            );
+            scenario
+        })
     }
 }
 
@@ -107,8 +140,11 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
             .iter_mut()
             .filter_map(|load| Some((load.rate?, &mut load.schedule)));
         for (rate, schedule) in producers.chain(loads) {
-            if rate > 1.0 && schedule.is_empty() {
-                schedule.push(change(at, length, (rate / 10.0).max(1.0)));
+            let is_over = |earlier: &RateChange| {
+                earlier.every.is_none() && earlier.length.is_some_and(|length| earlier.at + length <= origin)
+            };
+            if rate > 1.0 && schedule.iter().all(is_over) {
+                schedule.push(change(at, length, thinned_rate(rate)));
             }
         }
     }
@@ -125,6 +161,11 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
         };
         let rate = f64::from(burst.records) / f64::from(count) / burst.length.as_secs_f64();
         schedule.push(change(burst.at, burst.length, rate.ceil().max(usual_rate)));
+    }
+    for group in &mut scenario.programs {
+        if scenario.time == Some(Time::Virtual) && attempt.multicore.as_ref() == Some(&group.name) {
+            group.cores.get_or_insert(CORES);
+        }
     }
     if let Some(odd) = attempt.odd {
         odd.apply(&mut scenario);

@@ -72,6 +72,7 @@ impl Catalog<'_> {
                     Importance::Primary
                 },
             };
+            let first = self.attempts.len();
             // The command runs once, and Trial controls only its connections.
             if point.period.is_some() || !subject.is_command() {
                 self.add_message_faults(&aim);
@@ -80,6 +81,9 @@ impl Catalog<'_> {
                 self.add_process_faults(&aim);
                 self.add_overlaps(&aim);
             }
+            let mut added = self.attempts.split_off(first);
+            added.retain(|attempt| !point.effect.makes_redundant(attempt.kind.action(), point.is_response));
+            self.attempts.append(&mut added);
         }
         if subject.is_command() && !is_load {
             self.omit(
@@ -164,7 +168,9 @@ impl Catalog<'_> {
 
         // Another instance takes over, and this one wakes up and acts on what it had read.
         let pause = lasting(NOW, subject.takeover() + subject.handover(), Pause(subject.target()));
-        let mut zombie = triggered(Kind::Zombie, pause).recovering(subject.startup);
+        let has_read = point.is_read && point.is_response && point.period.is_some();
+        let kind = if has_read { Kind::ZombieAfterRead } else { Kind::Zombie };
+        let mut zombie = triggered(kind, pause).recovering(subject.startup);
         if !matches!(step, (Role::Fetch | Role::Call, true)) {
             zombie = zombie.at_most(Importance::Secondary);
         }
@@ -209,6 +215,18 @@ impl Catalog<'_> {
 
         if point.period.is_none() || matches!(point.role, Role::Fetch | Role::Other) {
             return;
+        }
+        if point.role != Role::Commit && subject.is_member() {
+            // If every connection is blocked, so is every worker, and none can commit past the record of another.
+            let faults = vec![
+                point.lost_on_one_connection(NOW, wait + delay + SECOND),
+                point.then(delay, aim.kill(NOW)),
+            ];
+            let mut overtaken = aim.attempt(Kind::KillWhenOvertaken, faults).with_cores(&subject.name);
+            if point.importance < Importance::Primary {
+                overtaken = overtaken.at_most(Importance::Minor);
+            }
+            self.add(overtaken.recovering(aim.rejoin()));
         }
         // While a commit is stuck, no work is unfinished.
         let importance = if point.role == Role::Commit {
