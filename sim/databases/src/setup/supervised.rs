@@ -135,8 +135,8 @@ impl Session<'_> {
             let ending = match event {
                 Event::Time => format!("timed out after {} s", TIMEOUT.as_secs()),
                 Event::Stuck(reason) => reason,
-                Event::Traffic | Event::Disk => "init scripts cannot use the network".to_owned(),
-                Event::Readable | Event::Stalled(_) | Event::Exited(..) => {
+                Event::Traffic => "init scripts cannot use the network".to_owned(),
+                Event::Readable | Event::Disk | Event::Stalled(_) | Event::Exited(..) => {
                     self.supervisor.touch();
                     continue;
                 }

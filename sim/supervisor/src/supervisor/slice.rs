@@ -1,6 +1,6 @@
 //! Runs one thread until it waits or has to give way.
 
-use rustix::io::Result;
+use rustix::io::{Errno, Result};
 
 use super::call::{Call, Caller, Step};
 use super::{Event, Supervisor, calls};
@@ -155,6 +155,8 @@ impl Supervisor {
         } else {
             calls::handle(self, &mut call)
         };
+        // Time must pass for a program that retries until a disk fault is over.
+        call.is_local &= !matches!(handled, Err(Errno::NOSPC | Errno::IO));
         let step = handled.unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
         if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {
             self.journal.call(self.now, thread, name, calls::size(&call));

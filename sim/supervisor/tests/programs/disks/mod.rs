@@ -39,6 +39,7 @@ pub fn all() -> Vec<Trial> {
         a_sync_covers_its_start_and_counts_at_its_end,
         the_log_outlives_a_kill_but_not_write_back,
         a_full_disk_refuses_growth_and_a_failing_one_everything,
+        time_passes_while_a_refused_call_is_retried,
         a_kill_lands_between_two_calls,
         mapped_and_shared_files_are_spared,
         nothing_outside_is_undone,
@@ -239,6 +240,18 @@ fn a_full_disk_refuses_growth_and_a_failing_one_everything(machine: &mut Machine
         run(failing, libc::EIO),
         [&format!("{growing}; {others}"), "a=old b=old e=old"]
     );
+}
+
+fn time_passes_while_a_refused_call_is_retried(machine: &mut Machine) {
+    machine.reset(DiskSettings {
+        is_full: true,
+        ..HEALTHY
+    });
+    machine.start(HOST, "retry append a 1");
+    assert!(matches!(machine.step(1)[..], [.., DiskEvent::Full(_)]));
+    machine.supervisor.set_disk(HOST, HEALTHY);
+    machine.settle();
+    assert_eq!(machine.files(), "a=1");
 }
 
 fn a_kill_lands_between_two_calls(machine: &mut Machine) {

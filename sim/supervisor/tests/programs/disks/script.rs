@@ -86,6 +86,7 @@ fn make(words: &[&str]) -> io::Result<()> {
         ["exchange", one, other] => renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?,
         ["link", from, to] => fs::hard_link(from, to)?,
         ["symlink", target, path] => symlink(target, path)?,
+        ["retry", ref step @ ..] => while make(step).is_err() {},
         ["sleep", millis] => thread::sleep(Duration::from_millis(number(millis))),
         _ => panic!("there is no step {words:?}"),
     }
