@@ -7,13 +7,14 @@ use std::time::Duration;
 use std::{fs, io};
 
 use broker_core::broker::Roles;
-use broker_core::config::{BrokerConfig, TopicConfig};
+use broker_core::config::{BrokerConfig, ConfigChange};
+use broker_core::trace::TopicCreated;
 use broker_core::types::{NodeId, TopicName};
 use sim_scenario::scenario::Scenario;
 use sim_world::world;
 
 use crate::installation::{CLUSTER_ID, Error, Installation};
-use crate::settings;
+use crate::{authorizer, segment_sizes, settings};
 
 /// Where a node listens for the gateway. The ports are unusual, so that no program reaches a node directly.
 pub const CLIENT_PORT: u16 = 19_990;
@@ -64,7 +65,7 @@ pub struct Layout {
 pub struct Cluster {
     /// In the order of the world's servers.
     pub nodes: Vec<Node>,
-    pub(crate) topic_defaults: TopicConfig,
+    pub(crate) config: BrokerConfig,
     /// How the model started.
     pub layout: Layout,
     jvm: Vec<OsString>,
@@ -90,7 +91,10 @@ impl Cluster {
     pub fn new(kafka: &Installation, scenario: &Scenario, layout: Layout) -> Result<Cluster, Error> {
         let config = &scenario.cluster.config;
         let mut common = BTreeMap::from(SMALL_NODE.map(|(key, value)| (key.to_owned(), value.to_owned())));
-        common.extend(settings::changed(config, &BrokerConfig::of(config.version)));
+        common.extend(settings::changed(
+            &segment_sizes::raised(config),
+            &BrokerConfig::of(config.version),
+        ));
         let features = FEATURES
             .iter()
             .filter_map(|name| Some(format!("{name}={}", common.remove(*name)?)));
@@ -101,11 +105,16 @@ impl Cluster {
         let voters = Vec::from_iter(voters.map(|(id, _)| format!("{id}@{}:{CONTROLLER_PORT}", host_name(*id))));
         common.insert("controller.quorum.voters".to_owned(), voters.join(","));
         let names = world::names(scenario);
+        let access = scenario
+            .authorizer
+            .as_ref()
+            .map(|declared| authorizer::settings(declared, names.values().map(String::as_str)));
         let nodes = servers.iter().map(|&(id, roles)| {
             let mut settings = common.clone();
             settings.extend(
                 identity(id, roles)
                     .into_iter()
+                    .chain(access.iter().flatten().cloned())
                     .map(|(key, value)| (key.to_owned(), value)),
             );
             if let Some(rack) = scenario.cluster.rack_of(id.0) {
@@ -120,11 +129,21 @@ impl Cluster {
         });
         Ok(Cluster {
             nodes: nodes.collect(),
-            topic_defaults: config.topic_defaults(),
+            config: config.clone(),
             layout,
             jvm: kafka.jvm(),
             formatted,
         })
+    }
+
+    /// The config that gives a new topic its small segments. The scenario's own topics are created with it.
+    #[must_use]
+    pub fn missing_config(&self, topic: &TopicCreated) -> Option<(String, ConfigChange)> {
+        let is_declared = self.layout.placement.contains_key(&topic.name);
+        let inherited = (!is_declared).then_some(topic.config.segment_bytes);
+        let bytes = segment_sizes::of_internal_topic(&self.config, &topic.name).or(inherited)?;
+        let value = segment_sizes::internal_value(bytes)?;
+        Some((segment_sizes::INTERNAL_KEY.to_owned(), ConfigChange::Set(value)))
     }
 
     /// Writes a node's settings to `folder`, and returns its command. The node sees that folder as `seen_as`.

@@ -8,15 +8,18 @@
 //! its own, and so does not disturb the trial.
 #![forbid(unsafe_code)]
 
+mod authorizer;
 mod cluster;
 #[cfg(target_os = "linux")]
 mod facts;
 mod installation;
 mod protocol;
+mod segment_sizes;
 mod settings;
 
 pub use cluster::{CLIENT_PORT, Cluster, Layout, Node, advertised_port};
 #[cfg(target_os = "linux")]
-pub use facts::Facts;
+pub use facts::{Facts, UnsyncedFrom};
 pub use installation::{Error, Installation};
-pub use protocol::{Codec, Pending, api_of};
+pub use protocol::{Codec, Pending, api_of, login};
+pub use segment_sizes::raise_segment_sizes;

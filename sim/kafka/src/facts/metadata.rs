@@ -1,4 +1,4 @@
-//! Replays the metadata log as far as a majority of the voters has it, which is before any broker acts on it.
+//! Replays the metadata log as far as a majority of the voters has synced it, which is before any broker acts on it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,6 +14,7 @@ use broker_core::types::{
 use super::Derived;
 use super::fields::Fields;
 use super::segments::Log;
+use crate::segment_sizes;
 
 /// The types of metadata records.
 const REGISTER_BROKER: usize = 0;
@@ -73,16 +74,39 @@ impl Metadata {
         Some(TopicPartition::new(topic, id.partition.0))
     }
 
+    /// Whether the replicas of a topic sync each batch before they acknowledge it.
+    pub fn flushes_each(&self, topic: TopicId) -> bool {
+        let mut topics = self.topics.values();
+        topics.any(|(id, settings)| *id == topic && settings.config.flush_messages == 1)
+    }
+
+    pub fn log_mut(&mut self, node: NodeId) -> Option<&mut Log> {
+        self.voters.get_mut(&node)
+    }
+
+    /// Fails if a power loss has taken records that were applied, since facts cannot be withdrawn.
+    pub fn check_durable(&self) -> io::Result<()> {
+        if self.voters.values().all(|log| log.end() < self.applied) {
+            return Err(io::Error::other(
+                "a power loss undid metadata that counted as committed; try another seed, or three controllers",
+            ));
+        }
+        Ok(())
+    }
+
     pub fn forget_log(&mut self, node: NodeId) {
         self.voters.entry(node).and_modify(|log| *log = Log::default());
     }
 
     /// Catches up with a node's copy of the log.
-    pub fn read(&mut self, node: NodeId, folder: &Path) -> io::Result<Derived> {
+    pub fn read(&mut self, node: NodeId, folder: &Path, unsynced_bytes: u64) -> io::Result<Derived> {
+        // A single voter may raise its high watermark before its sync.
+        let is_alone = self.voters.len() == 1;
         let Some(log) = self.voters.get_mut(&node) else {
             return Ok(Vec::new());
         };
         log.read(folder, &Log::default())?;
+        log.unsynced_bytes = if is_alone { 0 } else { unsynced_bytes };
         let end = log.end();
         for batch in self.newly_committed(node) {
             self.apply_batch(&batch).ok_or_else(|| {
@@ -109,7 +133,13 @@ impl Metadata {
             .map(RecordBatch::leader_epoch)
             .max();
         let is_committed = |batch: &RecordBatch| {
-            let copies = logs().filter(|log| log.find(batch).is_some()).count();
+            let has_synced = |log: &Log| {
+                log.last_synced()
+                    .is_some_and(|last| last.base_offset() >= batch.base_offset())
+            };
+            let copies = logs()
+                .filter(|log| log.find(batch).is_some() && has_synced(log))
+                .count();
             Some(batch.leader_epoch()) == latest && copies > self.voters.len() / 2
         };
         let unapplied = self.voters[&node].from(self.applied);
@@ -252,6 +282,11 @@ impl Metadata {
         let Some((topic, settings)) = self.topics.get_mut(name).filter(|_| resource == TOPIC_RESOURCE) else {
             return Some(());
         };
+        if key == segment_sizes::INTERNAL_KEY
+            && let Some(bytes) = &value
+        {
+            settings.config.segment_bytes = bytes.parse().ok()?;
+        }
         let change = (key, value.map_or(ConfigChange::Delete, ConfigChange::Set));
         // No check depends on a config that only a later Kafka has.
         if let Ok(changed) = settings.clone().changed(&[change], &self.topic_defaults) {

@@ -10,6 +10,7 @@ mod metadata;
 mod partition;
 mod segments;
 mod share_groups;
+mod syncs;
 #[cfg(test)]
 mod tests;
 mod watcher;
@@ -28,7 +29,10 @@ use crate::cluster::{Cluster, METADATA_FOLDER};
 use groups::Groups;
 use metadata::Metadata;
 use partition::Partition;
+use segments::Log;
 use share_groups::ShareGroups;
+use syncs::Syncs;
+pub use syncs::UnsyncedFrom;
 use watcher::{Folder, Watcher};
 
 /// Facts in causal order, each with its node.
@@ -40,6 +44,7 @@ type Derived = Vec<(NodeId, Event)>;
 /// acknowledge what its node has just written.
 pub struct Facts {
     watcher: Watcher,
+    syncs: Syncs,
     metadata: Metadata,
     partitions: BTreeMap<TopicPartition, Partition>,
     /// The partition in each folder. Its name may belong to another topic by now.
@@ -56,12 +61,13 @@ impl Facts {
     /// When the host cannot watch files.
     pub fn new(cluster: &Cluster) -> io::Result<Facts> {
         let voters = cluster.nodes.iter().filter(|node| node.roles != Roles::Broker);
-        Facts::with(voters.map(|node| node.id), cluster.topic_defaults.clone())
+        Facts::with(voters.map(|node| node.id), cluster.config.topic_defaults())
     }
 
     fn with(voters: impl Iterator<Item = NodeId>, topic_defaults: TopicConfig) -> io::Result<Facts> {
         Ok(Facts {
             watcher: Watcher::new()?,
+            syncs: Syncs::default(),
             metadata: Metadata::new(voters, topic_defaults),
             partitions: BTreeMap::new(),
             folders: BTreeMap::new(),
@@ -91,18 +97,56 @@ impl Facts {
         }
     }
 
+    /// A node's process has ended.
+    ///
+    /// # Errors
+    /// When a file cannot be read.
+    pub fn ended(&mut self, node: NodeId) -> io::Result<()> {
+        self.visit_logs(node, Log::take_stock)
+    }
+
+    /// A power loss has undone writes of a node whose process has [ended](Facts::ended).
+    ///
+    /// The logs are reported as recovered at once, because another replica may be elected before this node is back, and
+    /// the checks then ask who still has a record.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or committed metadata is gone.
+    pub fn power_lost(&mut self, node: NodeId) -> io::Result<()> {
+        self.visit_logs(node, Log::lose_power)?;
+        self.started(node);
+        self.metadata.check_durable()
+    }
+
+    fn visit_logs(&mut self, node: NodeId, visit: fn(&mut Log, &Path) -> io::Result<()>) -> io::Result<()> {
+        for (folder, path) in self.watcher.folders_of(node) {
+            let log = if folder.name == METADATA_FOLDER {
+                self.metadata.log_mut(node)
+            } else {
+                let id = self.folders.get(&folder);
+                id.and_then(|id| self.partitions.get_mut(id)?.log_mut(node))
+            };
+            if let Some(log) = log {
+                visit(log, &path)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Reads what the nodes have written since the last call.
     ///
     /// # Errors
     /// When a file cannot be read, or has a format that this version does not know.
-    pub fn read_logs(&mut self) -> io::Result<()> {
-        let changes = self.watcher.changes()?;
+    pub fn read_logs(&mut self, unsynced_from: UnsyncedFrom<'_>) -> io::Result<()> {
+        let mut changes = self.watcher.changes()?;
+        changes.written.extend(self.syncs.ended(unsynced_from));
         for (folder, path) in changes
             .written
             .iter()
             .filter(|(folder, _)| folder.name == METADATA_FOLDER)
         {
-            for (node, event) in self.metadata.read(folder.node, path)? {
+            let unsynced_bytes = self.syncs.unsynced_bytes(folder, path, unsynced_from)?;
+            for (node, event) in self.metadata.read(folder.node, path, unsynced_bytes)? {
                 self.apply_metadata(node, event);
             }
         }
@@ -112,7 +156,7 @@ impl Facts {
             }
         }
         for (folder, path) in changes.written {
-            self.read_replica(folder, &path)?;
+            self.read_replica(folder, &path, unsynced_from)?;
         }
         Ok(())
     }
@@ -132,7 +176,7 @@ impl Facts {
         }
     }
 
-    fn read_replica(&mut self, folder: Folder, path: &Path) -> io::Result<()> {
+    fn read_replica(&mut self, folder: Folder, path: &Path, unsynced_from: UnsyncedFrom<'_>) -> io::Result<()> {
         let Some(id) = self
             .folders
             .get(&folder)
@@ -142,13 +186,18 @@ impl Facts {
             return Ok(());
         };
         let node = folder.node;
+        let unsynced_bytes = if self.metadata.flushes_each(id.topic) {
+            self.syncs.unsynced_bytes(&folder, path, unsynced_from)?
+        } else {
+            0
+        };
         self.folders.insert(folder, id);
         let Some(partition) = self.partitions.get_mut(&id) else {
             return Ok(());
         };
         let is_offsets_topic = self.metadata.topic(TopicName::CONSUMER_OFFSETS) == Some(id.topic);
         let is_share_state = self.metadata.topic(TopicName::SHARE_GROUP_STATE) == Some(id.topic);
-        for (node, event) in partition.read(node, path)? {
+        for (node, event) in partition.read(node, path, unsynced_bytes)? {
             self.derived.push((node, event.clone()));
             if let Event::Appended(append) = event
                 && append.role == ReplicaRole::Leader

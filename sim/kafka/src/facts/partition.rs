@@ -64,6 +64,8 @@ impl Partition {
             return;
         };
         replica.leading = None;
+        replica.start = replica.start.min(replica.log.end());
+        replica.high_watermark = replica.high_watermark.min(replica.log.end());
         let recovered = trace::LogRecovered {
             partition: self.state.partition,
             log_start_offset: replica.start,
@@ -73,6 +75,10 @@ impl Partition {
             files: Vec::new(),
         };
         out.push((node, Event::LogRecovered(recovered)));
+    }
+
+    pub fn log_mut(&mut self, node: NodeId) -> Option<&mut Log> {
+        Some(&mut self.replicas.get_mut(&node)?.log)
     }
 
     pub fn forget_replica(&mut self, node: NodeId) {
@@ -86,7 +92,7 @@ impl Partition {
     }
 
     /// Catches up with the files of a replica.
-    pub fn read(&mut self, node: NodeId, folder: &Path) -> io::Result<Derived> {
+    pub fn read(&mut self, node: NodeId, folder: &Path, unsynced_bytes: u64) -> io::Result<Derived> {
         let partition = self.state.partition;
         let mut out = Vec::new();
         if !self.replicas.contains_key(&node) {
@@ -98,6 +104,7 @@ impl Partition {
         let leader = self.leader.and_then(|(_, leader)| self.replicas.get(&leader));
         let change = log.read(folder, leader.map_or(&Log::default(), |leader| &leader.log))?;
         let end = log.end();
+        log.unsynced_bytes = unsynced_bytes;
         self.replica(node).log = log;
         if let Some(to) = change.truncated_to {
             let replica = self.replica(node);
@@ -184,8 +191,7 @@ impl Partition {
                 .replicas
                 .get(node)?
                 .log
-                .batches
-                .last()
+                .last_synced()
                 .filter(|_| state.isr.contains(node))?;
             self.replicas.get(&leader)?.log.find(last).map(RecordBatch::next_offset)
         };

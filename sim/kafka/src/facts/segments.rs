@@ -1,8 +1,9 @@
 //! Follows one log through its segment files.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset};
@@ -15,6 +16,14 @@ pub(super) struct Log {
     pub batches: Vec<RecordBatch>,
     /// The last batch in the files, with the base offset of its segment and its position there.
     tail: Option<(RecordBatch, Offset, u64)>,
+    /// How many of its last bytes the node has yet to sync before it acts on them.
+    pub unsynced_bytes: u64,
+    /// The base offsets of the batches that were in the files when the node's process ended.
+    stored: BTreeSet<Offset>,
+    /// The segments after a torn one, which Kafka's recovery deletes.
+    discarded: BTreeSet<Offset>,
+    /// Batches before this offset are missing because of a power loss, not because of retention or compaction.
+    hole_end: Offset,
 }
 
 /// How a log has changed.
@@ -44,9 +53,54 @@ impl Log {
             .filter(|copy| identity(copy) == identity(batch))
     }
 
+    /// The last batch that the node does not have to sync any more.
+    pub fn last_synced(&self) -> Option<&RecordBatch> {
+        let mut later_bytes = 0;
+        self.batches.iter().rfind(|batch| {
+            let is_synced = later_bytes >= self.unsynced_bytes;
+            later_bytes += batch.size();
+            is_synced
+        })
+    }
+
+    /// Notes which batches a power loss could take, and which segments Kafka will delete at its next start.
+    pub fn take_stock(&mut self, folder: &Path) -> io::Result<()> {
+        self.stored.clear();
+        let mut bases = segment_bases(folder)?.into_iter();
+        for base in bases.by_ref() {
+            let bytes = fs::read(segment_path(folder, base))?;
+            let mut unread = bytes.len();
+            for batch in whole_batches(bytes.into()) {
+                unread -= batch.bytes().len();
+                self.stored.insert(batch.base_offset());
+            }
+            if unread > 0 {
+                break;
+            }
+        }
+        self.discarded = bases.collect();
+        Ok(())
+    }
+
+    /// Becomes the log that Kafka will recover after a power loss. [`Log::take_stock`] has seen the files before it.
+    ///
+    /// Kafka ends a log at a torn batch, but does not notice that a closed segment has lost whole batches.
+    pub fn lose_power(&mut self, folder: &Path) -> io::Result<()> {
+        let before = std::mem::take(&mut self.stored);
+        self.take_stock(folder)?;
+        let lost = &before - &self.stored;
+        self.batches.retain(|batch| !lost.contains(&batch.base_offset()));
+        self.hole_end = lost.last().map_or(self.hole_end, |last| last.plus(1));
+        self.tail = None;
+        self.unsynced_bytes = 0;
+        self.read(folder, &Log::default()).map(drop)
+    }
+
     /// Catches up with the files. Batches that were removed before this replica copied them are taken from `leader`.
     pub fn read(&mut self, folder: &Path, leader: &Log) -> io::Result<Change> {
-        let bases = segment_bases(folder)?;
+        let mut bases = segment_bases(folder)?;
+        self.discarded.retain(|base| bases.contains(base));
+        bases.retain(|base| !self.discarded.contains(base));
         let (Some(&start), Some(&active)) = (bases.first(), bases.last()) else {
             return Ok(Change::default());
         };
@@ -57,6 +111,7 @@ impl Log {
         let kept = self.batches.len() - self.from(intact_end).len();
         let truncated_to = self.batches.get(kept).map(RecordBatch::base_offset);
         self.batches.truncate(kept);
+        self.hole_end = self.hole_end.min(intact_end);
         for batch in found.iter().filter(|batch| batch.base_offset() >= intact_end) {
             self.fill_gap(batch.base_offset(), leader);
             self.batches.push(leader.find(batch).unwrap_or(batch).clone());
@@ -73,6 +128,7 @@ impl Log {
         let missing = leader
             .from(self.end())
             .iter()
+            .skip_while(|batch| batch.base_offset() < self.hole_end)
             .take_while(|batch| batch.next_offset() <= end);
         self.batches.extend(missing.cloned());
     }
@@ -91,7 +147,7 @@ impl Log {
     fn read_from(&mut self, folder: &Path, bases: &[Offset], first: Offset, skip: u64) -> io::Result<Vec<RecordBatch>> {
         let mut found = Vec::new();
         for &base in bases.iter().filter(|base| **base >= first) {
-            let mut file = File::open(folder.join(format!("{:020}.log", base.0)))?;
+            let mut file = File::open(segment_path(folder, base))?;
             let mut position = file.seek(SeekFrom::Start(if base == first { skip } else { 0 }))?;
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
@@ -103,6 +159,14 @@ impl Log {
         }
         Ok(found)
     }
+}
+
+fn segment_path(folder: &Path, base: Offset) -> PathBuf {
+    folder.join(format!("{:020}.log", base.0))
+}
+
+pub(super) fn active_segment(folder: &Path) -> io::Result<Option<PathBuf>> {
+    Ok(segment_bases(folder)?.last().map(|base| segment_path(folder, *base)))
 }
 
 fn segment_bases(folder: &Path) -> io::Result<Vec<Offset>> {

@@ -75,6 +75,52 @@ fn retention_is_no_truncation() {
     );
 }
 
+fn offsets(log: &Log) -> Vec<i64> {
+    log.batches.iter().map(|batch| batch.base_offset().0).collect()
+}
+
+/// Offsets 0 and 1 are in one segment, and 2 in the next. A power loss leaves so many bytes of each. Returns the offsets
+/// of the log once it has been read again, beside a leader that has them all.
+fn after_power_loss(first: u64, second: u64) -> Vec<i64> {
+    let folder = tempdir().unwrap();
+    let folder = folder.path();
+    let mut log = Log::default();
+    let mut leader = Log::default();
+    write(folder, 0, &segment(0, &[0, 0]));
+    write(folder, 2, &segment(2, &[0]));
+    read(&mut log, folder);
+    read(&mut leader, folder);
+    log.take_stock(folder).unwrap();
+    write(folder, 0, &segment(0, &[0, 0])[..first as usize]);
+    write(folder, 2, &segment(2, &[0])[..second as usize]);
+    log.lose_power(folder).unwrap();
+    let change = log.read(folder, &leader).unwrap();
+    assert_eq!((change.truncated_to, change.appended.len()), (None, 0));
+    offsets(&log)
+}
+
+#[test]
+fn a_power_loss_leaves_the_log_that_kafka_recovers() {
+    let size = batch().size();
+    assert_eq!(after_power_loss(2 * size, size), [0, 1, 2]);
+    assert_eq!(after_power_loss(2 * size, size - 1), [0, 1]);
+    assert_eq!(after_power_loss(2 * size - 1, size), [0]);
+    assert_eq!(after_power_loss(size, size), [0, 2]);
+    assert_eq!(after_power_loss(size, 0), [0]);
+}
+
+#[test]
+fn compacted_batches_are_not_blamed_on_a_power_loss() {
+    let folder = tempdir().unwrap();
+    let mut log = Log::default();
+    write(folder.path(), 0, &segment(0, &[0, 0]));
+    read(&mut log, folder.path());
+    write(folder.path(), 0, &segment(1, &[0]));
+    log.take_stock(folder.path()).unwrap();
+    log.lose_power(folder.path()).unwrap();
+    assert_eq!(offsets(&log), [0, 1]);
+}
+
 #[test]
 fn only_what_every_replica_has_is_committed() {
     let replicas = vec![NodeId(1), NodeId(2)];
@@ -88,18 +134,19 @@ fn only_what_every_replica_has_is_committed() {
         partition_epoch: PartitionEpoch(0),
         elr: Box::default(),
     });
-    let mut high_watermark_after = |node, epochs: &[i32]| {
+    let mut high_watermark_after = |node, epochs: &[i32], unsynced_bytes| {
         let folder = tempdir().unwrap();
         write(folder.path(), 0, &segment(0, epochs));
-        let facts = partition.read(NodeId(node), folder.path()).unwrap();
+        let facts = partition.read(NodeId(node), folder.path(), unsynced_bytes).unwrap();
         facts.into_iter().find_map(|(_, event)| match event {
             Event::HighWatermarkChanged(change) => Some(change.to),
             _ => None,
         })
     };
-    assert_eq!(high_watermark_after(1, &[0, 0]), None);
-    assert_eq!(high_watermark_after(2, &[0]), Some(Offset(1)));
-    assert_eq!(high_watermark_after(2, &[0, 0]), Some(Offset(2)));
+    assert_eq!(high_watermark_after(1, &[0, 0], 0), None);
+    assert_eq!(high_watermark_after(2, &[0], 0), Some(Offset(1)));
+    assert_eq!(high_watermark_after(2, &[0, 0], batch().size()), None);
+    assert_eq!(high_watermark_after(2, &[0, 0], 0), Some(Offset(2)));
 }
 
 /// A metadata log in which node 1 creates `orders` as topic 7, deletes it, and creates it again as topic 8.
@@ -148,7 +195,7 @@ fn an_ack_for_a_deleted_topic_counts_for_the_recreated_one() {
         fs::create_dir(&folder).unwrap();
         write(&folder, 0, &bytes);
     }
-    facts.read_logs().unwrap();
+    facts.read_logs(&|_, _| None).unwrap();
 
     let mut acknowledged_topic = |topic| {
         let partition = TopicPartition::new(TopicId(topic), 0);
@@ -179,4 +226,25 @@ fn an_ack_for_a_deleted_topic_counts_for_the_recreated_one() {
     assert_eq!(acknowledged_topic(7), Some(TopicId(8)));
     assert_eq!(acknowledged_topic(8), Some(TopicId(8)));
     assert_eq!(acknowledged_topic(9), None);
+}
+
+#[test]
+fn metadata_is_committed_once_a_majority_has_synced_it() {
+    let disks = [1, 2, 3].map(|node| (NodeId(node), tempdir().unwrap()));
+    let mut facts = Facts::with(disks.iter().map(|(node, _)| *node), TopicConfig::default()).unwrap();
+    for (node, disk) in &disks {
+        facts.disk_formatted(*node, disk.path()).unwrap();
+        let folder = disk.path().join(METADATA_FOLDER);
+        fs::create_dir(&folder).unwrap();
+        write(&folder, 0, &log_of_recreation());
+    }
+    let mut is_committed_with = |synced| {
+        facts.read_logs(&|node, _| (node.0 > synced).then_some(0)).unwrap();
+        facts
+            .take()
+            .iter()
+            .any(|(_, event)| matches!(event, Event::TopicCreated(_)))
+    };
+    assert!(!is_committed_with(1));
+    assert!(is_committed_with(2));
 }

@@ -65,6 +65,14 @@ impl Watcher {
         Ok(())
     }
 
+    pub fn folders_of(&self, node: NodeId) -> BTreeMap<Folder, PathBuf> {
+        let watched = self.folders.values();
+        watched
+            .filter(|(folder, path)| folder.node == node && path.is_dir())
+            .cloned()
+            .collect()
+    }
+
     pub fn changes(&mut self) -> io::Result<Changes> {
         let mut changes = Changes::default();
         for (descriptor, flags, name) in self.events()? {

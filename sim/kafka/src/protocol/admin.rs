@@ -19,7 +19,7 @@ use kafka_protocol::messages::list_partition_reassignments_request::ListPartitio
 use super::convert::{
     Topics, Translate, broker_ids, by_topic, error, indexes, int, keys, millis, nodes, text, topic_id, uuid,
 };
-use crate::settings;
+use crate::{segment_sizes, settings};
 
 /// The `request.timeout.ms` of Kafka's admin client.
 const TIMEOUT_MS: i32 = 30_000;
@@ -48,8 +48,12 @@ impl Translate for core::CreateTopicsRequest {
 
 impl Topics {
     fn creatable(&self, topic: &NewTopic) -> CreatableTopic {
-        let configs = settings::changed(&topic.config, &self.defaults).into_iter();
-        let configs = configs.map(|(key, value)| {
+        let mut configs = settings::changed(&topic.config, &self.defaults);
+        if let Some(bytes) = segment_sizes::internal_value(topic.config.segment_bytes) {
+            configs.remove(segment_sizes::KEY);
+            configs.insert(segment_sizes::INTERNAL_KEY.to_owned(), bytes);
+        }
+        let configs = configs.into_iter().map(|(key, value)| {
             CreatableTopicConfig::default()
                 .with_name(text(key))
                 .with_value(Some(text(value)))
@@ -159,13 +163,14 @@ impl Translate for core::DeleteRecordsRequest {
 impl Translate for core::IncrementalAlterConfigsRequest {
     type Kafka = kafka::IncrementalAlterConfigsRequest;
 
-    fn request(&self, _: &Topics) -> (i16, Self::Kafka) {
+    fn request(&self, topics: &Topics) -> (i16, Self::Kafka) {
         let (resource_type, name) = match self.resource {
             ConfigResource::Topic => (2, text(&self.topic)),
             ConfigResource::Broker(broker) => (4, broker.map(text).unwrap_or_default()),
             ConfigResource::Group => (32, text(&self.topic)),
         };
-        let configs = self.changes.iter().map(|(key, change)| {
+        let internal = segment_sizes::internal_change(&self.changes, topics.defaults.segment_bytes);
+        let configs = self.changes.iter().chain(&internal).map(|(key, change)| {
             let (operation, value) = match change {
                 ConfigChange::Set(value) => (0, Some(value)),
                 ConfigChange::Delete => (1, None),

@@ -4,6 +4,7 @@
 //! 4.4 for share groups. A real client has its own bytes forwarded, and the core's messages only describe them to faults
 //! and checks.
 
+mod acls;
 mod admin;
 mod convert;
 mod groups;
@@ -22,6 +23,7 @@ use kafka_protocol::messages::{self as kafka, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self, Decodable, Encodable, HeaderVersion};
 use wire::{Action, Catalog, Context, Session};
 
+use crate::authorizer::{MECHANISM, PASSWORD};
 use crate::cluster::{Cluster, Placement};
 use convert::{Topics, Translate, text};
 pub(crate) use records::whole_batches;
@@ -60,6 +62,20 @@ pub fn api_of(frame: &[u8]) -> Option<ApiKey> {
     ApiKey::ALL.iter().copied().find(|api| api.version().api_key == key)
 }
 
+/// The frames with which a connection logs in as `user`. Each gets one response, and a refusal closes the connection.
+///
+/// # Errors
+/// When the name does not fit in a request.
+pub fn login(user: &str) -> Result<[Bytes; 2], String> {
+    let handshake = kafka::SaslHandshakeRequest::default().with_mechanism(text(MECHANISM));
+    let token = format!("\0{user}\0{PASSWORD}");
+    let authenticate = kafka::SaslAuthenticateRequest::default().with_auth_bytes(token.into());
+    Ok([
+        write_request(&handshake, 1, None)?,
+        write_request(&authenticate, 2, None)?,
+    ])
+}
+
 /// Evaluates `$translated` with the body of a request that implements [`Translate`], and `$other` for any other.
 macro_rules! with_body {
     ($request:expr, $body:ident => $translated:expr, $other:expr) => {
@@ -68,7 +84,7 @@ macro_rules! with_body {
             FindCoordinator SyncGroup Heartbeat LeaveGroup OffsetCommit OffsetFetch
             InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn
             CreateTopics CreatePartitions DeleteTopics DeleteRecords IncrementalAlterConfigs AlterClientQuotas
-            AlterPartitionReassignments ListPartitionReassignments ElectLeaders UnregisterBroker
+            AlterPartitionReassignments ListPartitionReassignments ElectLeaders UnregisterBroker CreateAcls DeleteAcls
             ShareGroupHeartbeat ShareAcknowledge AlterShareGroupOffsets DeleteShareGroupOffsets;
             JoinGroup ConsumerGroupHeartbeat TxnOffsetCommit ShareFetch)
     };
@@ -88,7 +104,7 @@ impl Codec {
     /// The codec of a cluster that has no topics yet.
     #[must_use]
     pub fn new(cluster: &Cluster) -> Codec {
-        Codec::with(cluster.topic_defaults.clone(), cluster.layout.placement.clone())
+        Codec::with(cluster.config.topic_defaults(), cluster.layout.placement.clone())
     }
 
     fn with(defaults: TopicConfig, placement: Placement) -> Codec {
@@ -170,11 +186,15 @@ impl Codec {
 
 fn encode<T: Translate>(request: &T, topics: &Topics, client_id: Option<&ClientId>) -> Result<Bytes, String> {
     let (version, body) = request.request(topics);
+    write_request(&body, version, client_id)
+}
+
+fn write_request<R: protocol::Request>(body: &R, version: i16, client_id: Option<&ClientId>) -> Result<Bytes, String> {
     let header = RequestHeader::default()
-        .with_request_api_key(<T::Kafka as protocol::Request>::KEY)
+        .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_client_id(Some(client_id.map(text).unwrap_or_default()));
-    write_frame(&header, &body, version)
+    write_frame(&header, body, version)
 }
 
 fn decode<T: Translate>(request: &T, topics: &Topics, frame: &Bytes, version: i16) -> Result<Response, String> {

@@ -132,9 +132,7 @@ impl Cluster {
                     self.reassigning.insert(fact.partition, fact.clone());
                 }
             }
-            Event::AccessDecided(fact) if fact.is_refusal() => {
-                *self.refusals.entry(fact.user.clone()).or_default() += 1
-            }
+            Event::AccessDecided(fact) if fact.is_refusal() => self.count_refusal(fact.user.clone()),
             Event::MetadataApplied(fact) => {
                 self.applied = self.applied.max(fact.end);
                 self.catching_up.retain(|id, end| *id != node || fact.end < *end);
@@ -160,6 +158,10 @@ impl Cluster {
         if let Some(broker) = self.brokers.get_mut(&node) {
             broker.is_in_service = false;
         }
+    }
+
+    pub(super) fn count_refusal(&mut self, user: String) {
+        *self.refusals.entry(user).or_default() += 1;
     }
 
     pub(super) fn refused_requests(&self, user: &str) -> u64 {

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};
 
+use broker_core::config::ConfigChange;
+use broker_core::disk::DiskError;
 use broker_core::machine::{Input, Instant, Machine, Now, Output, RequestId};
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::Event;
-use broker_core::types::{ClientId, NodeId};
+use broker_core::types::{ClientId, NodeId, TopicName};
 
 use super::NodeFactory;
 use crate::history::SimTime;
@@ -34,6 +36,8 @@ pub enum BrokerEvent {
     Listening(NodeId),
     /// A node's files or responses have shown a fact.
     Fact(NodeId, Event),
+    /// A new topic lacks a config that Kafka cannot give it by itself.
+    ConfigNeeded(TopicName, (String, ConfigChange)),
 }
 
 /// What the gateway has to do.
@@ -47,6 +51,8 @@ pub enum BrokerOrder {
         is_real: bool,
         client_id: Option<ClientId>,
     },
+    /// Log in as this `user`, before the connection's first request.
+    LogIn { link: u64, user: String },
     /// Hand the node a `request` that has crossed the network.
     Forward { link: u64, id: RequestId, request: Request },
     /// Tell the node that the client has closed the connection.
@@ -65,6 +71,8 @@ pub(super) struct RealBrokers {
     pub first_process: usize,
     /// When each node was last started.
     pub started: BTreeMap<usize, SimTime>,
+    /// The last run of each node in which its disk failed, and how.
+    pub disk_errors: BTreeMap<usize, (u32, DiskError)>,
 }
 
 impl RealBrokers {
@@ -83,6 +91,7 @@ impl RealBrokers {
                 inputs,
                 first_process,
                 started: BTreeMap::new(),
+                disk_errors: BTreeMap::new(),
             },
             factory,
         )

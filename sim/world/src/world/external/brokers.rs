@@ -6,11 +6,12 @@
 use core::time::Duration;
 
 use broker_core::machine::{ConnectionId, HaltReason, Input, ReplyTo, RequestId};
-use broker_core::protocol::Request;
+use broker_core::protocol::{ErrorCode, Request};
 
 use super::{BrokerEvent, BrokerOrder, Emission, Order, World};
 use crate::history::SimTime;
 use crate::world::End;
+use crate::world::node::Membership;
 use crate::world::real_brokers::RealBrokers;
 
 /// A node that fails this soon after its start would fail at every start, as with a setting that it refuses.
@@ -40,8 +41,21 @@ impl World<'_> {
         }
     }
 
+    /// A node may exit because of an error after the fault has ended.
+    fn remember_disk_errors(&mut self) {
+        let Some(brokers) = self.external.as_mut().and_then(|external| external.brokers.as_mut()) else {
+            return;
+        };
+        for (index, node) in self.nodes[..self.roles.len()].iter().enumerate() {
+            if let Some(error) = node.disk_errors.first() {
+                brokers.disk_errors.insert(index, (node.incarnation, *error));
+            }
+        }
+    }
+
     /// Hands the gateway what has reached the nodes.
     pub(super) fn forward_inputs(&mut self) {
+        self.remember_disk_errors();
         while let Some((broker, input)) = self.real_brokers().and_then(|brokers| brokers.inputs.try_recv().ok()) {
             let node = self.place(broker);
             let link = |connection| u64::from(self.connection_of(node, connection));
@@ -60,6 +74,10 @@ impl World<'_> {
                         client_id,
                     }
                 }
+                Input::LoggedIn { connection, user } => BrokerOrder::LogIn {
+                    link: link(connection),
+                    user,
+                },
                 Input::Request { reply_to, body } => BrokerOrder::Forward {
                     link: link(reply_to.connection),
                     id: reply_to.id,
@@ -84,7 +102,13 @@ impl World<'_> {
                 request,
             } => self.relay_request(connection, id, request),
             BrokerEvent::Responded { link, id, response } => {
-                let node = self.nodes[self.network.connections[link as usize].client].id;
+                let client = self.network.connections[link as usize].client;
+                if let Some(user) = self.implicit_user(client)
+                    && response.errors().into_iter().any(ErrorCode::is_denial)
+                {
+                    self.cluster.count_refusal(user);
+                }
+                let node = self.nodes[client].id;
                 if let Some(server) = self.live_server(link) {
                     let connection = ConnectionId::Inbound(link);
                     self.send_response(server, ReplyTo { node, connection, id }, response);
@@ -101,6 +125,9 @@ impl World<'_> {
                 self.show_listener(node, true);
             }
             BrokerEvent::Fact(node, event) => self.state_fact(self.place(node), event),
+            BrokerEvent::ConfigNeeded(topic, change) => {
+                self.order(|admin, now| admin.alter_config(now, topic, vec![change]));
+            }
         }
     }
 
@@ -126,17 +153,25 @@ impl World<'_> {
         if !self.nodes[node].is_in_run(run) {
             return;
         }
-        let started = self.real_brokers().map_or(SimTime(0), |brokers| brokers.started[&node]);
-        match failure {
-            None => self.halt(node, &HaltReason::Stopped),
-            Some(how) if SimTime(self.now) < started + START_UP => {
+        let Some(brokers) = self.real_brokers() else { return };
+        let started = brokers.started[&node];
+        let disk_error = brokers.disk_errors.get(&node).filter(|(failed, _)| *failed == run);
+        match (failure, disk_error.copied()) {
+            (None, _) => self.halt(node, &HaltReason::Stopped),
+            (Some(_), Some((_, error))) => {
+                self.halt(node, &HaltReason::LogDirOffline(error));
+                if self.nodes[node].kept_down == 0 && self.nodes[node].membership != Membership::Removed {
+                    self.start(node);
+                }
+            }
+            (Some(how), None) if SimTime(self.now) < started + START_UP => {
                 self.end = Some(End::Limit(format!(
                     "{} failed to start: it {how}",
                     self.nodes[node].name
                 )));
             }
-            // Without disk faults, a node exits by itself only when it cannot reach a controller.
-            Some(_) => self.halt(node, &HaltReason::RegistrationTimeout),
+            // With a working disk, a node exits by itself only when it cannot reach a controller.
+            (Some(_), None) => self.halt(node, &HaltReason::RegistrationTimeout),
         }
     }
 }

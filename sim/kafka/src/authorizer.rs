@@ -1,0 +1,49 @@
+//! `[authorizer]` on real nodes. Kafka learns a client's user from a SASL/PLAIN login, which the gateway makes for it.
+
+use std::collections::BTreeSet;
+
+use broker_core::config::ANONYMOUS;
+use broker_core::types::acl::INTERNAL_USER;
+use sim_scenario::scenario::Authorization;
+
+pub(crate) const MECHANISM: &str = "PLAIN";
+/// Of every user. It protects nothing, since the nodes exist only within the trial.
+pub(crate) const PASSWORD: &str = "trial";
+
+/// The settings that a node needs for this authorizer, in a world whose nodes have these names.
+pub(crate) fn settings<'a>(
+    authorizer: &Authorization,
+    names: impl Iterator<Item = &'a str>,
+) -> [(&'static str, String); 6] {
+    let users: BTreeSet<&str> = names.map(Authorization::user_of).collect();
+    let accounts = Vec::from_iter(users.iter().map(|user| format!(r#""user_{user}"="{PASSWORD}""#)));
+    // Only users who can log in matter, and their names have no separator. Nodes do not log in to each other.
+    let declared = authorizer.super_users.iter().map(String::as_str);
+    let super_users = declared
+        .filter(|user| users.contains(user))
+        .chain([INTERNAL_USER, ANONYMOUS]);
+    let principals = Vec::from_iter(super_users.map(|user| format!("User:{user}")));
+    [
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
+        ),
+        ("super.users", principals.join(";")),
+        (
+            "allow.everyone.if.no.acl.found",
+            authorizer.allow_everyone_if_no_acl_found.to_string(),
+        ),
+        (
+            "listener.security.protocol.map",
+            "CLIENT:SASL_PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned(),
+        ),
+        ("sasl.enabled.mechanisms", MECHANISM.to_owned()),
+        (
+            "listener.name.client.plain.sasl.jaas.config",
+            format!(
+                "org.apache.kafka.common.security.plain.PlainLoginModule required {};",
+                accounts.join(" ")
+            ),
+        ),
+    ]
+}
