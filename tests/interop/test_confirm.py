@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -12,6 +13,7 @@ from harness import HERE, INSTALLED, PATIENCE, ROOT, TRIAL, eventually
 KAFKA = INSTALLED / "kafka-4.4.0"
 CUT_OFF = HERE / "confirm/cut-off-leader.toml"
 POISON = HERE / "confirm/poison.toml"
+POWER_LOSS = HERE / "confirm/power-loss.toml"
 ENVIRONMENT = {**os.environ, "XDG_CACHE_HOME": str(INSTALLED / "cache"), "KAFKA_HOME": str(KAFKA)}
 
 
@@ -71,6 +73,42 @@ def test_acks_all_loses_nothing(tmp_path):
     plot.unlink()
     subprocess.run([TRIAL, "report", out], check=True, capture_output=True)
     assert plot.read_text() == drawn
+
+
+def test_acks_all_loses_records_when_all_replicas_lose_power(tmp_path: Path) -> None:
+    result, _ = trial(tmp_path, 1, "confirm", POWER_LOSS, "--fail-fast", "--jobs=1")
+    assert result["confirmed"]
+    assert result["signature"].startswith("lost-write")
+    folder = tmp_path / f"power-loss/{result['seed']}"
+    findings = json.loads((folder / "record.json").read_text())["findings"]
+    assert {finding["ruling"] for finding in findings} == {"allowed"}
+
+    # What Trial read in the files is what Kafka then recovered.
+    ends = re.findall(r"broker (\d) recovered orders/0 with log end offset (\d+)", json.dumps(findings))
+    assert ends
+    for broker, end in ends:
+        log = (folder / f"kafka.broker-{broker}.log").read_text()
+        assert re.findall(r"Completed load of .*topic=orders.* logEndOffset=(\d+)", log) == [end]
+
+
+def test_flushing_each_record_survives_a_power_loss(tmp_path: Path) -> None:
+    result, _ = trial(tmp_path, 0, "confirm", POWER_LOSS, "--seed=0", "--set=topics.orders.config.flush.messages=1")
+    assert result["faults_fired"] == 1
+    assert result["records_acked"] > 30
+    assert not result.get("findings")
+
+
+def test_acls_small_segments_and_disk_errors_reach_a_node(tmp_path: Path) -> None:
+    result, _ = trial(tmp_path, 0, "confirm", HERE / "confirm/one-node.toml", "--seed=0")
+    assert result["faults_fired"] == 3
+    assert result["records_consumed"] >= result["records_acked"] > 100
+    (path,) = tmp_path.glob("**/kafka.*.log")
+    log = path.read_text()
+    assert "User:checkout is Denied operation = WRITE" in log
+    assert set(re.findall(r"partition=(\w+)-0.* Rolled new log segment", log)) == {"orders", "__consumer_offsets"}
+    assert "No space left on device" in log
+    assert "Input/output error" in log
+    assert log.count("Kafka Server started") == 3
 
 
 def test_measures_are_judged_or_named(tmp_path: Path) -> None:

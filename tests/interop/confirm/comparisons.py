@@ -1,4 +1,6 @@
-"""`known` confirms known failures and their cures. `drawn` runs random swarm trials on Kafka and on the model."""
+"""`known` confirms known failures and their cures. `drawn` runs random swarm trials on Kafka and on the model.
+`accepted` counts the draws that could run on Kafka, without running it.
+"""
 
 import argparse
 import json
@@ -9,7 +11,10 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +23,8 @@ from harness import HERE, INSTALLED, ROOT, TRIAL
 OUT = INSTALLED / "confirm"
 SCENARIOS = ROOT / "scenarios"
 VERSIONS = ["4.1.2", "4.4.0"]
-MAX_REFUSED = 200
+MAX_SKIPPED = 200
+DISK_FAULT = re.compile(r"power loss|(slow|stuck|full|broken) disk")
 SETTINGS = {
     "acks": (SCENARIOS / "tour/02-crash-acks-1.toml", SCENARIOS / "tour/01-crash-acks-all.toml"),
     "idempotence": (SCENARIOS / "tour/09-retries-duplicate.toml", SCENARIOS / "tour/10-retries-idempotent.toml"),
@@ -111,13 +117,39 @@ def confirm_known(name: str, versions: list[str]) -> bool:
     return is_as_expected
 
 
-def release_of(scenario: Path) -> str:
-    """The release of Kafka that a scenario follows. One that draws its version gets the older."""
-    keys = tomllib.loads(scenario.read_text())
-    version = keys.get("cluster", {}).get("version")
-    if version is None and "include" in keys:
-        return release_of(scenario.parent / keys["include"])
-    return next((release for release in VERSIONS if release.startswith(f"{version}.")), VERSIONS[0])
+def draws(seed: int, pattern: str) -> Iterator[tuple[Path, int]]:
+    generator = random.Random(seed)
+    swarms = sorted(SCENARIOS.glob(f"swarm/{pattern}.toml"))
+    if not swarms:
+        sys.exit(f"no file in scenarios/swarm matches {pattern}.toml")
+    while True:
+        yield generator.choice(swarms), generator.randrange(1_000_000)
+
+
+def obstacles(swarm: Path, seed: int) -> list[str]:
+    """`confirm` names them before it looks for Kafka, which it does not find in this folder."""
+    run = trial(OUT / "probe", "confirm", swarm, f"--seed={seed}", "--kafka", HERE / "confirm")
+    if "has no libs" in run.log:
+        return []
+    return re.findall(r"^ +- (.*)", run.log, re.MULTILINE) or sys.exit(run.log)
+
+
+def count_accepted(count: int, seed: int, pattern: str) -> None:
+    found = [obstacles(*draw) for draw in islice(draws(seed, pattern), count)]
+    for obstacle, times in Counter(obstacle for of_draw in found for obstacle in of_draw).most_common():
+        print(f"{times:4} {obstacle}")
+    print(f"confirm accepts {found.count([])} of {count} draws")
+
+
+def preview(swarm: Path, seed: int) -> tuple[str, bool]:
+    """Runs a draw on the model. Returns the release that it follows, and whether a disk fault took effect."""
+    folder = OUT / "probe"
+    last_trial(trial(folder, "replay", swarm, f"--seed={seed}"))
+    (case,) = folder.glob("**/scenario.toml")
+    version = tomllib.loads(case.read_text())["cluster"].get("version")
+    release = next((release for release in VERSIONS if release.startswith(f"{version}.")), VERSIONS[0])
+    faults = json.loads(case.with_name("record.json").read_text())["faults"]
+    return release, any(DISK_FAULT.search(fault["name"]) for fault in faults)
 
 
 def compare(swarm: Path, seed: int, version: str) -> bool | None:
@@ -141,18 +173,16 @@ def compare(swarm: Path, seed: int, version: str) -> bool | None:
     return agrees
 
 
-def compare_drawn(count: int, seed: int, version: str | None, pattern: str) -> bool:
-    generator = random.Random(seed)
-    swarms = sorted(SCENARIOS.glob(f"swarm/{pattern}.toml"))
-    if not swarms:
-        sys.exit(f"no file in scenarios/swarm matches {pattern}.toml")
+def compare_drawn(count: int, seed: int, version: str | None, pattern: str, needs_disk_fault: bool) -> bool:
+    cases = draws(seed, pattern)
     results: list[bool | None] = []
     while len(results) - results.count(None) < count:
-        if results[-MAX_REFUSED:].count(None) == MAX_REFUSED:
-            sys.exit(f"{MAX_REFUSED} draws in a row cannot run on Kafka; choose other swarms")
-        swarm = generator.choice(swarms)
-        results.append(compare(swarm, generator.randrange(1_000_000), version or release_of(swarm)))
-    print(f"{results.count(True)} of {count} agree; {results.count(None)} other draws cannot run on Kafka")
+        if results[-MAX_SKIPPED:].count(None) == MAX_SKIPPED:
+            sys.exit(f"{MAX_SKIPPED} draws in a row were skipped; choose other swarms")
+        draw = next(cases)
+        release, has_disk_fault = preview(*draw)
+        results.append(compare(*draw, version or release) if has_disk_fault or not needs_disk_fault else None)
+    print(f"{results.count(True)} of {count} agree; {results.count(None)} other draws were skipped")
     return False not in results
 
 
@@ -163,13 +193,18 @@ def main() -> None:
     known.add_argument("names", nargs="*", help=f"{', '.join(SETTINGS)}, or bugs of scenarios/programs/bugs")
     known.add_argument("--kafka", choices=VERSIONS, help="default: both")
     drawn = commands.add_parser("drawn")
-    drawn.add_argument("--count", type=int, default=30)
-    drawn.add_argument("--seed", type=int, default=0)
-    drawn.add_argument("--kafka", choices=VERSIONS, help="default: the release that each swarm follows")
-    drawn.add_argument("--swarms", default="short-*", help="a pattern for their names (default: %(default)s)")
+    drawn.add_argument("--kafka", choices=VERSIONS, help="default: the release that each draw follows")
+    drawn.add_argument("--disk-faults", action="store_true", help="only draws in which a disk fault hits the model")
+    for command in [drawn, commands.add_parser("accepted")]:
+        command.add_argument("--count", type=int, default=30)
+        command.add_argument("--seed", type=int, default=0)
+        command.add_argument("--swarms", default="short-*", help="a pattern for their names (default: %(default)s)")
     args = parser.parse_args()
+    if args.command == "accepted":
+        count_accepted(args.count, args.seed, args.swarms)
+        return
     if args.command == "drawn":
-        sys.exit(not compare_drawn(args.count, args.seed, args.kafka, args.swarms))
+        sys.exit(not compare_drawn(args.count, args.seed, args.kafka, args.swarms, args.disk_faults))
     versions = [args.kafka] if args.kafka else VERSIONS
     results = [confirm_known(name, versions) for name in args.names or [*SETTINGS, *BUGS]]
     sys.exit(not all(results))

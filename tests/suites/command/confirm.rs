@@ -8,6 +8,7 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     what_cannot_carry_over_is_named,
+    disk_faults_acls_and_small_segments_are_accepted,
     what_cannot_be_judged_is_named_before_kafka_is_looked_for,
     confirm_runs_programs_only_with_exec,
     what_is_missing_for_kafka_is_named,
@@ -32,15 +33,22 @@ fn install(place: &Place, tool: &str, script: &str) {
 }
 
 fn what_cannot_carry_over_is_named(place: &Place) {
-    let faults = r#"faults = [{ at = "5s", for = "1s", power_loss = "broker 1" }]
-        authorizer.acls = [{ user = "*", allow = ["All"], topic = "*" }]
-        nemesis.weights = { slow_disk = 1 }"#;
+    let faults = r#"faults = [{ at = "5s", bit_rot = "broker 1" }]
+        nemesis.weights = { omit_topic = 1 }"#;
     place.scenario("shop", "passes", faults);
     refused(place, "--kafka 4.4.0 --quirk truncate-to-high-watermark")
-        .prints("the fault `power_loss`")
-        .prints("the fault `slow_disk`")
-        .prints("`[authorizer]` needs")
+        .prints("the fault `bit_rot`")
+        .prints("the fault `omit_topic`")
         .prints("the quirk `truncate-to-high-watermark`");
+}
+
+fn disk_faults_acls_and_small_segments_are_accepted(place: &Place) {
+    let keys = r#"deployable = false
+        faults = [{ at = "5s", for = "1s", power_loss = "broker 1" }]
+        authorizer.acls = [{ user = "*", allow = ["All"], topic = "*" }]
+        nemesis.weights = { slow_disk = 1, revoke_acl = 1 }"#;
+    place.scenario("shop", "passes", keys);
+    refused(place, "--set cluster.config.log.segment.bytes=20000").prints("no Kafka was named");
 }
 
 fn what_cannot_be_judged_is_named_before_kafka_is_looked_for(place: &Place) {

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use broker_core::config::{Difference, ShareGroupConfig};
-use sim_kafka::Installation;
+use broker_core::config::{ANONYMOUS, Difference, ShareGroupConfig};
+use sim_kafka::{Installation, raise_segment_sizes};
+use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::faults::trigger::Counted;
-use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::notes::{Level, notes};
+use sim_scenario::scenario::{Authorization, Scenario};
 use sim_scenario::toml_file::reader::Marks;
+use sim_world::world;
 
-const NEEDS_DISK: &str = "needs the simulated disk, and real nodes use the host's";
-const NEEDS_LOGINS: &str = "needs Trial's own logins, and real nodes run without TLS and SASL";
+const NEEDS_DISK: &str = "needs the model's disk, and real nodes have real files";
+const NEEDS_LOGINS: &str = "needs Trial's own TLS and SASL, which real nodes do not use";
 
 /// Each obstacle of a scenario that has nothing left to draw, by name and with its reason.
 pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
@@ -31,7 +33,11 @@ pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
     let config = &case.cluster.config;
     let settings = [
         (case.security.is_some(), "[security]", NEEDS_LOGINS),
-        (case.authorizer.is_some(), "[authorizer]", NEEDS_LOGINS),
+        (
+            case.authorizer.is_some() && has_anonymous_client(case),
+            "[authorizer]",
+            "cannot tell a client named ANONYMOUS from the nodes, which are super users",
+        ),
         (case.cluster.hardware.disk_size.is_some(), "disk_size", NEEDS_DISK),
         (
             config.kraft_version > 0,
@@ -57,11 +63,18 @@ pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
     );
     let mut deployed = case.clone();
     deployed.deployable = true;
+    raise_segment_sizes(&mut deployed);
     let refused = notes(&deployed, marks)
         .into_iter()
         .filter(|note| note.level == Level::Refused);
     found.extend(refused.map(|note| note.problem.message));
     found
+}
+
+fn has_anonymous_client(case: &Scenario) -> bool {
+    world::names(case)
+        .values()
+        .any(|name| name != EXTERNAL && Authorization::user_of(name) == ANONYMOUS)
 }
 
 /// Why this release cannot run the scenario's share groups, if it cannot.
@@ -87,9 +100,9 @@ pub(super) fn share_groups(scenario: &Scenario) -> Vec<String> {
 
 fn fault_obstacle(name: &str) -> Option<&'static str> {
     match name {
-        "power_loss" | "slow_disk" | "stuck_disk" | "disk_full" | "disk_error" | "bit_rot" => Some(NEEDS_DISK),
+        "bit_rot" => Some(NEEDS_DISK),
         "omit_topic" => Some("changes a broker's responses"),
-        "revoke" | "revoke_acl" => Some(NEEDS_LOGINS),
+        "revoke" => Some(NEEDS_LOGINS),
         _ => None,
     }
 }
