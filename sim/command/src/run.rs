@@ -79,7 +79,10 @@ pub fn open(plan: &RunPlan, is_resumable: bool) -> Result<(Store, Option<SweepFi
         (None, false) => (Store::by_time(wall::now), None),
     };
     let sweep_file = match progress_folder {
-        Some(path) => Some(SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause })?),
+        Some(path) => {
+            store.mark();
+            Some(SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause })?)
+        }
         None => store.prepare().map(|()| None)?,
     };
     Ok((store.indexed().with_plots(plan.plots), sweep_file))

@@ -21,6 +21,8 @@ use crate::verdict::Check;
 
 /// The folder above all runs whose place nobody chose.
 const RUNS: &str = "trial-runs";
+/// In virtual time, programs do not see a folder with this file in the listing of its parent.
+const MARKER: &str = ".trial-output";
 /// The folder of `TRIAL_STATE`, in that of its trial.
 pub const STATE: &str = "state";
 
@@ -146,11 +148,26 @@ impl Store {
         Path::new(RUNS).join("sweeps").join(hash)
     }
 
+    /// Marks the folder as Trial's output, so that its appearance in a project changes no trial. A folder that the user
+    /// chose is marked only if it is new.
+    pub fn mark(&self) {
+        let folder = self.folder.lock().expect("no thread panics while it holds the folder");
+        let path = match &*folder {
+            Folder::Known { path, .. } if !path.starts_with(RUNS) => path,
+            _ => Path::new(RUNS),
+        };
+        if path == Path::new(RUNS) || !path.exists() {
+            // The first file that matters reports a folder that cannot be written.
+            let _ = fs::create_dir_all(path).and_then(|()| File::create_new(path.join(MARKER)));
+        }
+    }
+
     /// Makes the folder above all that will be kept, and tries whether it takes files.
     ///
     /// # Errors
     /// When it cannot be made or written.
     pub fn prepare(&self) -> Result<(), KeepError> {
+        self.mark();
         let folder = self.folder.lock().expect("no thread panics while it holds the folder");
         let place = match &*folder {
             Folder::ByTime(_) => Path::new(RUNS),

@@ -23,6 +23,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_changed_program_is_reported_as_changed,
     a_failure_that_differs_in_a_second_run_claims_no_seed,
     a_busy_loop_is_inconclusive,
+    programs_do_not_see_the_folders_that_trial_has_created,
     a_connection_to_the_outside_is_refused_and_named,
     no_supervised_process_outlives_a_kill_9,
 ];
@@ -240,4 +241,15 @@ fn no_supervised_process_outlives_a_kill_9(place: &Place) {
     trial.kill().unwrap();
     trial.wait().unwrap();
     eventually("all are gone", || (count() == 0).then_some(()));
+}
+
+fn programs_do_not_see_the_folders_that_trial_has_created(place: &Place) {
+    place.write("scenario.toml", ONE_BROKER);
+    fs::create_dir(place.0.join("mine")).unwrap();
+    for flags in ["--out first", "--out second", "--seed 1", "--out mine"] {
+        let line = format!("exec scenario.toml --virtual-time {flags} -- bash -c");
+        Said::by(real(place, &line).arg("echo folders: */ end"))
+            .ended(0)
+            .prints("folders: mine/ end");
+    }
 }
