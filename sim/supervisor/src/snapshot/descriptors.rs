@@ -54,6 +54,8 @@ enum Kind {
     Epoll,
     Tcp(Socket),
     UnconnectedUnix,
+    /// It has no state, because it was shut down when it was created.
+    Udp,
 }
 
 struct Entry {
@@ -185,6 +187,12 @@ impl Descriptors {
             }
             Kind::Epoll => remote.call(libc::SYS_epoll_create1, &[0])?,
             Kind::Tcp(_) | Kind::UnconnectedUnix => remote.call(libc::SYS_socket, &UNIX_STREAM)?,
+            Kind::Udp => {
+                let fd = remote.call(libc::SYS_socket, &[libc::AF_INET as u64, libc::SOCK_DGRAM as u64, 0])?;
+                // This has its effect, although it reports that the socket is not connected.
+                let _ = shutdown(remote.borrow(fd)?, Shutdown::Both);
+                fd
+            }
             Kind::End { queued, .. } => {
                 let other = self.other_end(index);
                 if other.is_some_and(|other| other < index) {
@@ -343,6 +351,7 @@ impl Found {
             }
             (FileType::Socket, _) => match network.tcp_inode(&self.copy)? {
                 Some(inode) => Kind::Tcp(std::mem::take(network.socket(inode))),
+                None if socket_domain(&self.copy)? == AddressFamily::INET => Kind::Udp,
                 None if socket_domain(&self.copy)? != AddressFamily::UNIX
                     || socket_type(&self.copy)? != SocketType::STREAM =>
                 {

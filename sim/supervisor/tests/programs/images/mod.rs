@@ -171,12 +171,13 @@ fn a_restored_program_goes_on_where_it_was(hunt: &Hunt) {
         ("threads", "same thread true, 1 signal, slept 3000 ms"),
         ("descriptors", "early pipe pair file deleted 10000000000 5 WouldBlock"),
         ("memory", "0 8 9 true"),
+        ("datagrams", "true"),
     ] {
         for seed in 0..2 {
             assert_eq!(hunt.lives(seed, 1, service), [expected]);
         }
     }
-    hunt.assert_warm(3);
+    hunt.assert_warm(4);
 }
 
 fn a_shell_is_restored_with_its_children(hunt: &Hunt) {

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::thread::JoinHandleExt;
@@ -51,6 +51,7 @@ pub fn run(name: &str, arguments: &[String]) {
                 UNIX_EPOCH.elapsed().unwrap().as_millis()
             );
         }
+        "datagrams" => datagrams(),
         "ticks" => ticks(),
         "locks" => {
             let file = File::create(env::temp_dir().join("lock")).unwrap();
@@ -68,6 +69,19 @@ pub fn run(name: &str, arguments: &[String]) {
         "quick" => contact(),
         _ => panic!("there is no service {name}"),
     }
+}
+
+/// Keeps a UDP socket, while another thread is in the middle of what a name lookup does.
+fn datagrams() {
+    let metrics = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let netlink = unsafe { libc::socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_ROUTE) };
+    let lookup = thread::spawn(move || {
+        thread::sleep(Duration::from_millis(1));
+        assert_eq!(unsafe { libc::close(netlink) }, 0);
+    });
+    contact();
+    lookup.join().unwrap();
+    println!("{}", metrics.local_addr().unwrap().is_ipv4());
 }
 
 fn contact() {
