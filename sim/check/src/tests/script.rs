@@ -525,6 +525,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             sim_time: ms,
             memory: 1,
             busy: None,
+            after_violation: None,
         },
     }
 }

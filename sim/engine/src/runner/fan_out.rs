@@ -14,10 +14,13 @@ use crate::observers::journey::Journey;
 use crate::observers::metrics::{Metrics, SendTimes, Timer};
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
+use crate::verdict::{Check, Ruling};
 
 /// All observers of a trial. Only the checks decide when it ends, so adding an observer never changes a trial.
 pub(super) struct FanOut {
     pub checks: Checks,
+    /// The checks that the scenario allows or expects to fail.
+    pub tolerated: Vec<Check>,
     pub timer: Timer,
     /// In a trial that is judged from the wire.
     pub send_times: Option<SendTimes>,
@@ -43,7 +46,7 @@ impl FanOut {
 macro_rules! forward {
     ($(fn $callback:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $callback(&mut self, $($argument: $type),*) {
-            let FanOut { checks, timer, send_times, causes, own, reached, metrics, journey, timeline } = self;
+            let FanOut { checks, tolerated: _, timer, send_times, causes, own, reached, metrics, journey, timeline } = self;
             forward!(@each $callback ($($argument),*):
                 Some(timer), send_times, Some(causes), own, reached, metrics, journey, timeline, Some(checks));
             if self.timeline.as_ref().is_some_and(Recorder::is_full) {
@@ -70,6 +73,7 @@ impl Observer for FanOut {
     fn entry(&mut self, entry: &Entry) {
         let FanOut {
             checks,
+            tolerated: _,
             timer,
             send_times,
             causes,
@@ -114,6 +118,11 @@ impl Observer for FanOut {
 
     fn memory(&self) -> Option<u64> {
         self.checks.memory()
+    }
+
+    fn has_failed(&self) -> bool {
+        let mut findings = self.checks.findings().kept().iter();
+        findings.any(|finding| finding.ruling == Ruling::Violation && !self.tolerated.contains(&finding.check))
     }
 
     fn awaits_outputs(&self, now: At) -> bool {

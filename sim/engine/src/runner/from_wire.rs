@@ -168,6 +168,10 @@ impl Observer for FromWire {
         self.observers.memory()
     }
 
+    fn has_failed(&self) -> bool {
+        self.observers.has_failed()
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         self.observers.awaits_outputs(now)
     }

@@ -21,7 +21,7 @@ use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::program::OwnProgram;
-use crate::scenario::{Scenario, Time};
+use crate::scenario::{Expectation, Scenario, Time};
 use crate::verdict::Check;
 use crate::world::external::{self, Gateway, Site};
 use crate::world::{self, End, Report, Setup};
@@ -392,8 +392,14 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
     let zones = zones.collect();
     let warm_up = SimTime::after(scenario.warm_up);
     let is_from_wire = scenario.is_judged_from_wire();
+    let expected: &[String] = match &scenario.expect {
+        Expectation::Pass => &[],
+        Expectation::Finds(names) => names,
+    };
+    let tolerated = scenario.allow.iter().chain(expected);
     FanOut {
         checks: standard_checks(scenario, own.programs, &names),
+        tolerated: tolerated.filter_map(|name| Check::from_name(name)).collect(),
         timer: Timer::new(warm_up, clients.clone(), has_series || is_from_wire),
         send_times: is_from_wire.then(|| SendTimes::new(warm_up, clients.clone())),
         causes: Causes::default(),

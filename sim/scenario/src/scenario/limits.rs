@@ -23,4 +23,7 @@ section! {
     busy: Option<Duration>,
         key("busy", PositiveDuration, Words("10 s"),
             "CPU time that a thread of a program in virtual time may use without letting time pass");
+    after_violation: Option<Duration>,
+        key("after_violation", PositiveDuration, Words("no limit"),
+            "simulated time for which a trial goes on once a violation is certain; its verdict stays a violation");
 }

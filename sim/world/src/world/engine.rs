@@ -116,6 +116,8 @@ pub(super) struct World<'a> {
     pub(super) settle_by: SimTime,
     /// The limit of simulated time.
     last_moment: u64,
+    /// The first tick at which the trial had failed, if a limit counts from that.
+    failed_at: Option<SimTime>,
     gauge: Option<&'a Gauge>,
     /// The step at which the gauge is updated next.
     next_gauge_update: u64,
@@ -228,6 +230,7 @@ impl<'a> World<'a> {
             records_sent: 0,
             settle_by: SimTime::default(),
             last_moment: SimTime::after(scenario.limits.sim_time).0,
+            failed_at: None,
             gauge: setup.gauge,
             next_gauge_update: 0,
             next_tick: 0,
@@ -532,6 +535,12 @@ impl<'a> World<'a> {
             .collect();
         let at = self.at();
         self.observer.caught_up().look(at, &awaited, &hindered);
+        if let Some(limit) = self.scenario.limits.after_violation
+            && self.observer.caught_up().has_failed()
+            && at.time.since(*self.failed_at.get_or_insert(at.time)) >= limit
+        {
+            self.end = Some(End::Limit(format!("{limit:?} had passed since a violation")));
+        }
     }
 
     /// Shows the observer the counters of the servers' network cards, which have not changed since `time`.

@@ -107,6 +107,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         measures: Vec::new(),
         limits: Limits {
             busy: None,
+            after_violation: None,
             events: u64::MAX,
             records: u64::MAX,
             sim_time: Duration::from_secs(u64::from(u32::MAX)),

@@ -23,6 +23,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_restart_is_fine_and_a_crash_loop_is_not,
     load_and_faults_wait_until_programs_are_ready,
     values_come_from_a_file,
+    a_trial_can_end_early_after_a_violation_unless_that_is_allowed,
     #[ignore = "long"]
     a_hunt_derives_the_fault_that_shows_a_bug,
     #[ignore = "long"]
@@ -349,4 +350,16 @@ fn init_says_what_it_could_not_infer(place: &Place) {
         .real("init --exec -- sleep 1000")
         .ended(64)
         .prints("already exists");
+}
+
+fn a_trial_can_end_early_after_a_violation_unless_that_is_allowed(place: &Place) {
+    let seconds = |keys: &str, code| {
+        let keys = format!("duration = '30s'\nprograms = [{{ name = 'job', command = 'false' }}]\n{keys}");
+        place.write("job.toml", &keys);
+        let trials = place.real("exec job.toml --virtual-time --json").ended(code).json();
+        trials[0]["sim_seconds"].as_f64().unwrap()
+    };
+    assert!(seconds("", 1) > 30.0);
+    assert!((5.0..10.0).contains(&seconds("limits.after_violation = '5s'", 1)));
+    assert!(seconds("limits.after_violation = '5s'\nallow = ['command-failed']", 0) > 30.0);
 }
