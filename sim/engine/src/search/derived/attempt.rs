@@ -8,7 +8,7 @@ use sim_scenario::faults::restart::Restart;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::{PlannedFault, Target};
 
-use super::kinds::Kind;
+use super::kinds::{Kind, Weight};
 use super::odd::Odd;
 use super::prices::Prices;
 use super::seconds;
@@ -178,9 +178,19 @@ impl Attempt {
         self
     }
 
-    /// How likely it is to find something, for what it costs.
+    /// How likely it is to find something, relative to the others.
+    pub fn chance(&self) -> f64 {
+        f64::from(self.kind.weight() as u32 * self.importance as u32)
+    }
+
+    /// Its chance, for what it costs.
     pub fn promise(&self) -> f64 {
-        f64::from(self.kind.weight() as u32 * self.importance as u32) / self.cost.sqrt()
+        self.chance() / self.cost.sqrt()
+    }
+
+    /// Whether its kind seldom finds anything.
+    pub fn is_unlikely(&self) -> bool {
+        self.kind.weight() <= Weight::Occasional
     }
 
     /// The clients that it kills or stops.

@@ -5,7 +5,8 @@
 //! injection.
 //!
 //! `subjects` says what that was, `catalog` lists an attempt for each of the `kinds` of fault at each target,
-//! `order` shares them out among trials, and `layout` makes ordinary scenarios of those.
+//! `order` ranks them by their promise and their `prices`, `packing` shares them out among trials, and `layout` makes
+//! ordinary scenarios of those.
 
 mod attempt;
 mod catalog;
@@ -14,6 +15,9 @@ mod layout;
 mod nemesis;
 mod odd;
 mod order;
+mod packing;
+mod prices;
+mod rights;
 mod subjects;
 mod table;
 #[cfg(test)]
@@ -30,9 +34,15 @@ use crate::observers::observation::Observation;
 use attempt::Attempt;
 use kinds::Area;
 pub use odd::Odd;
-use order::{Order, PACKED_SPAN, Room, Turn};
+use order::{Order, Turn};
+use packing::Room;
 use subjects::Subjects;
-pub use subjects::{single_instance_reasons, with_second_instances};
+pub use subjects::{single_instance_reasons, unused_databases, with_second_instances};
+
+/// A trial of drawn faults takes no further group after this time.
+const DRAWN_SPAN: Duration = seconds(40);
+/// How much of a command's load is left for an attempt that begins after the scenario's duration.
+const LEAST_LOAD: Duration = seconds(5);
 
 /// What shapes a search besides the scenario.
 #[derive(Clone, Debug, Default)]
@@ -80,14 +90,15 @@ impl Search {
         let (attempts, left_out) = catalog::list(scenario, &subjects, options);
         let mut room = Room {
             to_begin: Duration::MAX,
-            to_end: options.longest.map_or(PACKED_SPAN, |longest| longest.min(PACKED_SPAN)),
+            to_end: options.longest.unwrap_or(Duration::MAX),
+            trial_price: subjects.prices.trial,
         };
         if let Some(command) = subjects.command {
             let running = command.end.saturating_sub(subjects.begin);
             if !command.is_load {
                 room.to_end = room.to_end.min(running);
             } else if !subjects::has_load(scenario) {
-                room.to_begin = running;
+                room.to_begin = running.max(command.exit.saturating_sub(subjects.begin + LEAST_LOAD));
             }
         }
         (!attempts.is_empty()).then(|| Search {
@@ -134,7 +145,7 @@ impl Search {
     fn draw_groups(&self, random: &mut Random) -> Vec<Vec<usize>> {
         let mut groups = Vec::new();
         let mut span = Duration::ZERO;
-        while groups.len() < 2 && span <= self.room.to_begin.min(self.room.to_end) {
+        while groups.len() < 2 && span <= DRAWN_SPAN.min(self.room.to_begin).min(self.room.to_end) {
             let mut group = Vec::new();
             for _ in 0..if random.chance(0.25) { 3 } else { 2 } {
                 group.extend(self.draw_beside(&group, random));
@@ -157,7 +168,7 @@ impl Search {
             if attempt.is_at_start() || has_cluster && is_of_cluster(attempt) {
                 0.0
             } else {
-                attempt.promise() / attempt.cost().sqrt()
+                attempt.promise() / attempt.cost.sqrt()
             }
         };
         let mut ticket = random.unit() * self.attempts.iter().map(weight).sum::<f64>();

@@ -1,4 +1,4 @@
-//! The order of a search's attempts, and which of them share a trial.
+//! The order of a search's attempts.
 //!
 //! The first pass has every kind of fault, however long, so that a short hunt misses none. The rest follows by its
 //! promise. The seed orders all but the opening trials, so that hunts with different seeds try different faults.
@@ -11,21 +11,18 @@ use broker_core::random::Random;
 
 use super::attempt::{Attempt, Importance};
 use super::kinds::{Kind, Weight};
+use super::packing::{Room, SHORT_TRIAL, packed, packed_by_yield};
 use super::seconds;
 
 /// How many trials are the same for every seed.
 pub(super) const OPENING: usize = 4;
-/// A trial takes attempts until it has this many, or lasts this long.
-const PACKED: usize = 4;
-pub(super) const PACKED_SPAN: Duration = seconds(40);
-/// After the first pass, a trial takes this many if none of them restarts a program.
-const PACKED_LATER: usize = 16;
-/// The first pass has a trial of drawn faults after each so many of its own.
+/// The first pass has a trial of drawn faults after each so many of its own, up to `EARLY_DRAWS` times.
 const FIRST_PASS_STRETCH: u64 = 8;
-/// How many of the latest trials an attempt may join.
-const OPEN_TRIALS: usize = 32;
-/// How many targets a classic kind gets in the first pass.
-const CLASSIC_TARGETS: usize = 5;
+const EARLY_DRAWS: u64 = 2;
+/// How many targets a classic kind gets in the first pass, and how many if its attempts are brief and restart nothing.
+const CLASSIC_TARGETS: usize = 2;
+const BRIEF_CLASSIC_TARGETS: usize = 5;
+const BRIEF_SPAN: Duration = seconds(10);
 /// The seed multiplies each promise by up to this much: in the first pass, and after it. The first is less than the
 /// step from one [`Importance`] to the next.
 const FIRST_PASS_SPREAD: f64 = 1.9;
@@ -47,14 +44,6 @@ pub(super) enum Turn<'a> {
     Nemesis,
 }
 
-/// The time that one trial has for attempts.
-#[derive(Clone, Copy)]
-pub(super) struct Room {
-    /// By when the last must begin, to meet any load.
-    pub to_begin: Duration,
-    pub to_end: Duration,
-}
-
 impl Order {
     /// `tried` says how often earlier hunts have tried each attempt. With `repeats_opening`, the opening trials run
     /// even so, in turn with the first others.
@@ -62,9 +51,14 @@ impl Order {
         let all = || 0..attempts.len();
         let is_due = |index: &usize| Some(&tried[*index]) == tried.iter().min();
         let no_luck = vec![1.0; attempts.len()];
-        let opening = packed(attempts, &first_pass(attempts, &[], &no_luck), room, PACKED)
-            .into_iter()
-            .take(OPENING);
+        // The opening finds most bugs, so its trials are short, and have only the best attempts.
+        let mut best = first_pass(attempts, &[], &no_luck);
+        best.retain(|index| attempts[*index].kind.weight() >= Weight::Classic);
+        let opening_room = Room {
+            to_end: room.to_end.min(SHORT_TRIAL),
+            ..room
+        };
+        let opening = packed(attempts, &best, opening_room).into_iter().take(OPENING);
         let (mut trials, mut repeated): (Vec<_>, Vec<_>) = opening.partition(|trial| trial.iter().all(is_due));
         if !repeats_opening {
             repeated.clear();
@@ -78,19 +72,14 @@ impl Order {
         let placed = [trials.concat(), repeated.concat()].concat();
         let taken = Vec::from_iter(all().filter(|index| !is_due(index) || placed.contains(index)));
         let rest_of_pass = first_pass(attempts, &taken, &luck(FIRST_PASS_SPREAD));
-        trials.extend(packed(attempts, &rest_of_pass, room, PACKED));
+        trials.extend(packed_by_yield(attempts, &rest_of_pass, room));
         let first_pass = trials.len() + repeated.len();
 
         let later_luck = luck(LATER_SPREAD);
         for count in BTreeSet::from_iter(tried) {
             let (later, others): (Vec<_>, Vec<_>) = all()
                 .partition(|index| tried[*index] == *count && !placed.contains(index) && !rest_of_pass.contains(index));
-            trials.extend(packed(
-                attempts,
-                &ranked(attempts, later, &others, &later_luck),
-                room,
-                PACKED_LATER,
-            ));
+            trials.extend(packed(attempts, &ranked(attempts, later, &others, &later_luck), room));
         }
         for (place, trial) in repeated.into_iter().enumerate() {
             trials.insert((2 * place).min(trials.len()), trial);
@@ -101,8 +90,9 @@ impl Order {
     /// A few trials of the first pass are drawn, then every other one, and all once the list is used up.
     pub fn turn(&self, number: u64) -> Turn<'_> {
         let period = FIRST_PASS_STRETCH + 1;
-        let early_draws = self.first_pass as u64 / FIRST_PASS_STRETCH;
+        let early_draws = EARLY_DRAWS.min(self.first_pass as u64 / FIRST_PASS_STRETCH);
         let (is_drawn, draws) = match number.checked_sub(self.first_pass as u64 + early_draws) {
+            None if number / period >= early_draws => (false, early_draws),
             None => (number % period == FIRST_PASS_STRETCH, number / period),
             Some(later) => (later % 2 == 1, early_draws + later / 2),
         };
@@ -116,16 +106,32 @@ impl Order {
 
 /// What the first pass needs besides the attempts that are `taken`, the most promising first.
 fn first_pass(attempts: &[Attempt], taken: &[usize], luck: &[f64]) -> Vec<usize> {
-    let merit = |index: usize| f64::from(attempts[index].importance as u32) * luck[index];
+    let merit = |index: usize| {
+        let attempt = &attempts[index];
+        // A kind that seldom finds anything gets a cheap attempt, unless that is at an unimportant step.
+        let divisor = if attempt.is_unlikely() { attempt.cost } else { 1.0 };
+        let merit = f64::from(attempt.importance as u32) * luck[index] / divisor;
+        (attempt.importance.min(Importance::Secondary), merit)
+    };
     let mut candidates = Vec::from_iter((0..attempts.len()).filter(|index| !taken.contains(index)));
-    candidates.sort_by(|one, other| merit(*other).total_cmp(&merit(*one)));
+    candidates.sort_by(|one, other| merit(*other).partial_cmp(&merit(*one)).expect("costs are positive"));
     let mut counts = counts_by_kind(attempts, taken);
+    let aim = |index: &usize| (attempts[*index].kind, &attempts[*index].target);
+    let mut aimed = BTreeSet::from_iter(taken.iter().map(aim));
+    candidates.retain(|index| aimed.insert(aim(index)));
     candidates.retain(|index| {
         let attempt = &attempts[*index];
-        let is_classic = attempt.kind.weight() >= Weight::Classic && attempt.importance >= Importance::Secondary;
+        let is_brief = attempt.span() <= BRIEF_SPAN && attempt.restarted().next().is_none();
+        let targets = match attempt.kind.weight() {
+            Weight::Requested => usize::MAX,
+            Weight::Classic if attempt.importance < Importance::Secondary => 1,
+            Weight::Classic if is_brief => BRIEF_CLASSIC_TARGETS,
+            Weight::Classic => CLASSIC_TARGETS,
+            Weight::Frequent | Weight::Occasional | Weight::Rare => 1,
+        };
         let count = counts.entry(attempt.kind).or_default();
         *count += 1;
-        *count <= if is_classic { CLASSIC_TARGETS } else { 1 }
+        *count <= targets
     });
     ranked(attempts, candidates, taken, luck)
 }
@@ -154,43 +160,4 @@ fn counts_by_kind(attempts: &[Attempt], indexes: &[usize]) -> BTreeMap<Kind, usi
         *counts.entry(attempts[*index].kind).or_default() += 1;
     }
     counts
-}
-
-/// Shares attempts out among trials, keeping their order as far as that allows.
-fn packed(attempts: &[Attempt], indexes: &[usize], room: Room, most_without_restarts: usize) -> Vec<Vec<usize>> {
-    let mut trials: Vec<Vec<usize>> = Vec::new();
-    for &index in indexes {
-        let attempt = &attempts[index];
-        let fits = |trial: &&mut Vec<usize>| {
-            let start: Duration = trial.iter().map(|index| attempts[*index].span()).sum();
-            let has_restart = trial.iter().any(|index| attempts[*index].restarted().next().is_some());
-            let most = if has_restart { PACKED } else { most_without_restarts };
-            trial.len() < most
-                && start < room.to_begin
-                && start + attempt.length <= room.to_end
-                && trial.iter().all(|earlier| may_follow(&attempts[*earlier], attempt))
-        };
-        let closed = trials.len().saturating_sub(OPEN_TRIALS);
-        match trials[closed..].iter_mut().find(fits) {
-            Some(trial) => trial.push(index),
-            None => trials.push(vec![index]),
-        }
-    }
-    trials
-}
-
-fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
-    // Odd records, a failed start and a backlog would hide whatever follows them.
-    let is_alone = |attempt: &Attempt| {
-        let is_backlog = matches!(
-            attempt.kind,
-            Kind::BacklogFillsPoll | Kind::BacklogFillsBuffer | Kind::BacklogInOutage
-        );
-        is_backlog || attempt.odd.is_some() || attempt.is_at_start()
-    };
-    // A restart would cure a program that the earlier attempt has left stuck.
-    let cures = later
-        .restarted()
-        .any(|instance| earlier.restarted().all(|other| other != instance));
-    !is_alone(earlier) && !is_alone(later) && !cures && earlier.doubled == later.doubled
 }

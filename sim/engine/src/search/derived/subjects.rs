@@ -37,8 +37,10 @@ pub(super) struct Subjects {
 /// What the scenario's command did without faults.
 #[derive(Clone, Copy)]
 pub(super) struct CommandRun {
-    /// When it exited, in the scenario's time.
+    /// When it exited, in the scenario's time, or else the scenario's duration.
     pub end: Duration,
+    /// When it exited, even if that was later.
+    pub exit: Duration,
     /// It only feeds the programs, so a trial can go on without it.
     pub is_load: bool,
     /// It exited before the programs had warmed up.
@@ -103,6 +105,7 @@ impl Subjects {
         let end = seconds(healed.since(origin).as_secs()).min(scenario.duration);
         let command = scenario.command.as_ref().map(|_| CommandRun {
             end,
+            exit: seconds(healed.since(origin).as_secs()),
             is_load: clients().any(|subject| !subject.is_command())
                 && !clients().any(|subject| subject.is_command() && !subject.client.reads.is_empty()),
             is_brief: end < warm + WARM_UP,

@@ -6,6 +6,7 @@ use sim_scenario::scenario::write::to_toml;
 use super::kinds::{Kind, Weight};
 use super::*;
 use crate::observers::observation::{Call, Client, Step, Updates};
+use crate::runner::{Wanted, run};
 
 const SCENARIO: &str = r#"
 duration = "20s"
@@ -492,4 +493,74 @@ fn records_are_not_deleted_in_the_middle_of_a_pipeline() {
     };
     assert!(is_spared("sink = 'cat'"));
     assert!(!is_spared("outputs = ['invoices']"));
+}
+
+#[test]
+fn faults_at_equivalent_steps_count_once() {
+    let mut observation = observation();
+    let billing = observation.clients.get_mut("billing/1").unwrap();
+    billing
+        .steps
+        .extend([ApiKey::ApiVersions, ApiKey::Metadata].map(|api| (api, step(1, 1))));
+    let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+    for (name, is_listed) in [
+        ("message-lost at billing: Metadata request (2 s)", true),
+        ("message-lost at billing: Metadata response (2 s)", false),
+        ("message-late at billing: Metadata response (2 s)", true),
+        ("message-late at billing: ApiVersions response (2 s)", false),
+        ("message-lost at billing: JoinGroup response (2 s)", true),
+        ("kill-before-request at billing: Metadata request", false),
+        ("kill-before-request at billing: JoinGroup request", true),
+    ] {
+        assert_eq!(
+            search.attempts.iter().any(|attempt| attempt.name() == name),
+            is_listed,
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn more_faults_share_a_trial_if_starting_costs_more_than_working() {
+    let first_pass = |fetches| {
+        let mut observation = observation();
+        let billing = observation.clients.get_mut("billing/1").unwrap();
+        billing.steps.insert(ApiKey::Fetch, step(20, fetches));
+        Search::new(&scenario(SCENARIO), &observation, &Options::default())
+            .unwrap()
+            .order
+            .first_pass
+    };
+    assert!(first_pass(40) < first_pass(40_000));
+}
+
+#[test]
+fn a_service_that_falls_behind_its_load_gets_the_time_to_catch_up() {
+    let settle = |last_write, name| {
+        let mut observation = observation();
+        observation.clients.get_mut("billing/1").unwrap().last_write = Some(at(last_write));
+        let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+        trial_with(&search, name).settle.as_secs()
+    };
+    for (name, load) in [
+        ("backlog-fills-buffer at billing: a backlog", 1_200),
+        ("long-outage at billing: calls to db", 330),
+    ] {
+        assert!(settle(80, name) > 4 * load, "{name}");
+        assert!(settle(21, name) < 2 * load, "{name}");
+    }
+}
+
+#[test]
+fn only_an_inconclusive_trial_that_used_up_its_settle_is_prolonged() {
+    let derived = trials(&seeded(0)).next().unwrap();
+    let planned = (derived.scenario.duration + derived.scenario.settle).as_secs_f64();
+    let settle = |limits: &str, sim_seconds| {
+        let mut outcome = run(&scenario(&format!("duration = '1s'\n{limits}")), 0, Wanted::default());
+        outcome.sim_seconds = sim_seconds;
+        derived.prolonged(&outcome).map(|scenario| scenario.settle)
+    };
+    assert!(settle("limits.events = 10", planned) > Some(derived.scenario.settle * 4));
+    assert_eq!(settle("limits.events = 10", planned / 2.0), None);
+    assert_eq!(settle("", planned), None);
 }

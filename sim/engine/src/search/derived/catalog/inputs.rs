@@ -26,11 +26,8 @@ const BUFFER: u32 = 12_000;
 const MOST_BYTES: usize = 12 << 20;
 /// A program that makes fewer requests for each record works in batches, so a backlog costs it little.
 const BATCHING: f64 = 0.3;
-/// The cost of a record in a backlog, in seconds of the usual load, with and without batching.
+/// What a record of a backlog then costs, in seconds of the usual load.
 const BATCHED_COST: f64 = 0.003;
-const UNBATCHED_COST: f64 = 0.05;
-/// The same for a request, which passes through at least one more program.
-const REQUEST_COST: f64 = 0.1;
 /// No trial waits longer for a backlog.
 const LONGEST_DRAIN: Duration = seconds(4 * 3_600);
 
@@ -155,9 +152,8 @@ impl Catalog<'_> {
             };
         let usual_seconds = f64::from(records) / rate;
         let cost = match sender {
-            Sender::Requests(_) => REQUEST_COST,
             Sender::Producers(_) if self.works_in_batches(subject) => BATCHED_COST,
-            Sender::Producers(_) => UNBATCHED_COST,
+            Sender::Producers(_) | Sender::Requests(_) => self.subjects.prices.input,
         };
         (size * records as usize <= MOST_BYTES).then(|| Burst {
             sender,
