@@ -1,6 +1,8 @@
 //! The executor of real programs in virtual time.
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod bytecode;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod escapes;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod fingerprint;
@@ -10,6 +12,8 @@ mod hosts;
 mod images;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod trial;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod unused;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod trial {
@@ -40,7 +44,7 @@ mod trial {
     }
 }
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -71,6 +75,8 @@ pub struct VirtualTime {
     /// Whether the scenario is still incomplete. Every host name then resolves, so that a refusal tells the port, and
     /// no warnings are printed.
     pub is_exploring: bool,
+    /// By scenario, the databases that a warm trial starts only if it turns out to need them.
+    pub unused: BTreeMap<String, BTreeSet<String>>,
     pub interrupted: Arc<AtomicBool>,
     /// Each warning is printed once, however many trials give it.
     warned: Arc<Mutex<BTreeSet<String>>>,
@@ -96,6 +102,7 @@ impl VirtualTime {
             rerun: Rerun::None,
             is_warm: false,
             is_exploring: false,
+            unused: BTreeMap::new(),
             interrupted: Arc::default(),
             warned: Arc::default(),
         })

@@ -20,7 +20,7 @@ use sim_scenario::scenario::{Scenario, Time};
 use sim_world::panics;
 use sim_world::world::external::{Gateway, Site};
 
-use super::{Rerun, VirtualTime, escapes, fingerprint, hosts, images};
+use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, images, unused};
 use crate::recording::RECORDING;
 use crate::wall::Stopwatch;
 use crate::{databases, identity, portable, programs, temporary};
@@ -80,7 +80,10 @@ pub(super) fn execute(
     seed: u64,
     wanted: Wanted<'_>,
 ) -> io::Result<Finished> {
-    let mut first = run(executor, scenario, seed, wanted, executor.echo)?;
+    let mut first = match run_without_unused(executor, scenario, seed, wanted) {
+        Some(run) => run,
+        None => run(executor, scenario, seed, wanted, executor.echo)?,
+    };
     let judgement = &first.finished.outcome.judgement;
     let is_whole = !first.is_aborted && judgement.word != Word::Error;
     if is_whole && (executor.rerun == Rerun::All || executor.rerun == Rerun::Failures && judgement.failure().is_some())
@@ -131,6 +134,14 @@ pub(super) fn execute(
         scratch.scenario.failure = failure.map(|signature| outcome.failure(&signature.to_string()));
     }
     Ok(finished)
+}
+
+/// A warm trial without the unused databases, if there are any and nobody has missed them.
+fn run_without_unused(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Option<Run> {
+    let names = executor.unused.get(&scenario.name).filter(|_| executor.is_warm)?;
+    let run = run(executor, &unused::without(scenario, names), seed, wanted, executor.echo).ok()?;
+    let is_sound = run.finished.outcome.judgement.word != Word::Error;
+    (is_sound && !unused::were_missed(scenario, names, &run.account.refused)).then_some(run)
 }
 
 fn warn_once(executor: &VirtualTime, warning: &str) {
@@ -255,6 +266,7 @@ fn run_on(
         kafka: kafka.map(|cluster| (cluster, folder.clone())),
         interrupted: Arc::clone(&executor.interrupted),
     };
+    bytecode::prepare(&options.commands);
     let version = identity::build().to_owned();
     // The supervisor takes the thread over, so every file is opened on it.
     let (outcome, is_aborted, account) = on_supervisor_thread(|| -> io::Result<_> {
