@@ -28,6 +28,8 @@ pub struct Progress {
     total: Option<u64>,
     done: u64,
     failed: u64,
+    /// The failures that are being confirmed, or that wait for earlier trials to end.
+    pub unconfirmed: u64,
     sim_seconds: f64,
     /// The wall time of the trial that took longest, and its name.
     slowest: (Duration, String),
@@ -67,6 +69,7 @@ impl Progress {
             total,
             done: 0,
             failed: 0,
+            unconfirmed: 0,
             sim_seconds: 0.0,
             slowest: (Duration::ZERO, String::new()),
         }
@@ -86,8 +89,9 @@ impl Progress {
     pub fn tick(&mut self, running: Option<&str>) {
         let elapsed = self.stopwatch.elapsed();
         let last = (!self.slowest.0.is_zero()).then(|| self.message(elapsed));
-        let parts: Vec<&str> = last.as_deref().into_iter().chain(running).collect();
-        let message = terminal(&parts.join("; "));
+        let confirming = (self.unconfirmed > 0).then(|| format!("confirming {}", counted(self.unconfirmed, "failure")));
+        let parts = [confirming.as_deref(), last.as_deref(), running];
+        let message = terminal(&Vec::from_iter(parts.into_iter().flatten()).join("; "));
         match &mut self.shown {
             Shown::Nothing => {}
             Shown::Lines { last } => {
@@ -128,7 +132,7 @@ impl Progress {
             "{}, {} simulated s/s, {}, slowest: {} ({:.2} s)",
             rate(self.done as f64 / seconds).replace('/', " trials/"),
             show_count((self.sim_seconds / seconds).round() as u64),
-            counted(self.failed, "failure"),
+            counted(self.failed + self.unconfirmed, "failure"),
             self.slowest.1,
             self.slowest.0.as_secs_f64(),
         )

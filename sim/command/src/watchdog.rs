@@ -43,6 +43,8 @@ struct Running {
     again: bool,
     duration: Duration,
     since: Stopwatch,
+    /// How long it may run before its result is no longer wanted.
+    wanted_for: Option<Duration>,
     gauge: Arc<Gauge>,
 }
 
@@ -78,6 +80,7 @@ impl Watchdog {
             again,
             duration: scenario.duration,
             since: Stopwatch::start(),
+            wanted_for: None,
             gauge: Arc::clone(&gauge),
         });
         Watched { watchdog: self, gauge }
@@ -106,6 +109,11 @@ impl Watchdog {
                     running.gauge.cut_off("it was interrupted".to_owned());
                 }
             }
+            for running in &state.running {
+                if running.wanted_for.is_some_and(|time| running.since.elapsed() > time) {
+                    running.gauge.cut_off("the budget was spent".to_owned());
+                }
+            }
             if let Some(limit) = self.limit {
                 let over = |running: &&Running| !running.again && running.since.elapsed() > limit;
                 for running in state.running.iter().filter(over) {
@@ -126,6 +134,17 @@ impl Watchdog {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Watched<'_> {
+    /// Cuts the trial off once it has run this long.
+    pub fn abandon_after(&self, time: Duration) {
+        for running in &mut self.watchdog.lock().running {
+            if Arc::ptr_eq(&running.gauge, &self.gauge) {
+                running.wanted_for = Some(time);
+            }
+        }
     }
 }
 

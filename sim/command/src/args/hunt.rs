@@ -67,9 +67,9 @@ pub struct HuntArgs {
     /// First replay the committed findings in DIR. One that fails again fails the hunt, and is in its reports
     #[arg(long, value_name = "DIR", requires = "exec")]
     pub regressions: Option<PathBuf>,
-    /// Time limit for shrinking all failures, after the search
-    #[arg(long, value_name = "TIME", value_parser = time, default_value = "2m")]
-    pub shrink_for: Duration,
+    /// Time limit for shrinking all failures, after the search [default: 2m, or less with `--exec` and a short `--for`]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub shrink_for: Option<Duration>,
     /// Do not shrink the findings
     #[arg(long, conflicts_with = "shrink_for")]
     pub no_shrink: bool,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sim_engine::diagnose::explicit;
 use sim_engine::runner::Wanted;
@@ -12,7 +12,10 @@ use sim_scenario::scenario::Scenario;
 use crate::search::signature;
 
 /// A cold trial has another schedule than a warm one, so a race may need another seed.
-pub const COLD_SEEDS: u64 = 6;
+const MOST_SEEDS: u64 = 6;
+/// Further seeds are tried only while the hunt has time, and until the cold trials have had `MOST_EVENTS`.
+const LEAST_SEEDS: u64 = 2;
+const MOST_EVENTS: u64 = 60_000;
 
 /// A failure whose signature was new when its trial ended.
 pub struct Suspect {
@@ -20,49 +23,83 @@ pub struct Suspect {
     pub scenario: Scenario,
     /// The trial that counts. It may have passed.
     pub cold: Finished,
-    /// The trial that failed first, if that was a warm one.
+    /// The trial that failed first, if that was a warm one or had too little time.
     pub warm: Option<Finished>,
+    /// How many cold trials have run the same scenario as `warm`, if any have.
+    pub seeds: Option<u64>,
+}
+
+/// How failures are run again.
+pub struct Reruns<'a> {
+    pub cold: &'a dyn Executor,
+    pub is_search_warm: bool,
+    /// Called for each suspect, before its reruns.
+    pub on_suspect: &'a (dyn Fn() + Sync),
+    pub has_time: &'a (dyn Fn() -> bool + Sync),
 }
 
 /// The suspects of a round, until their turn comes.
 pub struct Suspects<'a> {
-    /// `None` if the round's own trials are cold.
-    cold: Option<&'a dyn Executor>,
+    reruns: Reruns<'a>,
     state: Mutex<State>,
 }
 
 struct State {
     /// By scenario and signature, the first place in the round at which it needs no confirmation.
     known_from: BTreeMap<(String, String), usize>,
+    /// Held while a signature is confirmed, which spares the later trials that have it too.
+    turns: BTreeMap<(String, String), Arc<Mutex<()>>>,
     waiting: BTreeMap<usize, Suspect>,
 }
 
 impl<'a> Suspects<'a> {
     /// `known` has the scenario and the signature of each finding so far.
-    pub fn new(cold: Option<&'a dyn Executor>, known: impl Iterator<Item = (String, String)>) -> Suspects<'a> {
+    pub fn new(reruns: Reruns<'a>, known: impl Iterator<Item = (String, String)>) -> Suspects<'a> {
         let state = State {
             known_from: known.map(|key| (key, 0)).collect(),
+            turns: BTreeMap::new(),
             waiting: BTreeMap::new(),
         };
         Suspects {
-            cold,
+            reruns,
             state: Mutex::new(state),
         }
     }
 
-    /// Takes the trial at `place` in the round, and returns what counts for it.
-    pub fn examine(&self, place: usize, scenario: &Scenario, finished: Finished) -> io::Result<Finished> {
+    /// Takes the trial at `place` in the round, and returns what counts for it. `prolonged` is to be run instead of a
+    /// trial that had too little time.
+    pub fn examine(
+        &self,
+        place: usize,
+        scenario: &Scenario,
+        prolonged: Option<Scenario>,
+        finished: Finished,
+    ) -> io::Result<Finished> {
         let key = |trial: &Finished| Some((scenario.name.clone(), signature(&trial.outcome)?.to_owned()));
-        let is_known = |key| self.lock().known_from.get(&key).is_some_and(|from| *from <= place);
-        if key(&finished).is_none_or(is_known) {
+        let Some(failure) = key(&finished) else {
+            return Ok(finished);
+        };
+        let turn = Arc::clone(self.lock().turns.entry(failure.clone()).or_default());
+        let _turn = prolonged
+            .is_none()
+            .then(|| turn.lock().unwrap_or_else(PoisonError::into_inner));
+        if self.lock().known_from.get(&failure).is_some_and(|from| *from <= place) {
             return Ok(finished);
         }
-        let suspect = match self.cold {
-            Some(cold) => rerun(cold, scenario, finished)?,
+        (self.reruns.on_suspect)();
+        let suspect = match prolonged {
+            Some(scenario) => Suspect {
+                cold: self.reruns.run(&scenario, finished.outcome.seed)?,
+                scenario,
+                warm: Some(finished),
+                seeds: None,
+            },
+            None if self.reruns.is_search_warm => self.reruns.confirm(scenario, finished)?,
             None => Suspect {
                 scenario: scenario.clone(),
                 cold: finished,
                 warm: None,
+                seeds: None,
             },
         };
         let counted = Finished::new(suspect.cold.outcome.clone(), suspect.cold.wall);
@@ -84,39 +121,42 @@ impl<'a> Suspects<'a> {
     }
 }
 
-/// Runs the faults of a warm failure cold, until the verdict is as grave.
-fn rerun(executor: &dyn Executor, scenario: &Scenario, warm: Finished) -> io::Result<Suspect> {
-    let seed = warm.outcome.seed;
-    let scenario = if scenario.nemesis.is_some() {
-        explicit(scenario, seed)
-    } else {
-        scenario.case(seed).into_owned()
-    };
-    let run = |seed| {
-        executor.execute(
-            &scenario,
-            seed,
-            Wanted {
-                reached: true,
-                ..Wanted::files()
-            },
-        )
-    };
-    let mut cold = run(seed)?;
-    for offset in 1..COLD_SEEDS {
-        if cold.outcome.judgement.word >= warm.outcome.judgement.word {
-            break;
+impl Reruns<'_> {
+    /// Runs the faults of a warm failure cold, until the verdict is as grave.
+    fn confirm(&self, scenario: &Scenario, warm: Finished) -> io::Result<Suspect> {
+        let seed = warm.outcome.seed;
+        let scenario = if scenario.nemesis.is_some() {
+            explicit(scenario, seed)
+        } else {
+            scenario.case(seed).into_owned()
+        };
+        let affordable = (MOST_EVENTS / warm.outcome.events.max(1)).min(MOST_SEEDS);
+        let mut cold = self.run(&scenario, seed)?;
+        let mut seeds = 1;
+        while cold.outcome.judgement.word < warm.outcome.judgement.word
+            && (seeds < LEAST_SEEDS || seeds < affordable && (self.has_time)())
+        {
+            let next = self.run(&scenario, seed + seeds)?;
+            seeds += 1;
+            if next.outcome.judgement.word > cold.outcome.judgement.word {
+                cold = next;
+            }
         }
-        let next = run(seed + offset)?;
-        if next.outcome.judgement.word > cold.outcome.judgement.word {
-            cold = next;
-        }
+        Ok(Suspect {
+            scenario,
+            cold,
+            warm: Some(warm),
+            seeds: Some(seeds),
+        })
     }
-    Ok(Suspect {
-        scenario,
-        cold,
-        warm: Some(warm),
-    })
+
+    fn run(&self, scenario: &Scenario, seed: u64) -> io::Result<Finished> {
+        let wanted = Wanted {
+            reached: true,
+            ..Wanted::files()
+        };
+        self.cold.execute(scenario, seed, wanted)
+    }
 }
 
 #[cfg(test)]
@@ -133,7 +173,13 @@ mod tests {
         let read = |text| parse("test", "test.toml", text).unwrap().scenario;
         let passing = read("duration = '1s'");
         let failing = read("duration = '1s'\nlimits = { events = 10 }");
-        for (cold_failure, expected_runs) in [(Some(0), 1), (Some(2), 3), (None, 2 * COLD_SEEDS)] {
+        for (cold_failure, has_time, expected_runs) in [
+            (Some(0), true, 1),
+            (Some(2), true, 3),
+            (None, true, 2 * MOST_SEEDS),
+            (Some(1), false, 2),
+            (None, false, 2 * LEAST_SEEDS),
+        ] {
             let runs = Mutex::new(0);
             let cold = |_: &Scenario, seed: u64, wanted: Wanted<'_>| {
                 *runs.lock().unwrap() += 1;
@@ -143,10 +189,16 @@ mod tests {
                     wanted,
                 )
             };
-            let suspects = Suspects::new(Some(&cold), [].into_iter());
+            let reruns = Reruns {
+                cold: &cold,
+                is_search_warm: true,
+                on_suspect: &|| {},
+                has_time: &|| has_time,
+            };
+            let suspects = Suspects::new(reruns, [].into_iter());
             let [first, _] = [0, 1].map(|place| {
                 let warm = Finished::new(run(&failing, 0, Wanted::default()), Duration::ZERO);
-                suspects.examine(place, &passing, warm).unwrap().outcome
+                suspects.examine(place, &passing, None, warm).unwrap().outcome
             });
             assert_eq!(signature(&first).map(|_| first.seed), cold_failure);
             assert_eq!(*runs.lock().unwrap(), expected_runs);

@@ -15,7 +15,6 @@ use sim_history::verdict::{Word, readable};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{Scenario, Time};
 
-use super::confirm::COLD_SEEDS;
 use crate::search::corpus::Finding;
 use crate::search::{Corpus, signature};
 use crate::shard::Shard;
@@ -131,12 +130,12 @@ impl<'a> Findings<'a> {
     }
 
     /// Warns of a warm failure that no cold trial had, once for each signature.
-    pub fn keep_unconfirmed(&mut self, scenario: &Scenario, warm: &Finished) -> Result<(), KeepError> {
+    pub fn keep_unconfirmed(&mut self, scenario: &Scenario, warm: &Finished, seeds: u64) -> Result<(), KeepError> {
         let headline = warm.outcome.judgement.headline();
         if self.unconfirmed.insert((scenario.name.clone(), headline.clone())) {
             let folder = self.store.keep_finished(scenario, warm, false)?;
             let warning = format!(
-                "a trial that started from snapshots failed ({headline}), but {COLD_SEEDS} cold ones with its faults \
+                "a trial that started from snapshots failed ({headline}), but {seeds} cold ones with its faults \
                  passed; its recording is in {}, and `--no-snapshots` hunts without them",
                 folder.display()
             );

@@ -1,6 +1,7 @@
 //! `trial hunt`: reruns `earlier` findings, `observe`s the programs, gives the trials of a [`Hunt`] to the sweep engine
 //! (`search`), `confirm`s and shrinks its `findings`, and reports.
 
+mod budget;
 mod confirm;
 mod earlier;
 mod findings;
@@ -141,8 +142,8 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         options,
     );
     let mut exit = Exit::AsExpected;
+    let started = Stopwatch::start();
     if !(has_regression && args.fail_fast) {
-        let started = Stopwatch::start();
         let fails_without_faults = args.exec && derive(&mut hunt, &scenarios, &mut backend, args, options.seed, voice);
         let search = Search {
             args,
@@ -157,12 +158,9 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let is_unfinished = backend.is_stopped() || exit != Exit::AsExpected;
     let mut corpus = hunt.corpus;
     corpus.save(&folder)?;
-    findings.shrink(
-        &mut corpus,
-        &backend,
-        (!args.no_shrink).then_some(args.shrink_for),
-        voice,
-    )?;
+    let default_time = budget::for_shrinking(args.time.filter(|_| args.exec), started.elapsed());
+    let shrink_time = args.shrink_for.unwrap_or(default_time);
+    findings.shrink(&mut corpus, &backend, (!args.no_shrink).then_some(shrink_time), voice)?;
 
     let mut whole = findings.summary(&corpus, args.shard);
     if is_unfinished {
@@ -238,7 +236,12 @@ fn derive(
                 voice.remark(format!("{name}: it fails without faults: {}", terminal(&headline)));
                 failed += 1;
             }
-            Observed::Search(search, programs) => {
+            Observed::Search(search, programs, unused) => {
+                if let Clients::VirtualTime(executor) = &mut backend.clients
+                    && !unused.is_empty()
+                {
+                    executor.unused.insert(scenario.name.clone(), unused);
+                }
                 hunt.derive(index, *search, programs, (u64::from(shard) - 1, u64::from(shards)))
             }
         }

@@ -1,6 +1,6 @@
 //! The runs without faults from which `trial hunt --exec` derives its search.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reports::escape::terminal;
 use reports::numbers::counted;
@@ -11,7 +11,9 @@ use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
 use crate::args::hunt::HuntArgs;
-use crate::search::derived::{Odd, Options, Search, single_instance_reasons, with_restarts, with_second_instances};
+use crate::search::derived::{
+    Odd, Options, Search, single_instance_reasons, unused_databases, with_restarts, with_second_instances,
+};
 use crate::voice::Voice;
 
 /// What the runs without faults have shown.
@@ -20,8 +22,8 @@ pub enum Observed {
     Nothing,
     /// It fails as it is, so faults would show nothing more.
     Failure(String),
-    /// The search, and the fingerprint of the programs.
-    Search(Box<Search>, Option<String>),
+    /// The search, the fingerprint of the programs, and the databases that they have not used.
+    Search(Box<Search>, Option<String>, BTreeSet<String>),
 }
 
 pub fn observe(
@@ -74,7 +76,13 @@ pub fn observe(
                 "derived {} from a run without any",
                 counted(search.single_faults() as u64, "fault")
             ));
-            Observed::Search(Box::new(search), outcome.programs.map(|files| files.project))
+            let unused = unused_databases(&base, observation);
+            for name in &unused {
+                remark(format!(
+                    "no program called {name}, so it gets no faults, and trials may do without it"
+                ));
+            }
+            Observed::Search(Box::new(search), outcome.programs.map(|files| files.project), unused)
         }
         None => {
             remark("no fault can be derived from what its programs do, so only the seeds differ".to_owned());

@@ -13,9 +13,9 @@ use sim_engine::sweep::tally::Tally;
 use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
-use super::Error;
-use super::confirm::{Suspect, Suspects};
+use super::confirm::{Reruns, Suspect, Suspects};
 use super::findings::Findings;
+use super::{Error, budget};
 use crate::args::hunt::HuntArgs;
 use crate::backend::Backend;
 use crate::line::TrialLine;
@@ -101,9 +101,13 @@ impl Search<'_> {
         searched
     }
 
+    fn has_time(&self) -> bool {
+        self.args.time.is_none_or(|time| self.started.elapsed() < time)
+    }
+
     /// Whether the trial with this number may begin. However short the time, the first may.
     fn allows(&self, number: u64) -> bool {
-        let has_time = number == 0 || self.args.time.is_none_or(|time| self.started.elapsed() < time);
+        let has_time = number == 0 || self.has_time();
         has_time && self.args.trials.is_none_or(|trials| number < trials) && !self.backend.is_stopped()
     }
 
@@ -123,11 +127,25 @@ impl Search<'_> {
         );
         let executor = backend.warm();
         let cold = backend.cold();
-        let suspects = Suspects::new(backend.is_warm().then_some(&*cold), collector.findings.known());
+        let progress = collector.progress;
+        let reruns = Reruns {
+            cold: &*cold,
+            is_search_warm: backend.is_warm(),
+            on_suspect: &|| progress.lock().expect("progress does not panic").unconfirmed += 1,
+            has_time: &|| self.has_time(),
+        };
+        let suspects = Suspects::new(reruns, collector.findings.known());
+        let first = collector.trials;
+        let is_virtual_time = backend.runs_programs() && !backend.is_real_time();
+        let deadline = self.args.time.filter(|_| is_virtual_time).map(budget::with_grace);
         // A cold trial of real programs is not run again for its files.
         let records = backend.runs_programs() && !backend.is_warm();
         let around = |job: &Job, execute: Execute<'_>| {
             let watched = watchdog.watch(cases[job.scenario], job.seed, false);
+            // The first trial always ends, so that a series of short hunts gets past a long one.
+            if let Some(deadline) = deadline.filter(|_| first > 0 || job.scenario > 0) {
+                watched.abandon_after(deadline.saturating_sub(self.started.elapsed()));
+            }
             let finished = execute(Wanted {
                 record: records,
                 timeline: records,
@@ -135,18 +153,25 @@ impl Search<'_> {
                 gauge: Some(&watched.gauge),
                 ..Wanted::default()
             })?;
+            // A violation that it has shown by then is worth a whole cold trial.
+            let is_suspect = backend.is_warm() && finished.outcome.judgement.word == Word::Violation;
+            let is_abandoned = watched.gauge.reason().is_some() && !is_suspect;
             drop(watched);
-            let mut finished = if backend.runs_programs() && !backend.is_stopped() {
-                suspects.examine(job.scenario, cases[job.scenario], finished)?
+            let mut finished = if backend.runs_programs() && !backend.is_stopped() && !is_abandoned {
+                let derived = round[job.scenario].derived().filter(|_| is_virtual_time);
+                let prolonged = derived.and_then(|derived| derived.prolonged(&finished.outcome));
+                suspects.examine(job.scenario, cases[job.scenario], prolonged, finished)?
             } else {
                 finished
             };
-            finished.is_cut_off = self.backend.is_stopped() || backend.is_stopped();
+            finished.is_cut_off = is_abandoned || self.backend.is_stopped() || backend.is_stopped();
             Ok(finished)
         };
         let is_last = |job: &Job, outcome: &Outcome| {
             // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
             let is_open = round[job.scenario].derived().is_some() && outcome.judgement.word == Word::Inconclusive;
+            // A trial that was abandoned must not cancel the confirmation of another.
+            let is_open = is_open || outcome.judgement.word == Word::Inconclusive && !self.has_time();
             self.ends_at_failure && signature(outcome).is_some() && !is_open && !outcome.judgement.is_model_defect()
         };
         let engine = Engine {
@@ -162,7 +187,6 @@ impl Search<'_> {
             keeps_all: false,
             is_last: &is_last,
         };
-        let first = collector.trials;
         let jobs = round
             .iter()
             .enumerate()
@@ -173,20 +197,23 @@ impl Search<'_> {
             ..Job::default()
         });
         let mut collected = Ok(());
+        let mut has_gap = false;
         let swept = engine.sweep(vec![Tally::default(); round.len()], jobs, |job, finished, _| {
-            // A resumed hunt goes on after the last trial that counted, so none counts after a gap.
-            collector.has_ended |= finished.is_cut_off;
-            if collector.has_ended {
+            // A resumed hunt goes on after the last trial that counted, so only a new failure counts after a gap.
+            has_gap |= finished.is_cut_off;
+            let place = job.scenario;
+            let suspect = suspects.take(place);
+            if collector.has_ended || finished.is_cut_off || has_gap && suspect.is_none() {
                 return;
             }
             collector.has_ended = is_last(job, &finished.outcome);
-            let place = job.scenario;
-            collected = collector.take(&round[place], cases[place], finished, suspects.take(place), backend);
+            collected = collector.take(&round[place], cases[place], finished, suspect, backend);
             if collected.is_err() {
                 collector.has_ended = true;
                 executor.cancel();
             }
         });
+        collector.has_ended |= has_gap;
         collected.map(|()| swept.error.filter(|_| !self.backend.is_stopped()))
     }
 }
@@ -201,6 +228,7 @@ impl Collector<'_, '_, '_> {
         backend: &Backend<'_>,
     ) -> Result<(), Error> {
         let name = &case.name;
+        let was_suspect = suspect.is_some();
         // A trial before it may have confirmed the signature meanwhile. The result must not depend on that race.
         let is_known = |suspect: &mut Suspect| {
             !self
@@ -215,6 +243,7 @@ impl Collector<'_, '_, '_> {
         self.trials += 1;
         self.hunt.absorb(planned, scenario, outcome, *wall);
         let mut progress = self.progress.lock().expect("progress does not panic");
+        progress.unconfirmed -= u64::from(was_suspect);
         progress.trial(name, outcome, *wall);
         if self.voice.is_json() {
             self.voice.json(&Line {
@@ -234,13 +263,17 @@ impl Collector<'_, '_, '_> {
             progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.voice))?;
         }
         match suspect {
-            Some(Suspect { scenario, cold, warm }) if is_new => {
+            Some(Suspect {
+                scenario, cold, warm, ..
+            }) if is_new => {
                 let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);
                 self.findings.keep(&scenario, cold, has_repeated)?;
             }
-            Some(Suspect { warm: Some(warm), .. }) if signature(outcome).is_none() => {
-                self.findings.keep_unconfirmed(case, &warm)?
-            }
+            Some(Suspect {
+                warm: Some(warm),
+                seeds: Some(seeds),
+                ..
+            }) if signature(outcome).is_none() => self.findings.keep_unconfirmed(case, &warm, seeds)?,
             _ => {}
         }
         Ok(())

@@ -21,6 +21,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     four_shards_try_what_one_hunt_does_despite_a_kill,
     a_hunt_runs_earlier_findings_first_until_they_are_fixed,
     a_hunt_runs_no_trial_without_a_reason,
+    a_trial_that_outlasts_the_budget_does_not_count,
     a_hunt_reports_a_finding_that_does_not_repeat,
     #[ignore = "long"]
     an_interrupted_hunt_reports_what_it_has_tried,
@@ -224,4 +225,11 @@ fn a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file(place: &Pl
     let file = said.last_line().split(' ').nth(2).unwrap();
     assert_eq!(place.text(file).matches("[[faults]]").count(), 1);
     replay(place, &said).ended(1).prints("the same signature and digest");
+}
+
+fn a_trial_that_outlasts_the_budget_does_not_count(place: &Place) {
+    // Only the first trial ends by itself.
+    job(place, "mkdir ran || sleep 10000000");
+    let trials = hunt(place, "--for 2s --no-snapshots");
+    assert_eq!(trials.len(), 1, "{trials:?}");
 }
