@@ -82,7 +82,7 @@ pub fn summarize(
             measures: tally.measures.clone().into_iter().collect(),
             latencies: tally.latencies.clone(),
             expected: expected.collect(),
-            important_notes: notes.important.clone(),
+            important_notes: notes.important.iter().cloned().chain(advice(scenario, tally)).collect(),
             coverage: tally.coverage.clone(),
             details: tally.details.clone(),
             ..SummaryRow::new(&scenario.name)
@@ -90,6 +90,19 @@ pub fn summarize(
     };
     conclude(&mut summary);
     summary
+}
+
+/// A warning for each advisory check that has found something, unless the scenario says what to make of that.
+fn advice(scenario: &Scenario, tally: &Tally) -> impl Iterator<Item = String> {
+    Check::ADVISORY.into_iter().filter_map(|check| {
+        let id = check.id();
+        let is_listed = scenario.forbid.iter().chain(&scenario.allow).any(|name| name == id);
+        let is_named = is_listed || scenario.at_most.contains_key(&check) || tally.found.contains_key(id);
+        let evidence = &tally.allowed.get(id).filter(|_| !is_named)?.evidence;
+        Some(format!(
+            "{id}: {evidence}; `forbid = [\"{id}\"]` makes this a failure, and `allow` accepts it"
+        ))
+    })
 }
 
 /// Puts a scenario's failures in the order in which they are listed, and derives its verdict.

@@ -19,6 +19,8 @@ pub(crate) struct Members {
     removed: BTreeMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
     /// The groups that each node has joined and not left, each with the run of its process that last joined.
     pub joined: BTreeMap<(NodeId, GroupId), usize>,
+    /// When each node asked to leave a group.
+    pub departures: BTreeSet<(NodeId, At)>,
     /// The classic groups whose members are not consumers, and whose assignments cannot be read.
     pub foreign: BTreeSet<GroupId>,
     /// The groups whose members use the consumer protocol, in which the brokers set the session timeout.
@@ -92,6 +94,7 @@ impl Members {
 
     fn leave(&mut self, scene: &Scene<'_>, group: &GroupId, member: Option<&MemberId>, out: &mut Output) {
         self.joined.remove(&(scene.node, group.clone()));
+        self.departures.insert((scene.node, scene.at));
         if let Some(member) = member {
             self.remove(scene.at, group, member, out);
         }

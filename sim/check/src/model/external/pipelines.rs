@@ -133,7 +133,7 @@ impl Pipelined {
         self.spec.merges == Some(true)
     }
 
-    pub(super) fn has(&self, topic: &str) -> bool {
+    pub fn has(&self, topic: &str) -> bool {
         self.spec.input == topic || self.writes(topic)
     }
 

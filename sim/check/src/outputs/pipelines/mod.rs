@@ -4,8 +4,12 @@ mod aggregates;
 mod explanations;
 mod invented;
 pub(super) mod late;
+mod needless;
 mod order;
+mod overdue;
 mod repeated;
+mod scattered;
+mod setbacks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -103,6 +107,13 @@ impl Outputs {
         if unread.is_none() {
             invented::check(scene, &service);
             order::check(scene, &service);
+            scattered::check(scene, &service);
+            if spec.guarantee == Guarantee::AtLeastOnce
+                && let Some(setbacks) = setbacks::Setbacks::of(&service, scene)
+            {
+                needless::check(scene, &service, &setbacks);
+                overdue::check(scene, &service, &setbacks);
+            }
         }
 
         let without_id = format!("with nothing to match by `{matches}`");
@@ -475,6 +486,12 @@ fn distinct(records: &[Traced]) -> impl Iterator<Item = Traced> {
     let mut seen = BTreeSet::new();
     let records = records.iter().copied();
     records.filter(move |record| seen.insert((record.uid, record.partition, record.offset)))
+}
+
+/// The input of an id that has only one. Where inputs share an id, it is unknown whose output is which.
+fn sole_input(records: &Records) -> Option<Traced> {
+    let mut inputs = distinct(&records.inputs);
+    inputs.next().filter(|_| inputs.next().is_none())
 }
 
 impl<'a> Service for Pipeline<'a> {

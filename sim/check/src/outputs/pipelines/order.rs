@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Pipeline, distinct, read_at};
+use super::{Pipeline, read_at, sole_input};
 use crate::history::At;
 use crate::model::external::Traced;
 use crate::model::{Evidence, Notes, Scene};
@@ -28,11 +28,7 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>) {
     let Some(order) = pipeline.spec.order else { return };
     let mut sequences: BTreeMap<(usize, Option<u64>, Destination), Vec<Placed<'_>>> = BTreeMap::new();
     for (id, records) in &pipeline.by_id {
-        // Where inputs share an id, it is unknown whose output is which.
-        let mut inputs = distinct(&records.inputs);
-        let (Some(input), None) = (inputs.next(), inputs.next()) else {
-            continue;
-        };
+        let Some(input) = sole_input(records) else { continue };
         if !input.is_committed(model) || order == OutputOrder::Key && input.key.is_none() {
             continue;
         }

@@ -64,6 +64,17 @@ const RETRIED: &str = r#"duration = "7s"
     producers = [{ name = "shop", topic = "orders", rate = 20, config = { "enable.idempotence" = false, "request.timeout.ms" = 2500 } }]
     faults = [{ at = "4s", for = "2s", drop = { from = "all", to = "client shop/1", api = "Produce", response = true } }]"#;
 
+/// A service copies each order. A second one can do so too.
+const COPIED: &str = r#"duration = "5s"
+    cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1, "group.initial.rebalance.delay.ms" = 0 } }
+    topics = [{ name = "orders", replication_factor = 1 }, { name = "copies", partitions = 3, replication_factor = 1 }, { name = "other", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 2, headers = 1, keys = { distribution = "uniform", count = 1 } }]
+    workers = [
+        { name = "billing", topics = ["orders"], program = "transform", output_topic = "copies", producer = {} },
+        { name = "audit", start = "4s", topics = ["orders"], program = "transform", output_topic = "other", consumer = { "auto.offset.reset" = "latest" } },
+    ]
+    pipelines = [{ input = "orders", outputs = ["copies"], match = "header:header-1", group = "billing", order = "key" }]"#;
+
 pub(super) fn pairs() -> Vec<Pair> {
     let outputs = [Check::MissingOutput, Check::WrongAggregate];
     let deleted = LATE
@@ -87,6 +98,21 @@ pub(super) fn pairs() -> Vec<Pair> {
             .unless("connection\" = 5", "connection\" = 1"),
         suspected(SEEKING, Check::PollSkip).unless("end", "beginning"),
         suspected(RESET, Check::UnexplainedReset).unless("quirks", "# quirks"),
+        suspected(
+            &COPIED.replace("output_topic = \"other", "output_topic = \"copies"),
+            Check::NeedlessRepeat,
+        )
+        .unless("copies\", consumer", "other\", consumer"),
+        suspected(
+            &COPIED.replace("5s", "80s").replace("producer = {}", "commit = 'none'"),
+            Check::OverdueCommit,
+        )
+        .unless("none", "after"),
+        suspected(
+            &COPIED.replace("{}", "{ 'partitioner.ignore.keys' = true, 'batch.size' = 100 }"),
+            Check::ScatteredKey,
+        )
+        .unless("true", "false"),
         // Sequence numbers prove that it is the same batch.
         History::new(Kind::Wire, RETRIED)
             .allows(Clause::Suspected, Check::Duplicate)
