@@ -37,7 +37,7 @@ const SECTION: Section = Section {
 
 /// These ACLs do not exist while the fault lasts.
 #[derive(Clone, PartialEq, Debug)]
-pub struct RevokeAcl(AclEntry);
+pub struct RevokeAcl(pub AclEntry);
 
 impl FaultKind for RevokeAcl {
     fn entry(&self) -> &'static Entry {

@@ -34,6 +34,17 @@ fn read_users(value: &Value<'_>) -> Option<Vec<String>> {
 }
 
 impl Authorization {
+    /// An authorizer that refuses nothing until it gets ACLs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn permissive(super_users: Vec<String>) -> Authorization {
+        Authorization {
+            super_users,
+            allow_everyone_if_no_acl_found: true,
+            acls: Vec::new(),
+        }
+    }
+
     /// The user of a node that does not log in by itself. `node` is a name such as `billing/2 producer` or `broker 1`.
     #[doc(hidden)]
     #[must_use]

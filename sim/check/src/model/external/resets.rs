@@ -51,7 +51,7 @@ impl Resets {
         self.0.entry(partition).or_default().entry(node).or_default()
     }
 
-    pub(super) fn fetches(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
+    fn fetches(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
         let consumer = self.consumer(scene.node, partition);
         consumer.first_fetch.get_or_insert(scene.at.time);
         consumer.position = Position::Valid(offset);
@@ -61,9 +61,29 @@ impl Resets {
         for reset in consumer
             .resets
             .iter_mut()
-            .filter(|reset| reset.clause == Clause::ResetToLatest)
+            .filter(|reset| reset.clause != Clause::DeletionIgnoresConsumers)
         {
             reset.skipped.end = reset.skipped.end.min(offset);
+        }
+    }
+
+    /// A consumer without a valid position is about to fetch, and the records before `end` are deleted. It passes over
+    /// those however it has found its offset: franz-go asks for a timestamp, and others use the log start offset.
+    fn passes_deleted(&mut self, scene: &Scene<'_>, partition: TopicPartition, end: Offset) {
+        let consumer = self.consumer(scene.node, partition);
+        let start = match consumer.position {
+            Position::Valid(_) => return,
+            Position::OutOfRange(offset) => offset,
+            Position::None => Offset::ZERO,
+        };
+        if start < end {
+            consumer.resets.push(Reset {
+                at: scene.at,
+                skipped: start..end,
+                clause: Clause::DeletionIgnoresConsumers,
+                was_out_of_range: matches!(consumer.position, Position::OutOfRange(_)),
+                positioned: Vec::new(),
+            });
         }
     }
 
@@ -135,6 +155,32 @@ impl Resets {
 }
 
 impl Model {
+    /// The scene's client fetches a partition from `offset`.
+    pub(super) fn note_position(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
+        let log_start = self.find(partition).map_or(Offset::ZERO, |known| known.deleted_below);
+        let is_first = self
+            .external
+            .resets
+            .consumer(scene.node, partition)
+            .first_fetch
+            .is_none();
+        // Most clients know a partition by its name, and keep their position when its topic is recreated.
+        let was_reached = |deleted| self.external.reads.cursor(scene.node, deleted).position >= Some(offset);
+        let is_inherited = is_first && self.namesakes(partition).skip(1).any(was_reached);
+        let resets = &mut self.external.resets;
+        if is_inherited {
+            resets.consumer(scene.node, partition).resets.push(Reset {
+                at: scene.at,
+                skipped: Offset::ZERO..offset,
+                clause: Clause::RecreatedTopic,
+                was_out_of_range: false,
+                positioned: Vec::new(),
+            });
+        }
+        resets.passes_deleted(scene, partition, offset.min(log_start));
+        resets.fetches(scene, partition, offset);
+    }
+
     /// The resets in a partition by the consumers of these groups, or by any program if there are no groups.
     pub fn resets_of<'a>(
         &'a self,
