@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::protocol::ApiKey;
 use chrono::{DateTime, Utc};
 use reports::escape::terminal;
+use sim_history::verdict::Check;
 use sim_import::TopicSettings;
 use sim_scenario::scenario::Guarantee;
-use sim_scenario::toml_file::writer::{quoted, text};
+use sim_scenario::toml_file::writer::{list, quoted, text};
 
 use super::hosts::Hosts;
 use super::load::{self, Load};
@@ -52,6 +53,8 @@ pub(super) struct Draft {
     /// Whether they send more inputs than the file, to see rare outcomes.
     pub is_thorough: bool,
     pub pipelines: Vec<Proposal>,
+    /// Whether an input has several outputs even without faults, which may be by design.
+    pub repeats_outputs: bool,
     /// Why no output is checked, if none is.
     pub gap: Option<String>,
 }
@@ -129,7 +132,7 @@ impl Draft {
         timing.extend(waits.then(|| format!("stop = \"{stop}s\"\n")));
         let timing = timing.concat();
 
-        let mut parts = vec![self.head(if waits { stop + PATIENCE } else { stop }, settle)];
+        let mut parts = vec![self.head(if waits { stop + PATIENCE } else { stop }, settle, purpose)];
         parts.extend(self.topics.iter().map(|topic| self.topic_settings.table(topic)));
         for (topic, number) in self.inputs.iter().zip(1..) {
             let records = self.records.lines().join("\n");
@@ -164,7 +167,26 @@ impl Draft {
         parts.join("\n")
     }
 
-    fn head(&self, seconds: u64, settle: &str) -> String {
+    /// The line that makes failures of the warnings about pipelines.
+    fn forbid(&self) -> Option<String> {
+        self.held().next()?;
+        let is_kept = |check: &Check| !self.repeats_outputs || *check != Check::NeedlessRepeat;
+        let names = list(
+            Check::ADVISORY
+                .into_iter()
+                .filter(is_kept)
+                .map(|check| quoted(check.id())),
+        );
+        let comment = if self.repeats_outputs {
+            "# Some inputs have several outputs without any fault. Unless that is intended, add \"needless-repeat\".\n"
+        } else {
+            ""
+        };
+        Some(format!("{comment}forbid = {names}\n"))
+    }
+
+    fn head(&self, seconds: u64, settle: &str, purpose: Purpose) -> String {
+        let forbid = self.forbid().filter(|_| purpose == Purpose::File).unwrap_or_default();
         let directory = self
             .directory
             .as_ref()
@@ -189,7 +211,7 @@ impl Draft {
         format!(
             "#:schema ./trial.schema.json\n\
              # It has no faults: `trial hunt --exec` derives them from what the service does.\n\
-             duration = \"{seconds}s\"\nsettle = \"{settle}\"\n{time}\n{}\n\
+             duration = \"{seconds}s\"\nsettle = \"{settle}\"\n{time}\n{forbid}{}\n\
              [cluster]\nversion = \"4.4\"\nbrokers = 3\n{}\n\
              # Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.\n\
              [cluster.config]\n\

@@ -84,6 +84,7 @@ fn infer(file: &Path, args: &InitArgs, command: &[OsString], voice: &mut Voice) 
         ));
         last = runner.run(&draft, Purpose::Check, "to check the others")?;
     }
+    draft.repeats_outputs = last.finished.outcome.findings.found(Check::NeedlessRepeat) > 0;
     let has_exited = run
         .programs(|client| client.early_exit.is_some())
         .contains(&draft.hosts.programs[0].name);
