@@ -99,8 +99,9 @@ impl Usual {
     /// The first event of this path that most others lack.
     pub fn extra_event(&self, wording: Wording<'_>, path: &[Event]) -> Option<String> {
         let kinds = path.iter().map(|event| event.kind);
-        let mut rare = kinds.filter(|kind| self.paths > 0 && !kind.is_step() && !self.is_common(*kind));
-        rare.find_map(|kind| {
+        let mut rare = Vec::from_iter(kinds.filter(|kind| self.paths > 0 && !kind.is_step() && !self.is_common(*kind)));
+        rare.sort_by_key(|kind| matches!(kind, Kind::Line(_)));
+        rare.into_iter().find_map(|kind| {
             Some(format!(
                 "{} had no {}",
                 self.share(self.paths - self.count(kind)),
@@ -132,13 +133,15 @@ fn noun(wording: Wording<'_>, kind: Kind) -> Option<String> {
         Kind::Line(_) => "such line".to_owned(),
         Kind::FailedOutput => "failed send".to_owned(),
         Kind::Pause => "pause".to_owned(),
-        Kind::Exit => "exit of their process".to_owned(),
+        Kind::Exit => "crash or restart".to_owned(),
         Kind::Revocation => "rebalance".to_owned(),
-        Kind::Delivery | Kind::Overtaken | Kind::Reply | Kind::Commit | Kind::TransactionEnd => return None,
+        Kind::Delivery | Kind::Resumption | Kind::Overtaken | Kind::Reply | Kind::Commit | Kind::TransactionEnd => {
+            return None;
+        }
     })
 }
 
-/// Each difference once, and each step once before the first difference, once after it, and once after a redelivery.
+/// Each difference once, and the steps around the first difference and after a redelivery or a pause.
 fn outline(path: &[Event]) -> Vec<&Event> {
     let is_call = |kind: &Kind| matches!(kind, Kind::Call(..));
     let is_odd_call = |kind: &Kind| {
@@ -161,7 +164,7 @@ fn outline(path: &[Event]) -> Vec<&Event> {
     let mut seen: BTreeSet<Kind> = BTreeSet::new();
     let mut shown = Vec::new();
     for (index, event) in path.iter().enumerate() {
-        if index == first_break || event.kind == Kind::Redelivery {
+        if index == first_break || matches!(event.kind, Kind::Redelivery | Kind::Resumption) {
             seen.retain(|kind| !kind.is_step() || *kind == Kind::Reply);
             calls = 0;
             outputs = 0;
@@ -171,6 +174,8 @@ fn outline(path: &[Event]) -> Vec<&Event> {
                 calls_to_skip -= 1;
                 false
             }
+            // When a call recurs, the work has probably moved on to the next record.
+            Kind::Call(..) if index > first_break && !seen.insert(event.kind) => false,
             Kind::Call(..) => {
                 calls += 1;
                 calls <= CALLS

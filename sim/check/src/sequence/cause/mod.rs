@@ -55,8 +55,8 @@ pub(super) fn sentence<'a>(scope: &'a Scope<'a>, check: Check, output: &'a [Prin
     subject
         .cause
         .clone()
-        .or_else(|| case.disk_damage())
         .or_else(|| case.difference())
+        .or_else(|| case.disk_damage())
 }
 
 impl<'a> Case<'a> {
@@ -122,7 +122,10 @@ impl<'a> Case<'a> {
         let mut path = path::trace(self, &routine, &work);
         usual.reduce(self, &self.lines.familiar(&routine), &mut path);
         let is_plain = path.iter().all(|event| event.kind.is_step());
-        let is_unsent = subject.is_loss && subject.outputs.is_empty();
+        let is_unsent = subject.is_loss
+            && self
+                .records
+                .is_some_and(|records| records.sent.is_empty() && records.rows.is_empty());
         if is_unsent && !is_plain || self.check == Check::OutputOrder {
             path.extend(self.overtaking(&work, &path));
         }
@@ -143,6 +146,13 @@ impl<'a> Case<'a> {
         let missing = usual
             .missing_step(self, &path)
             .filter(|_| subject.is_loss || subject.is_stall);
+        // A disk cannot have lost what the service never sent to it.
+        let is_unstored =
+            work.input.is_some() && missing.is_some() || is_unsent && work.input.is_none() && stop.is_some();
+        if let Some(damage) = self.disk_damage().filter(|_| !is_unstored) {
+            let handling = work.input.map(|_| format!("; {}", contrast::describe(wording, &path)));
+            return Some(damage + &handling.unwrap_or_default());
+        }
         let contrast = neighbour.or(missing).or_else(|| usual.extra_event(wording, &path));
         let is_doubled = path.iter().filter(|event| event.kind == Kind::Output).count() > 1;
         if path.is_empty() || is_plain && !is_doubled && contrast.is_none() && stop.is_none() {
@@ -151,6 +161,8 @@ impl<'a> Case<'a> {
         let mut text = contrast::describe(wording, &path);
         if is_unsent && self.pipeline.is_some_and(|pipeline| pipeline.spec.sink.is_none()) {
             text += ", with no output sent";
+        } else if is_unsent {
+            text += ", with no row in the sink";
         }
         text.extend(contrast.map(|contrast| format!(", whereas {contrast}")));
         Some(match stop {

@@ -35,6 +35,7 @@ pub(super) enum Kind {
     Redelivery,
     Backlog,
     ThreadStall,
+    Resumption,
     /// With the server, unless that is a broker.
     FailedCall(Option<NodeId>, Operation),
     SlowCall(NodeId, Operation),
@@ -137,8 +138,11 @@ fn outputs(case: &Case<'_>, work: &Work<'_>) -> Vec<Event> {
             (None, true) => Some("acknowledged, then lost by the cluster".to_owned()),
             (None, false) => Some(refusal.map_or("never acknowledged".to_owned(), |call| Wording(model).result(call))),
         };
+        let original = model.external.sends.repeats.get(&send.uid).unwrap_or(&send.uid);
+        let is_new = work.attempts.len() == 1 && *original != records.sent[0];
         let (kind, text) = match problem {
             Some(problem) => (Kind::FailedOutput, format!("sent the output ({problem})")),
+            None if is_new => (Kind::Output, "produced the output again as a new record".to_owned()),
             None => (Kind::Output, "wrote the output".to_owned()),
         };
         Some(Event { time, node, kind, text })
@@ -221,10 +225,17 @@ impl Tracer<'_> {
             if self.has_failed(call) {
                 self.failure(call);
             } else if call.is_of_producer() {
+                let is_later =
+                    self.work.attempts.len() == 1 && self.events.iter().any(|event| event.kind == Kind::Commit);
+                let remark = if is_later {
+                    " without having fetched the record again"
+                } else {
+                    ""
+                };
                 self.add(
                     call.sent.time,
                     Kind::Commit,
-                    format!("sent offset {committed} to a transaction"),
+                    format!("sent offset {committed} to a transaction{remark}"),
                 );
             } else {
                 self.period = *self.period.start()..=call.sent.time;
@@ -268,6 +279,9 @@ impl Tracer<'_> {
                 self.add(time, Kind::TransactionEnd, "ended the transaction");
             } else if is_during && call.is_to_dependency() {
                 let operation = wording.operation(call);
+                if operation == "login" {
+                    continue;
+                }
                 if previous.is_some_and(|previous| previous.is_like(call) && previous.ended > call.sent) {
                     let text = format!("had several {operation} calls in flight at once");
                     self.add(time, Kind::ConcurrentCall(call.server, call.operation), text);
@@ -290,6 +304,9 @@ impl Tracer<'_> {
             let (at, event) = &incident.began;
             if *event == Environment::Paused && self.period.contains(&at.time) {
                 self.add(at.time, Kind::Pause, wording.event(event));
+                if let Some((at, event)) = incident.ended.as_ref().filter(|(at, _)| self.period.contains(&at.time)) {
+                    self.add(at.time, Kind::Resumption, wording.event(event));
+                }
             }
         }
         if let Some((at, event)) = self.exit {

@@ -9,7 +9,7 @@ use reports::numbers::{counted, thousands};
 use super::Case;
 use super::path::{Event, Kind};
 use super::work::Work;
-use crate::history::SimTime;
+use crate::history::{Environment, SimTime};
 use crate::model::external::{Call, Operation, Records};
 use crate::sequence::AFTERMATH;
 use crate::sequence::wording::Wording;
@@ -79,13 +79,16 @@ impl Case<'_> {
         let (partition, offset) = work.input?;
         let end = path.iter().find(|event| event.kind == Kind::Output);
         let end = end.or_else(|| path.iter().find(|event| event.kind == Kind::Commit))?;
+        let overtaker = self.scope.subject.records.get(1);
+        let is_meant = |offset| overtaker.is_none_or(|record| record.1 == offset);
         let later = self.all_records().filter_map(|records| {
             let ([input], [output, ..]) = (&records.inputs[..], &records.outputs[..]) else {
                 return None;
             };
             let sent = self.model.sends.find(output.uid)?.invoked.time;
             let is_later = self.position(input).0 == partition && input.offset > offset;
-            (is_later && sent < end.time && self.sender(output.uid)? == end.node).then_some((sent, input.offset))
+            (is_later && sent <= end.time && is_meant(input.offset) && self.sender(output.uid)? == end.node)
+                .then_some((sent, input.offset))
         });
         let (time, later) = later.min()?;
         Some(Event {
@@ -139,6 +142,22 @@ impl Case<'_> {
         if end.since(last_send) < AFTERMATH {
             return None;
         }
+        // Records that were lost during a fault do not show what the service does afterwards.
+        let last = inputs.last()?;
+        let request = last.accepted.first().and_then(|row| pipeline.requests.get(row - 1));
+        let arrival = last
+            .inputs
+            .first()
+            .map(|input| input.at)
+            .or(request.map(|request| request.period.start));
+        let arrival = arrival.or(self.model.external.healed)?.time;
+        let is_disturbed = handling.incidents.iter().any(|incident| {
+            let is_fault = incident.node == node || incident.began.1 != Environment::Ended;
+            is_fault && incident.ended.as_ref().is_some_and(|(at, _)| at.time >= arrival)
+        });
+        if is_disturbed {
+            return None;
+        }
         let mut incidents = handling.incidents.iter().filter(|incident| incident.node == node);
         let is_running = incidents.all(|incident| incident.ended.is_some() && incident.began.0.time < last_send);
         Some(format!(
@@ -149,7 +168,8 @@ impl Case<'_> {
         ))
     }
 
-    /// How many records an instance still sent once its longest outage had begun. That may be the size of a queue.
+    /// How many records an instance still sent once its longest outage had begun, if it stopped soon after that. The
+    /// number may be the size of a queue.
     fn headway(&self, node: NodeId, sent: &[&Records]) -> Option<String> {
         let calls = self.model.external.handling.calls.all().iter();
         let produces = Vec::from_iter(
@@ -157,13 +177,16 @@ impl Case<'_> {
         );
         let outages = produces.split(|call: &&Call| !call.has_failed());
         let periods = outages.filter_map(|outage| Some((outage.first()?.sent, outage.last()?.ended)));
-        let (began, _) = periods.max_by_key(|(began, ended)| ended.time.since(began.time))?;
+        let (began, ended) = periods.max_by_key(|(began, ended)| ended.time.since(began.time))?;
+        if produces.last()?.sent.time.since(ended.time) > 2 * AFTERMATH {
+            return None;
+        }
         let later = sent
             .iter()
             .filter(|records| records.outputs.iter().all(|output| output.at > began));
         Some(format!(
-            "it got {} further after its Produce requests began to fail at {}, and ",
-            counted(later.count() as u64, "record"),
+            "it sent only {} after its Produce requests began to fail at {}, and ",
+            counted(later.count() as u64, "more record"),
             began.time
         ))
     }

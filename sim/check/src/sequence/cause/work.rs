@@ -56,6 +56,7 @@ impl<'a> Case<'a> {
                 let contract = &self.model.contract;
                 let nodes = contract.real_clients.iter().copied().filter(|node| {
                     self.scope.includes(*node)
+                        && (contract.is_service(*node) || contract.instances.is_empty() || sender == Some(*node))
                         && sender.is_none_or(|sender| contract.program_of(sender) == contract.program_of(*node))
                 });
                 let period = subject.period.start.time..=subject.period.end.time;
@@ -138,6 +139,11 @@ impl<'a> Case<'a> {
         let end = end.map_or(last.at.time + UNBOUNDED, |end| end.time);
         let attempts = [first].into_iter().chain(again).map(|delivery| {
             let next = again.filter(|next| next.at > delivery.at && next.node == delivery.node);
+            // A paused owner goes on where it was, although another may have finished the record.
+            let mut pauses = handling.incidents_of(delivery.node, delivery.at);
+            let pause = pauses.find(|incident| incident.began.1 == Environment::Paused && incident.began.0 < last.at);
+            let resumed = pause.and_then(|pause| pause.ended.as_ref());
+            let end = resumed.map_or(end, |(at, _)| end.max(at.time + UNBOUNDED));
             Attempt {
                 node: delivery.node,
                 delivery: Some(delivery),

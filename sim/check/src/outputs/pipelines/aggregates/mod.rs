@@ -394,7 +394,8 @@ impl<'a> Aggregator<'a> {
         shown.fold(evidence, |evidence, update| evidence.because(update.at, write(update)))
     }
 
-    /// Centres on the input at which a total first fell, or on a redelivered one if the result is too high.
+    /// Centres on the input at which a total first fell, on a redelivered one if the result is too high, or on the
+    /// one whose value should be the last.
     fn subject(&self, key: &Key<'a>, until: At) -> Subject {
         let service = self.service;
         let mut inputs = key.inputs.iter().map(|(input, _)| *input);
@@ -414,7 +415,12 @@ impl<'a> Aggregator<'a> {
         }
         let expected = expected(self.aggregate.function, &self.terms(key, |_| true));
         let is_too_high = key.result.and_then(number) > number(expected.as_bytes());
-        match inputs.find(|input| is_too_high && service.deliveries(*input).nth(1).is_some()) {
+        let suspect = if self.aggregate.function == Aggregation::Last {
+            inputs.next_back()
+        } else {
+            inputs.find(|input| is_too_high && service.deliveries(*input).nth(1).is_some())
+        };
+        match suspect {
             Some(input) => Subject {
                 outputs: Vec::new(),
                 ..service.subject_of(&[(key.id, input)], until)
