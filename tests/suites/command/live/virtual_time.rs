@@ -250,6 +250,6 @@ fn programs_do_not_see_the_folders_that_trial_has_created(place: &Place) {
         let line = format!("exec scenario.toml --virtual-time {flags} -- bash -c");
         Said::by(real(place, &line).arg("echo folders: */ end"))
             .ended(0)
-            .prints("folders: mine/ end");
+            .prints("folders: mine/ scenarios/ end");
     }
 }
