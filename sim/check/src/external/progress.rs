@@ -213,6 +213,9 @@ impl Programs {
                 .map(|line| format!(" after printing `{line}`")),
         );
         text.extend(records.first().map(|record| format!("; {}", record.text)));
+        if let Some(damage) = model.recent_disk_damage(scene.node, at) {
+            text = format!("{damage}. Then {text}");
+        }
         let printed = lines.map(log_message).map(|line| Line {
             at,
             text: format!("{name} printed: {line}"),

@@ -1,6 +1,7 @@
 //! What faults have done to the files of programs.
 
 use core::cmp::Reverse;
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use broker_core::types::NodeId;
@@ -12,6 +13,8 @@ use crate::model::Model;
 
 /// How many files of one power loss are named.
 const NAMED_FILES: usize = 2;
+/// How long after damage to its files a program may still be failing to start on them.
+const AFTERMATH: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct Disks {
@@ -53,6 +56,8 @@ impl Disks {
             Environment::FaultEnded(_) => self.writers.values_mut().for_each(|writer| writer.refusals = None),
             Environment::Disk(event) => match &**event {
                 DiskEvent::Changed(change) => self.writers.entry(node).or_default().changed(at.time, change),
+                // Some stores commit by truncating a journal, and then sync it.
+                DiskEvent::Synced { .. } => self.writers.entry(node).or_default().last_change = None,
                 DiskEvent::Refused { change, is_full } => {
                     let event = if *is_full { "got ENOSPC" } else { "got EIO" };
                     self.refused(at, node, event, format!(" for {change}"));
@@ -108,13 +113,15 @@ impl Writer {
     /// The rewrite that a kill at `now` cuts short.
     fn interrupted(self, now: SimTime) -> Option<String> {
         let (time, change) = self.last_change?;
-        let old_length = counted(self.truncated_from?, "byte");
         let path = change.path.escape_debug();
+        let is_recent = now.since(time) < Duration::from_millis(1);
         let rewritten = match change.kind {
-            ChangeKind::Write { .. } if now.since(time).as_millis() > 0 => return None,
-            ChangeKind::Write { offset, length } => format!("only {}", offset + length),
-            _ => "nothing".to_owned(),
+            ChangeKind::Remove if is_recent => return Some(format!(", right after it had removed `{path}`")),
+            ChangeKind::Write { offset, length } if is_recent => format!("only {}", offset + length),
+            ChangeKind::Resize { .. } => "nothing".to_owned(),
+            _ => return None,
         };
+        let old_length = counted(self.truncated_from?, "byte");
         Some(format!(
             ", when it had truncated `{path}` from {old_length} and written {rewritten} back"
         ))
@@ -152,10 +159,64 @@ impl Model {
     /// The first damage that can have hit what was stored from `since` on, as a sentence without its full stop.
     pub fn disk_damage(&self, since: At) -> Option<String> {
         let damage = self.external.disks.damage.iter().find(|damage| damage.until >= since)?;
+        self.timed_text(damage)
+    }
+
+    /// The same for the last damage to one program's files, if it may explain a failure at `now`.
+    pub fn recent_disk_damage(&self, node: NodeId, now: At) -> Option<String> {
+        let last = self.external.disks.damage.iter().rfind(|damage| damage.node == node);
+        self.timed_text(last.filter(|damage| now.time.since(damage.until.time) < AFTERMATH)?)
+    }
+
+    fn timed_text(&self, damage: &DiskDamage) -> Option<String> {
         let program = self.contract.names.get(&damage.node)?;
         Some(format!(
             "{program} {} at {}{}",
             damage.event, damage.at.time, damage.detail
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(kind: ChangeKind) -> FileChange {
+        FileChange::new("ids".to_owned(), kind)
+    }
+
+    fn damage_at_kill(events: &[&DiskEvent]) -> Vec<String> {
+        let mut disks = Disks::default();
+        let events = events.iter().map(|event| Environment::Disk(Box::new((*event).clone())));
+        for event in events.chain([Environment::Killed]) {
+            disks.environment_changed(At::default(), NodeId(1), &event);
+        }
+        disks.damage.iter().map(|damage| damage.text("sink/1")).collect()
+    }
+
+    #[test]
+    fn a_kill_is_damage_only_within_a_rewrite() {
+        let truncate = DiskEvent::Changed(change(ChangeKind::Resize { from: 20, to: 0 }));
+        let write = |offset| DiskEvent::Changed(change(ChangeKind::Write { offset, length: 10 }));
+        let sync = DiskEvent::Synced { path: "ids".to_owned() };
+        assert_eq!(
+            damage_at_kill(&[&truncate, &write(0)]),
+            ["sink/1 was killed, when it had truncated `ids` from 20 bytes and written only 10 back"]
+        );
+        assert!(damage_at_kill(&[&truncate, &write(0), &write(10)]).is_empty());
+        assert!(damage_at_kill(&[&truncate, &sync]).is_empty());
+        assert!(damage_at_kill(&[&write(20)]).is_empty());
+    }
+
+    #[test]
+    fn refusals_in_a_row_are_named_once() {
+        let refusal = DiskEvent::Refused {
+            change: change(ChangeKind::Create),
+            is_full: true,
+        };
+        assert_eq!(
+            damage_at_kill(&[&refusal, &refusal]),
+            ["sink/1 got ENOSPC for the creation of `ids`"]
+        );
     }
 }
