@@ -67,13 +67,14 @@ def execute(folder: Path, keys: str, script: str, *flags: str, code: int = 0) ->
 
 
 @pytest.mark.parametrize("kind", SERVERS)
-def test_data_survives_a_kill_but_not_the_trial(kind: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("crash", ["kill", "power_loss"])
+def test_data_survives_a_crash_but_not_the_trial(kind: str, crash: str, tmp_path: Path) -> None:
     (tmp_path / "init").mkdir()
     (tmp_path / "init/1.sql").write_text("\ufeffCREATE TABLE t (n integer);\r\n")
     (tmp_path / "init/2.sql").write_text("INSERT INTO t VALUES (1)")
     (tmp_path / "init/1.redis").write_text("\ufeffSET n 1")
     server = SERVERS[kind]
-    keys = f'{server.keys}\n[[faults]]\nat = "3s"\nfor = "1s"\nkill = "client db/1"'
+    keys = f'{server.keys}\n[[faults]]\nat = "3s"\nfor = "1s"\n{crash} = "client db/1"'
     script = f'{server.write}; sleep 8; test "$({server.read})" = 3'
     building, cached = (json.loads(execute(tmp_path, keys, script).stdout) for _ in range(2))
     assert building["digest"] == cached["digest"]

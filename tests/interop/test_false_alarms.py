@@ -13,12 +13,14 @@ from harness import HERE, INSTALLED, ROOT, TRIAL
 COLLECTION = ROOT / "scenarios/programs/bugs"
 KINDS_TABLE = (ROOT / "sim/engine/src/search/derived/kinds.rs").read_text()
 KINDS = set(re.findall(r'(?m)^ +\w+ +"([a-z-]+)" .*;$', KINDS_TABLE))
-# Which kinds apply depends on a service's shape: topic to topic, topic to HTTP server, and HTTP to topic.
-SERVICES = {"pool": ["--odd-inputs=missing-keys,duplicates"], "indexer": [], "intake": []}
+# Which kinds apply depends on a service's shape: topic to topic, topic to HTTP server, HTTP to topic, and topic to disk.
+SERVICES = {"pool": ["--odd-inputs=missing-keys,duplicates"], "indexer": [], "intake": [], "ledger": []}
 # A hot key leaves the pool's connections to the other leaders idle for seconds. The other services keep theirs busy, so
 # a load balancer is put in front of them but has nothing to forget.
 LOAD = {"pool": 'producers = [{ name = "checkout", keys = { distribution = "hot", share = 0.95 } }]'}
-IMMUNE = {"indexer": {"idle-connections"}, "intake": {"idle-connections"}}
+IMMUNE = {"indexer": {"idle-connections"}, "intake": {"idle-connections"}, "ledger": {"idle-connections"}}
+# None of those reads from another program.
+ONLY_FOR = {"claims": "zombie-after-read"}
 ROUND = 15
 MOST_TRIALS = 60
 
@@ -33,7 +35,7 @@ def passing_trials(*args: str | Path) -> list[Any]:
 
 
 def survived_kinds(service: str, folder: Path) -> set[str]:
-    """Continues one hunt until each kind that it has derived has taken effect."""
+    """Continues one hunt until each kind that it has derived, or that it is there for, has taken effect."""
     scenario = folder / f"{service}.toml"
     scenario.write_text(
         f"""include = {json.dumps(str(COLLECTION / scenario.name))}
@@ -44,7 +46,7 @@ def survived_kinds(service: str, folder: Path) -> set[str]:
     out = folder / service
     for total in range(ROUND, MOST_TRIALS + 1, ROUND):
         trials = passing_trials(
-            "hunt", scenario, "--trials", str(ROUND), "--no-shrink", "--out", out, *SERVICES[service]
+            "hunt", scenario, "--trials", str(ROUND), "--no-shrink", "--out", out, *SERVICES.get(service, [])
         )
         assert len(trials) == ROUND
         [summary] = json.loads((out / "summary.json").read_text())["scenarios"]
@@ -52,7 +54,8 @@ def survived_kinds(service: str, folder: Path) -> set[str]:
         derived = {fault["kind"] for fault in faults}
         tried = {fault["kind"] for fault in faults if any(fault["tried"].values())}
         effective = {fault["kind"] for fault in faults if any(fault["took_effect"].values())}
-        if tried == derived and derived - effective <= IMMUNE.get(service, set()):
+        is_complete = tried == derived and derived - effective <= IMMUNE.get(service, set())
+        if is_complete or ONLY_FOR.get(service) in effective:
             print(f"{service}: {len(effective)} of {len(KINDS)} kinds in {total} trials")
             return effective
     raise AssertionError(f"without effect on {service}: {sorted(derived - effective)}")
@@ -60,7 +63,7 @@ def survived_kinds(service: str, folder: Path) -> set[str]:
 
 @pytest.mark.timeout(3600)
 def test_correct_services_survive_every_kind_of_derived_fault(tmp_path: Path) -> None:
-    survived = {kind for service in SERVICES for kind in survived_kinds(service, tmp_path)}
+    survived = {kind for service in [*SERVICES, *ONLY_FOR] for kind in survived_kinds(service, tmp_path)}
     assert survived == KINDS
 
 

@@ -46,6 +46,8 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
         ("intake-ok-before-ack", "which the service accepted, has no output"),
         ("sales-separate-marker", "wrong-aggregate"),
         ("archiver-stale-buffer", "duplicate-output"),
+        ("exporter-no-fsync", "never synced"),
+        ("exporter-in-place", "had truncated `exporter-1.txt`"),
         ("dispatcher-implicit-accept", "it was accepted"),
         ("courier-no-release", "it was accepted"),
     ],
