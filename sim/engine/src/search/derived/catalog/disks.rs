@@ -11,7 +11,7 @@ use sim_scenario::faults::slow_disk::SlowDisk;
 use sim_scenario::faults::stuck_disk::StuckDisk;
 use sim_scenario::faults::trigger::{Counted, Trigger};
 use sim_scenario::faults::{Fault, PlannedFault};
-use sim_scenario::scenario::{Database, DatabaseKind, ProgramGroup};
+use sim_scenario::scenario::{Database, DatabaseKind, ProgramGroup, Restart};
 
 use super::dependencies::RECONNECT;
 use super::points::Role;
@@ -61,9 +61,12 @@ impl Catalog<'_> {
             let attempt = attempt(kind, subject, lasting(NOW, wait + length, fault));
             self.add(attempt.of_length(length).at_most(importance));
         };
-        for (length, importance) in [(BEYOND_RETRIES, Importance::Primary), (BRIEF, Importance::Minor)] {
-            add(Kind::DiskFull, length, importance, DiskFull(subject.target()).into());
-            add(Kind::DiskError, length, importance, DiskError(subject.target()).into());
+        // To exit is a correct response to a failing disk.
+        if group.restart != Some(Restart::Never) {
+            for (length, importance) in [(BEYOND_RETRIES, Importance::Primary), (BRIEF, Importance::Minor)] {
+                add(Kind::DiskFull, length, importance, DiskFull(subject.target()).into());
+                add(Kind::DiskError, length, importance, DiskError(subject.target()).into());
+            }
         }
         if subject.client.syncs {
             for (length, importance) in [
