@@ -96,7 +96,7 @@ install_plain_services() {
     require javac openjdk 17
     require mvn maven 3.9
     require go go 1.26
-    "$root/scenarios/programs/install" python java javascript go
+    "$root/scenarios/programs/install" python java javascript go go-race
 }
 
 # Builds all of them, and installs their databases.
