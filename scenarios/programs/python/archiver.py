@@ -1,30 +1,43 @@
 """Archives orders in SQLite every five seconds, in one transaction with the offsets that it resumes from."""
 
 import argparse
+import contextlib
 import json
+import os
 import sqlite3
 import time
 
 from billing import commit
-from confluent_kafka import OFFSET_BEGINNING, Consumer, Message, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, TopicCollection, TopicPartition
+from confluent_kafka.admin import AdminClient
 from consuming import manual_consumer, set_on_sigterm
 
 FLUSH_SECONDS = 5
 
 
-def positions(database: sqlite3.Connection) -> dict[int, int]:
-    return dict(database.execute("SELECT part, max(position) + 1 FROM archive GROUP BY part"))
+def topic_id() -> str:
+    """Stored offsets mean nothing in a topic that was deleted and created again under the same name."""
+    admin = AdminClient({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]})
+    while True:
+        with contextlib.suppress(KafkaException):
+            topics = admin.describe_topics(TopicCollection(["orders"]), request_timeout=5)
+            return str(topics["orders"].result().topic_id)
+        time.sleep(0.2)
 
 
-def flush(database: sqlite3.Connection, orders: list[Message]) -> None:
+def positions(database: sqlite3.Connection, topic: str) -> dict[int, int]:
+    return dict(database.execute("SELECT part, max(position) + 1 FROM archive WHERE topic = ? GROUP BY part", [topic]))
+
+
+def flush(database: sqlite3.Connection, topic: str, orders: list[Message]) -> None:
     with database:
         database.execute("BEGIN IMMEDIATE")
         # Another instance may have taken over, and archived some of them.
-        stored = positions(database)
+        stored = positions(database, topic)
         for order in orders:
             if (order.offset() or 0) >= stored.get(order.partition() or 0, 0):
-                row = json.loads(order.value() or b"")["order"], order.partition(), order.offset()
-                database.execute("INSERT INTO archive VALUES (?, ?, ?)", row)
+                row = json.loads(order.value() or b"")["order"], topic, order.partition(), order.offset()
+                database.execute("INSERT INTO archive VALUES (?, ?, ?, ?)", row)
 
 
 def main() -> None:
@@ -33,15 +46,16 @@ def main() -> None:
     parser.add_argument("database")
     args = parser.parse_args()
 
+    topic = topic_id()
     stopping = set_on_sigterm()
     database = sqlite3.connect(args.database, timeout=600)
-    database.execute("CREATE TABLE IF NOT EXISTS archive (id INTEGER, part INTEGER, position INTEGER)")
+    database.execute("CREATE TABLE IF NOT EXISTS archive (id INTEGER, topic TEXT, part INTEGER, position INTEGER)")
     buffer: list[Message] = []
 
     def resume(consumer: Consumer, partitions: list[TopicPartition]) -> None:
         if args.bug != "stale-buffer":
             buffer.clear()
-        stored = positions(database)
+        stored = positions(database, topic)
         for partition in partitions:
             partition.offset = stored.get(partition.partition, OFFSET_BEGINNING)
         consumer.assign(partitions)
@@ -54,7 +68,7 @@ def main() -> None:
         if order is not None and order.error() is None:
             buffer.append(order)
         if buffer and (time.monotonic() >= due or stopping.is_set()):
-            flush(database, buffer)
+            flush(database, topic, buffer)
             buffer.clear()
             commit(consumer)  # Only for those who monitor the lag.
             due = time.monotonic() + FLUSH_SECONDS

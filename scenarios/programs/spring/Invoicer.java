@@ -36,6 +36,8 @@ public class Invoicer {
                 "spring.kafka.consumer.heartbeat-interval", "1s",
                 "spring.kafka.producer.properties.request.timeout.ms", 2000,
                 "spring.kafka.producer.properties.delivery.timeout.ms", 3000,
+                // By default, the container stops for good when a right is denied.
+                "spring.kafka.listener.auth-exception-retry-interval", "2s",
                 "spring.main.banner-mode", "off",
                 "logging.level.org.apache.kafka", "error",
                 "logging.level.org.springframework.kafka.support", "off"));
