@@ -13,7 +13,7 @@ from harness import HERE, INSTALLED, ROOT, TRIAL
 COLLECTION = ROOT / "scenarios/programs/bugs"
 KINDS_TABLE = (ROOT / "sim/engine/src/search/derived/kinds.rs").read_text()
 KINDS = set(re.findall(r'(?m)^ +\w+ +"([a-z-]+)" .*;$', KINDS_TABLE))
-# Which kinds apply depends on a service's shape: topic to topic, topic to HTTP server, HTTP to topic, and topic to disk.
+# The kinds depend on a service's shape: topic to topic, topic to HTTP server, HTTP to topic, and topic to disk.
 SERVICES = {"pool": ["--odd-inputs=missing-keys,duplicates"], "indexer": [], "intake": [], "ledger": []}
 # A hot key leaves the pool's connections to the other leaders idle for seconds. The other services keep theirs busy, so
 # a load balancer is put in front of them but has nothing to forget.
