@@ -44,6 +44,7 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
         ("ledger-plain-insert", "received it again at"),
         ("outbox-delete-before-ack", "which the service accepted, has no output"),
         ("intake-ok-before-ack", "which the service accepted, has no output"),
+        ("shipper-full-queue", "stopped sending for good"),
         ("sales-separate-marker", "wrong-aggregate"),
         ("archiver-stale-buffer", "duplicate-output"),
         ("exporter-no-fsync", "never synced"),
