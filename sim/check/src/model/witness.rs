@@ -381,6 +381,8 @@ pub(crate) struct Subject {
     pub accepted: Option<At>,
     /// The first sentence, if the input never reached a program and so has no path.
     pub cause: Option<String>,
+    /// A difference that only the rule can see, as a clause that follows the input's path and "whereas".
+    pub contrast: Option<String>,
     /// What an instance printed before it failed. These take the place of other lines.
     pub last_lines: Vec<String>,
     /// An output is missing, so what happened just after the period matters too.

@@ -14,6 +14,10 @@ pub const TESTS: &[(&str, Test)] = tests![
     an_early_commit_is_claimed_only_with_evidence,
     a_stall_shows_the_last_request_and_line_but_no_old_error,
     lines_are_shown_in_real_time_and_from_the_recording,
+    the_first_sentence_names_a_neighbours_extra_output_in_every_format,
+    the_first_sentence_says_that_a_service_has_stopped_only_if_it_has,
+    the_first_sentence_names_the_missing_topic_but_no_optional_one,
+    an_error_is_blamed_only_if_the_fault_free_part_lacks_it,
 ];
 
 const EXEC: &str = "exec billing.toml --virtual-time --out out";
@@ -50,6 +54,25 @@ fn steps(said: &Said) -> Vec<String> {
         .collect()
 }
 
+/// Checks the first sentence of the first finding, and returns it.
+#[track_caller]
+fn assert_leads<'a>(said: &'a Said, parts: &[&str]) -> &'a str {
+    let found = said.out.lines().find_map(|line| line.split_once(". Result: "));
+    let (lead, _) = found.unwrap_or_else(|| panic!("no first sentence in {}", said.out));
+    let mut rest = lead;
+    for part in parts {
+        (_, rest) = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in {lead}"));
+    }
+    lead
+}
+
+/// Runs a mode that writes to a topic, and fails without a fault.
+fn forward(place: &Place, mode: &str) -> Said {
+    billing(place, mode, "at-least-once", "");
+    edit(place, "--billing", "--shipping");
+    place.real(&format!("{EXEC} --junit junit.xml")).ended(1)
+}
+
 #[track_caller]
 fn assert_omits(said: &Said, parts: &[&str]) {
     for part in parts {
@@ -78,7 +101,14 @@ fn a_loss_shows_the_failed_calls_and_the_line_about_the_record(place: &Place) {
         assert_in_order(&steps(&said), &expected);
         assert_in_order(&steps(&said), &["billing/1 received offset", &printed]);
         assert!(steps(&said).len() <= 12, "{}", said.out);
-        said.prints("calls failed, first a connection request to api/1");
+        assert_leads(
+            &said,
+            &[
+                "sent a connection request to api/1 (refused)",
+                "printed `could not ship",
+                "committed past it",
+            ],
+        );
         assert_omits(&said, &["before it had", "no cache", "\u{1b}", "exited"]);
     }
 }
@@ -121,6 +151,7 @@ fn a_repeat_shows_every_delivery(place: &Place) {
         &["delivery 1 of 2", sent, "billing/1 was killed", "delivery 2 of 2", sent],
     );
     assert_omits(&said, &["/parcels again"]);
+    assert_leads(&said, &[sent, "was killed", "received it again", sent]);
 }
 
 fn a_loss_shows_the_backlog(place: &Place) {
@@ -180,4 +211,59 @@ fn lines_are_shown_in_real_time_and_from_the_recording(place: &Place) {
     let live = steps(&place.real("exec billing.toml --out out").ended(1));
     assert_in_order(&live, &["billing/1 printed: discarding"]);
     assert_eq!(steps(&place.real("replay out/billing/0").ended(1)), live);
+}
+
+fn the_first_sentence_names_a_neighbours_extra_output_in_every_format(place: &Place) {
+    let surplus = "got 2 outputs from one delivery";
+    let said = forward(place, "overwrites");
+    assert_leads(
+        &said,
+        &[
+            "received offset 3",
+            "no output sent",
+            "its neighbour at offset 4",
+            surplus,
+        ],
+    );
+    for file in ["junit.xml", "out/billing/0/report.html"] {
+        assert!(place.text(file).contains(surplus), "{file}");
+    }
+}
+
+fn the_first_sentence_says_that_a_service_has_stopped_only_if_it_has(place: &Place) {
+    assert_leads(
+        &forward(place, "gives-up"),
+        &["billing/1 stopped sending for good, although it kept running"],
+    );
+    let said = forward(place, "discards");
+    assert_leads(
+        &said,
+        &["printed `discarding", "that succeeded had an acknowledged output"],
+    );
+    assert_omits(&said, &["for good", "neighbour"]);
+}
+
+fn the_first_sentence_names_the_missing_topic_but_no_optional_one(place: &Place) {
+    assert_leads(&forward(place, "misroutes"), &["topic refunds does not exist"]);
+    let said = forward(place, "stalls");
+    assert_leads(&said, &["stopped for good", "printed `the listener ended`"]);
+    assert_omits(&said, &["topic optional does not exist"]);
+}
+
+fn an_error_is_blamed_only_if_the_fault_free_part_lacks_it(place: &Place) {
+    let drop = "drop = { from = 'client billing/1', to = 'client api/1', exchange = 'POST /parcels' }";
+    shipping(place, "noisy", &format!("at = '4s', for = '1500ms', {drop}"));
+    let said = place.real(EXEC).ended(1);
+    let lead = assert_leads(
+        &said,
+        &[
+            "POST /parcels to api/1 (no response)",
+            "printed `error: not shipped: timeout`",
+        ],
+    );
+    assert!(!lead.contains("metrics"), "{lead}");
+    assert_omits(&said, &["api/1: 501"]);
+
+    shipping(place, "refused", "at = '6s', for = '100ms', pause = 'client api/1'");
+    assert_leads(&place.real(EXEC).ended(1), &["POST /express to api/1 (501)"]);
 }

@@ -6,7 +6,10 @@ use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::client::{Client, batch};
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+
+use super::client::{Client, batch, text};
 
 /// In virtual time, a trial has all ports to itself.
 const API: &str = "127.0.0.1:8080";
@@ -22,6 +25,7 @@ pub fn run(mode: &str) -> ! {
     let mut coordinator = broker.coordinator("billing");
     // An error at the start that does no harm.
     assert_ne!(coordinator.commit("billing", Some(("nobody", 1)), "orders", 0), 0);
+    look_up(&mut broker, "optional");
     let mut next = coordinator.committed("billing", "orders").unwrap().max(0);
     loop {
         let orders = broker.fetch("orders", next);
@@ -33,7 +37,23 @@ pub fn run(mode: &str) -> ! {
         }
         for order in orders {
             next += 1;
+            if mode == "noisy" {
+                eprintln!("error: no metrics for {order}");
+                _ = request("/metrics", &order);
+            }
             match mode {
+                "noisy" if post(&order).is_err() => {
+                    eprintln!(r#"{{"ts":1,"level":"error","msg":"not shipped","error":"timeout"}}"#);
+                }
+                "refused" if next == 4 => _ = request("/express", &order),
+                "refused" => store(&order),
+                "overwrites" if next == 4 => {}
+                "overwrites" if next == 5 => _ = broker.produce("invoices", -1, &batch(&[&order, &order])).unwrap(),
+                "gives-up" if next > 4 => {}
+                "misroutes" if next == 4 => loop {
+                    look_up(&mut broker, "refunds");
+                    std::thread::sleep(Duration::from_secs(1));
+                },
                 "skips" if post(&order).is_err() => {
                     eprintln!("could not ship {order}\u{1b}[2J");
                     continue;
@@ -57,7 +77,9 @@ pub fn run(mode: &str) -> ! {
                         println!("healthy");
                     }
                 }
-                "stalls" | "discards" => _ = broker.produce("invoices", -1, &batch(&[&order])).unwrap(),
+                "stalls" | "discards" | "overwrites" | "gives-up" | "misroutes" => {
+                    _ = broker.produce("invoices", -1, &batch(&[&order])).unwrap()
+                }
                 _ => {}
             }
             coordinator.commit("billing", None, "orders", next);
@@ -65,12 +87,22 @@ pub fn run(mode: &str) -> ! {
     }
 }
 
+fn look_up(broker: &mut Client, topic: &str) {
+    let topic = MetadataRequestTopic::default().with_name(Some(text(topic)));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+    broker.call(9, &request.with_allow_auto_topic_creation(false));
+}
+
 fn post(order: &str) -> io::Result<String> {
+    request("/parcels", order)
+}
+
+fn request(path: &str, order: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(API)?;
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
     stream.write_all(
         format!(
-            "POST /parcels HTTP/1.1\r\nContent-Length: {}\r\n\r\n{order}\n",
+            "POST {path} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{order}\n",
             order.len() + 1
         )
         .as_bytes(),
@@ -85,11 +117,16 @@ fn serve() -> ! {
     let listener = TcpListener::bind(API).unwrap();
     loop {
         let (mut stream, _) = listener.accept().unwrap();
-        if let Some(Ok(order)) = BufReader::new(&stream).lines().nth(3) {
-            store(&order);
-            // The client may have given up.
-            let _ = stream.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n");
-        }
+        let lines = Vec::from_iter(BufReader::new(&stream).lines().map_while(Result::ok).take(4));
+        let [head, _, _, order] = &lines[..] else { continue };
+        let status = if head.contains("/parcels") {
+            store(order);
+            "201 Created"
+        } else {
+            "501 Not Implemented"
+        };
+        // The client may have given up.
+        let _ = stream.write_all(format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n").as_bytes());
     }
 }
 

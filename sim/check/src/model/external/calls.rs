@@ -150,7 +150,14 @@ impl Calls {
 
     /// Whether a Redis client introduces itself. Older servers refuse that, and clients go on regardless.
     pub fn is_greeting(&self, call: &Call) -> bool {
-        matches!(call.operation, Operation::Exchange(Some(label)) if matches!(self.text(label), "CLIENT" | "HELLO"))
+        matches!(self.label(call), Some("CLIENT" | "HELLO"))
+    }
+
+    fn label(&self, call: &Call) -> Option<&str> {
+        match call.operation {
+            Operation::Exchange(label) => Some(self.text(label?)),
+            Operation::Kafka(_) | Operation::Connect => None,
+        }
     }
 
     /// Returns the call's index, if it is kept.
@@ -204,6 +211,12 @@ impl Calls {
                 // A client that pipelines sends on while the previous response is on its way.
                 if let Some(previous) = previous {
                     self.list[previous].end(at, Ending::OneWay);
+                    // A Redis client sends a script only after the server has said that it lacks it.
+                    if matches!(exchange.label.as_deref(), Some("SCRIPT" | "EVAL"))
+                        && self.label(&self.list[previous]) == Some("EVALSHA")
+                    {
+                        self.list[previous].ending = Ending::Answered;
+                    }
                 }
                 let label = exchange.label.as_ref().map(|label| self.intern(label));
                 let ending = if self.hung_up.contains(&link.number) {

@@ -59,7 +59,8 @@ impl Usual {
             let is_error = is_error(&line.text);
             let names_record = subject.ids.iter().any(|id| names(&line.text, id));
             let persists = subject.is_stall && is_error && repeats[&line.kind] > 2;
-            Reverse((is_error, names_record, persists))
+            let is_exception = line.text.contains("Error: ") || line.text.contains("Exception: ");
+            Reverse((is_error, names_record, persists, is_exception))
         });
         let best = best.map(|(index, _)| index);
         let mut indices = 0..;

@@ -15,7 +15,7 @@ use core::cmp::Reverse;
 use super::Scope;
 use super::routine::Routine;
 use super::wording::Wording;
-use crate::history::Printed;
+use crate::history::{Environment, Printed};
 use crate::model::Model;
 use crate::model::external::{Pipelined, Records};
 use crate::verdict::Check;
@@ -111,10 +111,12 @@ impl<'a> Case<'a> {
         let work = self.likeliest_suspect()?;
         let node = work.attempts[0].node;
         let done = *work.attempts.last()?.period.end();
-        let successes = self.successes(node, work.start()..=done);
+        let successes = self.successes(&work, work.start()..=done);
         // The inputs of an aggregate cannot be told to have succeeded after a stall.
         let last_success = successes.iter().map(Work::start).max().filter(|_| !subject.is_stall);
-        let routine = Routine::around(self.model, work.start()..work.horizon, last_success.unwrap_or_default());
+        let exit = self.exit(work.attempts.last()?).map(|(at, _)| at.time);
+        let failed = exit.filter(|exit| (done..=work.horizon).contains(exit)).unwrap_or(done);
+        let routine = Routine::around(self.model, work.start()..failed, last_success.unwrap_or_default());
         let mut usual = Usual::default();
         for success in &successes {
             usual.add(&path::trace(self, &routine, success));
@@ -153,7 +155,12 @@ impl<'a> Case<'a> {
             let handling = work.input.map(|_| format!("; {}", contrast::describe(wording, &path)));
             return Some(damage + &handling.unwrap_or_default());
         }
-        let contrast = neighbour.or(missing).or_else(|| usual.extra_event(wording, &path));
+        let contrast = subject
+            .contrast
+            .clone()
+            .or(neighbour)
+            .or(missing)
+            .or_else(|| usual.extra_event(wording, &path));
         let is_doubled = path.iter().filter(|event| event.kind == Kind::Output).count() > 1;
         if path.is_empty() || is_plain && !is_doubled && contrast.is_none() && stop.is_none() {
             return stop.filter(|_| subject.is_loss);
@@ -170,7 +177,9 @@ impl<'a> Case<'a> {
             Some(stop)
                 if subject.is_loss
                     && work.input.is_none()
-                    && !path.iter().any(|event| matches!(event.kind, Kind::Line(_))) =>
+                    && !path
+                        .iter()
+                        .any(|event| matches!(event.kind, Kind::Line(_) | Kind::FailedCall(Some(_), _))) =>
             {
                 stop
             }
@@ -184,7 +193,11 @@ impl<'a> Case<'a> {
         let routine = Routine::before(self.model, self.scope.period.end);
         self.suspects().into_iter().min_by_key(|work| {
             let path = path::trace(self, &routine, work);
+            // A load or a job that has finished was not disturbed.
+            let exit = self.exit(&work.attempts[0]);
+            let is_done = work.input.is_none() && matches!(exit, Some((_, Environment::Ended)));
             let weights = path.iter().map(|event| match event.kind {
+                Kind::Exit if is_done => 1,
                 Kind::Redelivery | Kind::Exit => 4,
                 Kind::FailedCall(Some(_), _) | Kind::FailedOutput => 3,
                 Kind::Line(_) | Kind::Reply => 0,
@@ -192,7 +205,7 @@ impl<'a> Case<'a> {
                 _ => 2,
             });
             let calls = path.iter().filter(|event| matches!(event.kind, Kind::Call(..)));
-            Reverse((weights.max(), calls.count()))
+            Reverse((weights.max(), work.input.is_some(), calls.count()))
         })
     }
 }

@@ -227,6 +227,10 @@ impl Tracer<'_> {
             } else if call.is_of_producer() {
                 let is_later =
                     self.work.attempts.len() == 1 && self.events.iter().any(|event| event.kind == Kind::Commit);
+                if is_later {
+                    // The record was skipped here, whatever became of the process.
+                    self.exit = None;
+                }
                 let remark = if is_later {
                     " without having fetched the record again"
                 } else {

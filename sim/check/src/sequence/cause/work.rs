@@ -2,6 +2,7 @@
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -53,15 +54,18 @@ impl<'a> Case<'a> {
             (None, records) => {
                 let all = records.into_iter().chain(self.all_records());
                 let sender = all.flat_map(|records| &records.sent).find_map(|uid| self.sender(*uid));
+                let mut callers = BTreeSet::new();
+                callers.extend(self.model.external.handling.calls.all().iter().map(|call| call.client));
                 let contract = &self.model.contract;
                 let nodes = contract.real_clients.iter().copied().filter(|node| {
                     self.scope.includes(*node)
-                        && (contract.is_service(*node) || contract.instances.is_empty() || sender == Some(*node))
+                        && (callers.contains(node) || subject.nodes.contains(node))
                         && sender.is_none_or(|sender| contract.program_of(sender) == contract.program_of(*node))
                 });
                 let period = subject.period.start.time..=subject.period.end.time;
                 nodes
                     .map(|node| Self::work_during(records, node, period.clone()))
+                    .chain(records.and_then(|records| self.work_on_last_hop(records)))
                     .collect()
             }
         };
@@ -72,7 +76,8 @@ impl<'a> Case<'a> {
     }
 
     /// An even sample of the records that succeeded, other than those in progress `during` the failure.
-    pub(super) fn successes(&self, node: NodeId, during: RangeInclusive<SimTime>) -> Vec<Work<'a>> {
+    pub(super) fn successes(&self, failed: &Work<'_>, during: RangeInclusive<SimTime>) -> Vec<Work<'a>> {
+        let node = failed.attempts[0].node;
         let mut all = Vec::new();
         for records in self.all_records().filter(|records| self.has_succeeded(records)) {
             all.extend(records.inputs.iter().map(|input| (input.at, records, Some(input))));
@@ -93,6 +98,9 @@ impl<'a> Case<'a> {
             let (at, records, input) = all[index];
             if let Some(input) = input {
                 return self.work_on_input(Some(records), self.position(input), None);
+            }
+            if failed.input.is_some() {
+                return self.work_on_last_hop(records);
             }
             let request = self.pipeline?.requests.get(records.accepted[0] - 1);
             let start = request.map_or(all[index.saturating_sub(1)].0, |request| request.period.start);
@@ -156,6 +164,33 @@ impl<'a> Case<'a> {
             attempts: attempts.collect(),
             horizon: end,
         })
+    }
+
+    /// On its way from a source to a sink, an id may pass through topics of other pipelines. This is the work on its
+    /// last record there, if only one program reads that.
+    fn work_on_last_hop(&self, records: &'a Records) -> Option<Work<'a>> {
+        let pipeline = self.pipeline.filter(|pipeline| pipeline.spec.sink.is_some())?;
+        let (id, _) = pipeline
+            .by_id
+            .iter()
+            .find(|(_, known)| core::ptr::eq(*known, records))?;
+        let hops = self
+            .model
+            .external
+            .pipelines
+            .iter()
+            .filter_map(|other| other.by_id.get(id));
+        let hop = hops
+            .filter(|hop| hop.outputs.len() == 1)
+            .map(|hop| &hop.outputs[0])
+            .max_by_key(|output| output.at)?;
+        let position = self.position(hop);
+        let readers = BTreeSet::from_iter(
+            self.deliveries(position)
+                .map(|delivery| self.model.contract.program_of(delivery.node)),
+        );
+        self.work_on_input(Some(records), position, None)
+            .filter(|_| readers.len() == 1)
     }
 
     fn work_during(records: Option<&'a Records>, node: NodeId, period: RangeInclusive<SimTime>) -> Work<'a> {

@@ -423,6 +423,7 @@ impl<'a> Aggregator<'a> {
         match suspect {
             Some(input) => Subject {
                 outputs: Vec::new(),
+                contrast: self.stale_value(key),
                 ..service.subject_of(&[(key.id, input)], until)
             },
             None => Subject {
@@ -433,6 +434,17 @@ impl<'a> Aggregator<'a> {
                 ..service.subject_of(&[], until)
             },
         }
+    }
+
+    /// Names the input whose value a key has in place of the last.
+    fn stale_value(&self, key: &Key<'a>) -> Option<String> {
+        let result = key.result.filter(|_| self.aggregate.function == Aggregation::Last)?;
+        let (_, earlier) = key.inputs.split_last()?;
+        let (input, _) = earlier.iter().rfind(|(input, _)| self.value(input) == Some(result))?;
+        Some(format!(
+            "its key ended up with the older value from {}",
+            self.service.location(*input)
+        ))
     }
 
     /// The first two updates between which a total fell although no operand is negative.
