@@ -108,6 +108,8 @@ fn main() -> ExitCode {
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::progress::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::races::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::values::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::virtual_time::TESTS,

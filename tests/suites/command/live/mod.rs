@@ -16,6 +16,8 @@ pub mod matching;
 pub mod portable;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod progress;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod races;
 pub mod recorded;
 pub mod routes;
 pub mod rskafka;
