@@ -18,6 +18,7 @@ mod past_duration;
 mod record_format;
 mod records;
 mod schema;
+mod repeats;
 mod services;
 mod swarm;
 mod timers;

@@ -1,0 +1,245 @@
+//! What at-least-once does not excuse, and what a service owes after an operator has deleted its input. Each excuse has
+//! a near miss.
+
+use std::time::Duration;
+
+use broker_core::types::PartitionIndex;
+use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
+use sim::trial::{Keep, Trial};
+use sim::verdict::Word;
+
+const SCENARIO: &str = r#"
+settle = "20s"
+forbid = ["needless-repeat", "overdue-commit", "scattered-key"]
+cluster = { config = { "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 0 } }
+topics = [{ name = "orders" }, { name = "invoices", partitions = 2 }, { name = "audit" }]
+producers = [{ name = "shop", topic = "orders", rate = 4, config = { "enable.idempotence" = false }, headers = 1, keys = { distribution = "uniform", count = 1 } }]
+pipelines = [{ input = "orders", outputs = ["invoices", "audit"], match = "header:header-1", order = "key" }]
+"#;
+const ONCE: &str = "needless-repeat: one delivery has several outputs";
+const RESTART: &str = "needless-repeat: a clean restart repeats outputs";
+const OVERDUE: &str = "overdue-commit";
+
+/// How a service differs from one that commits after each record. The numbers are offsets.
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Habit {
+    CommitsEvery(i64),
+    CommitsAtClose,
+    ExitsAsMember,
+    /// It closes its consumer and opens another.
+    Rejoins(i64),
+    Rewinds(i64),
+    SendsTwice(i64),
+    /// It sends a record that the broker refuses.
+    Fails(i64),
+    /// It writes a second, different output at the multiples of this offset.
+    Itemizes(i64),
+    Audits,
+    /// From each of these offsets on, it writes to the next partition.
+    Moves(i64),
+    Drops(i64),
+}
+use Habit::*;
+
+async fn billing(env: Env, habits: &[Habit]) {
+    let has = |habit| habits.contains(&habit);
+    let producer = env.producer(ProducerConfig {
+        max_request_size: 4 << 20,
+        metadata_max_age_ms: 1000,
+        ..ProducerConfig::default()
+    });
+    let subscribe = || {
+        let mut consumer = env.consumer(ConsumerConfig {
+            group_id: Some("billing".to_owned()),
+            auto_offset_reset: AutoOffsetReset::Earliest,
+            enable_auto_commit: false,
+            max_poll_records: 1,
+            session_timeout_ms: 10_000,
+            ..ConsumerConfig::default()
+        });
+        consumer.subscribe(&["orders"]);
+        consumer
+    };
+    let mut consumer = subscribe();
+    let mut highest = -1;
+    while !env.is_stopping() {
+        let Some(record) = consumer.poll(Duration::from_millis(200)).await.unwrap().pop() else {
+            if env.is_past_duration() {
+                _ = consumer.commit().await;
+            }
+            continue;
+        };
+        let offset = record.offset().0;
+        let is_new = offset > highest;
+        highest = highest.max(offset);
+        let output = |topic| ProducerRecord::to(topic).header("header-1", record.header("header-1").unwrap());
+        let moves = habits
+            .iter()
+            .filter(|habit| matches!(habit, Moves(from) if *from <= offset));
+        let invoice = output("invoices").partition(PartitionIndex(moves.count() as i32));
+        if !has(Drops(offset)) {
+            producer.send(invoice.clone()).await.unwrap();
+        }
+        let mut commits = true;
+        for habit in habits {
+            match *habit {
+                Fails(at) if at == offset => {
+                    let refused = ProducerRecord::to("audit").payload(vec![0; 1100 << 10]);
+                    producer.send(refused).await.unwrap_err();
+                }
+                SendsTwice(at) if at == offset => _ = producer.send(invoice.clone()).await.unwrap(),
+                Itemizes(every) if offset % every == 0 => {
+                    producer.send(invoice.clone().header("item", b"2")).await.unwrap();
+                }
+                Audits => _ = producer.send(output("audit")).await.unwrap(),
+                CommitsEvery(every) => commits = (offset + 1) % every == 0,
+                Rewinds(at) if at == offset && is_new => consumer.seek(&record.partition, record.offset()),
+                Rejoins(at) if at == offset && is_new => {
+                    consumer.close().await;
+                    consumer = subscribe();
+                }
+                _ => {}
+            }
+        }
+        if commits {
+            _ = consumer.commit().await;
+        }
+    }
+    if has(CommitsAtClose) {
+        consumer.commit().await.unwrap();
+    }
+    if has(ExitsAsMember) {
+        std::mem::forget(consumer);
+    } else {
+        consumer.close().await;
+    }
+}
+
+/// Runs the service for `seconds`, and expects this word and this text in the account of the trial.
+#[track_caller]
+fn check(seconds: u32, faults: &str, habits: &'static [Habit], word: Word, says: &str) {
+    let text = format!("duration = '{seconds}s'\nfaults = [{faults}]{SCENARIO}");
+    let trial = Trial::from_toml(&text).keep(Keep::Nothing);
+    let run = trial.program("billing", move |env| billing(env, habits)).run(0);
+    let story = run.story();
+    assert!(
+        run.judgement.word == word && story.contains(says),
+        "expected {word} and {says:?}:\n{story}"
+    );
+}
+
+#[track_caller]
+fn excused(faults: &str, habits: &'static [Habit]) {
+    check(25, faults, habits, Word::Allowed, "duplicate-output");
+}
+
+#[track_caller]
+fn fails(faults: &str, habits: &'static [Habit], says: &str) {
+    check(25, faults, habits, Word::Violation, says);
+}
+
+#[test]
+fn a_clean_restart_must_not_repeat_anything() {
+    let stop = "{ at = '5s', for = '1s', stop = 'client billing/1' }";
+    fails(stop, &[CommitsEvery(50)], RESTART);
+    check(
+        25,
+        stop,
+        &[CommitsEvery(50), CommitsAtClose],
+        Word::Pass,
+        "1 of 1 faults",
+    );
+    excused(stop, &[CommitsEvery(50), ExitsAsMember]);
+}
+
+#[test]
+fn a_crash_excuses_only_the_records_that_were_in_progress() {
+    let kill = "{ at = '5s', for = '1s', kill = 'client billing/1' }";
+    excused(kill, &[CommitsEvery(50)]);
+    fails(kill, &[SendsTwice(5)], ONCE);
+    fails(kill, &[SendsTwice(40)], ONCE);
+}
+
+#[test]
+fn the_crash_of_another_program_excuses_nothing() {
+    let faults = "{ at = '4s', kill = 'client shop/1' }, { at = '5s', for = '1s', stop = 'client billing/1' }";
+    fails(faults, &[CommitsEvery(50)], RESTART);
+}
+
+#[test]
+fn a_failed_request_excuses_only_the_records_that_were_in_progress() {
+    excused("", &[Fails(20), SendsTwice(20)]);
+    fails("", &[Fails(10), SendsTwice(20)], ONCE);
+    fails("", &[Fails(30), SendsTwice(20)], ONCE);
+}
+
+#[test]
+fn a_fault_of_the_cluster_excuses_repeats_until_clients_have_recovered() {
+    let pause = "{ at = '5s', for = '100ms', pause = 'broker 1' }";
+    excused(pause, &[SendsTwice(30)]);
+    check(40, pause, &[SendsTwice(90)], Word::Violation, ONCE);
+}
+
+#[test]
+fn a_rebalance_excuses_a_redelivery_and_a_seek_does_not() {
+    excused("", &[CommitsEvery(50), Rejoins(20)]);
+    fails(
+        "",
+        &[CommitsEvery(50), Rejoins(20), Rewinds(60)],
+        "processed again without a cause",
+    );
+}
+
+#[test]
+fn several_results_by_design_are_no_repeats() {
+    excused("", &[Audits]);
+    fails("", &[Audits, SendsTwice(20)], ONCE);
+    excused("", &[Itemizes(2)]);
+    fails("", &[Itemizes(50)], ONCE);
+}
+
+#[test]
+fn a_group_may_commit_once_a_minute_but_not_only_when_idle() {
+    check(90, "", &[CommitsEvery(240)], Word::Pass, "");
+    check(90, "", &[CommitsEvery(1000)], Word::Violation, OVERDUE);
+}
+
+#[test]
+fn a_fault_excuses_only_the_commits_that_were_due_then() {
+    let pause = "{ at = '20s', for = '100ms', pause = 'broker 1' }";
+    check(90, pause, &[CommitsEvery(1000)], Word::Pass, "");
+    check(115, pause, &[CommitsEvery(1000)], Word::Violation, OVERDUE);
+}
+
+#[test]
+fn a_key_may_move_once_after_its_topic_has_grown() {
+    let grow = "{ at = '8s', create_partitions = { topic = 'invoices', partitions = 3 } }";
+    check(25, grow, &[Moves(50)], Word::Pass, "");
+    fails(grow, &[Moves(10)], "scattered-key");
+    fails(grow, &[Moves(50), Moves(70)], "scattered-key");
+}
+
+#[test]
+fn a_service_owes_the_records_that_retention_has_left() {
+    let faults = "{ at = '4s', for = '15s', stop = 'client billing/1' }, { at = '16s', delete_records = { topic = 'orders', before = 20 } }";
+    check(25, faults, &[], Word::Allowed, "an input was passed over");
+    fails(faults, &[Drops(20)], "offset 20 of orders/0");
+    fails(faults, &[Drops(2)], "offset 2 of orders/0");
+}
+
+#[test]
+fn a_restarted_service_owes_all_of_a_recreated_topic() {
+    let faults =
+        "{ at = '3s', for = '9s', stop = 'client billing/1' }, { at = '5s', for = '1ms', delete_topic = 'orders' }";
+    check(25, faults, &[], Word::Pass, "2 of 2 faults");
+    fails(faults, &[Drops(0)], "offset 0 of orders/0");
+}
+
+#[test]
+fn a_running_consumer_owes_a_recreated_topic_from_its_old_position_on() {
+    // The new topic grows beyond that position while the consumer is paused.
+    let faults =
+        "{ at = '3s', for = '7s', pause = 'client billing/1' }, { at = '4s', for = '1ms', delete_topic = 'orders' }";
+    check(25, faults, &[CommitsEvery(50)], Word::Allowed, "recreated topic");
+    fails(faults, &[CommitsEvery(50), Drops(20)], "offset 20 of orders/0");
+}
