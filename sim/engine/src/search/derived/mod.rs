@@ -32,7 +32,7 @@ use sim_scenario::scenario::{Restart, Scenario};
 
 use crate::observers::observation::Observation;
 use attempt::Attempt;
-use kinds::Area;
+use kinds::{Area, Kind};
 pub use odd::Odd;
 use order::{Order, Turn};
 use packing::Room;
@@ -165,7 +165,8 @@ impl Search {
         let is_of_cluster = |attempt: &Attempt| attempt.kind.area() == Area::Cluster;
         let has_cluster = group.iter().any(|index| is_of_cluster(&self.attempts[*index]));
         let weight = |attempt: &Attempt| {
-            if attempt.is_at_start() || has_cluster && is_of_cluster(attempt) {
+            // Another attempt may add or start an instance, which would run while its topic is recreated.
+            if attempt.is_at_start() || attempt.kind == Kind::TopicRecreated || has_cluster && is_of_cluster(attempt) {
                 0.0
             } else {
                 attempt.promise() / attempt.cost.sqrt()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use reports::faults::FaultTable;
-use sim_history::verdict::{Check, Ruling};
+use sim_history::verdict::{Check, Clause, Ruling};
 
 use super::kinds::Action;
 use super::{Derived, Search};
@@ -62,6 +62,8 @@ impl Derived {
             .kept()
             .iter()
             .filter_map(|finding| match (finding.check, &finding.ruling) {
+                // The derived fault has deleted these inputs, whatever the settings.
+                _ if finding.clause == Some(Clause::DeletionIgnoresConsumers) => None,
                 (Check::MissingOutput | Check::DuplicateOutput | Check::LostWrite, Ruling::Allowed(why)) => {
                     Some(format!("{} ({why})", finding.check.id()))
                 }

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use broker_core::types::acl::{Operation, ResourceType};
+use sim_history::verdict::Check;
 use sim_scenario::faults::delete_records::DeleteRecords;
 use sim_scenario::faults::delete_topic::DeleteTopic;
 use sim_scenario::faults::kill::Kill;
@@ -18,8 +19,10 @@ use crate::search::derived::kinds::Kind;
 use crate::search::derived::subjects::Subject;
 use crate::search::derived::{rights, seconds};
 
-/// Time for programs to shut down, and for records to arrive that they have not seen.
-const SHUTDOWN: Duration = seconds(5);
+/// Time for records to arrive that the stopped programs have not seen.
+const ABSENCE: Duration = seconds(5);
+/// By then a stopped program has exited or been killed, and cannot commit an old offset for the new topic.
+const SHUTDOWN: Duration = seconds(16);
 /// The administrator creates the topic again before a producer can have it created with the brokers' defaults.
 const MISSING: Duration = Duration::from_millis(1);
 
@@ -76,8 +79,9 @@ impl Catalog<'_> {
             return self.omit(&format!("the deletion of records in {topic}"), reason);
         }
         let while_stopped = |kind, subjects: &[&Subject], deletion: PlannedFault| {
+            let length = deletion.at + BRIEF;
             let instances = subjects.iter().flat_map(|subject| subject.targets());
-            let stops = instances.map(|instance| lasting(NOW, SHUTDOWN + BRIEF, Stop(instance)));
+            let stops = instances.map(|instance| lasting(NOW, length, Stop(instance)));
             let startup = subjects.iter().map(|subject| subject.startup).max();
             let target = format!("{topic} loses its records");
             Attempt::new(kind, &target, stops.chain([deletion]).collect()).waiting(startup.unwrap_or_default() + BRIEF)
@@ -86,11 +90,7 @@ impl Catalog<'_> {
             topic: topic.to_owned(),
             before: None,
         };
-        self.add(while_stopped(
-            Kind::RetentionOvertakes,
-            &readers,
-            once(SHUTDOWN, expiry),
-        ));
+        self.add(while_stopped(Kind::RetentionOvertakes, &readers, once(ABSENCE, expiry)));
         // Clients need a restart for this: franz-go refuses the new topic, and others keep their old positions.
         let recreation = lasting(
             SHUTDOWN,
@@ -128,8 +128,12 @@ impl Catalog<'_> {
             let follows = reading.iter().any(|pipeline| pipeline.outputs.contains(&other.input));
             !follows && other.outputs.iter().all(|output| output != topic)
         });
+        let losses = [Check::MissingOutput, Check::WrongAggregate].map(Check::id);
+        let forbids_losses = self.scenario.forbid.iter().any(|id| losses.contains(&id.as_str()));
         if !self.scenario.invariants.is_empty() || self.subjects.command.is_some_and(|command| !command.is_load) {
             Some("an invariant or the command may count on them")
+        } else if forbids_losses {
+            Some("the scenario forbids even the losses that Kafka allows")
         } else if !(is_input || is_fed && pipelines.is_empty()) {
             Some("it is not the input of a pipeline")
         } else if is_written && may_pass_through {
@@ -146,10 +150,21 @@ impl Catalog<'_> {
             return self.omit(&target, "no ACL of `[authorizer]` allows it");
         }
         self.surroundings.acls.extend(grants.iter().cloned());
-        for (length, importance) in [
-            (BEYOND_RETRIES, Importance::Primary),
-            (BEYOND_MINUTE, Importance::Minor),
-        ] {
+        // librdkafka's share consumer retries a denied fetch without a back-off, which costs much CPU time.
+        let has_share_group = self
+            .subjects
+            .all
+            .iter()
+            .any(|subject| !subject.client.share_groups.is_empty());
+        let lengths: &[_] = if has_share_group && (resource, operation) == (ResourceType::Topic, Operation::Read) {
+            &[(BRIEF, Importance::Primary)]
+        } else {
+            &[
+                (BEYOND_RETRIES, Importance::Primary),
+                (BEYOND_MINUTE, Importance::Minor),
+            ]
+        };
+        for &(length, importance) in lengths {
             let faults = grants
                 .iter()
                 .map(|grant| lasting(NOW, length, RevokeAcl(grant.clone())));
