@@ -88,6 +88,14 @@ impl Run<'_> {
         voice: &mut Voice,
     ) {
         voice.remark(story(outcome));
+        for warning in summary
+            .row
+            .important_notes
+            .iter()
+            .filter(|note| !outcome.details.notes.contains(note))
+        {
+            voice.say(terminal(&format!("warning: {warning}")));
+        }
         if let Some(comparison) = &publish.comparison {
             voice.say(comparison.text());
         }
