@@ -8,7 +8,7 @@ use sim_scenario::faults::restart::Restart;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::{PlannedFault, Target};
 
-use super::kinds::{Kind, Weight};
+use super::kinds::{Area, Kind, Weight};
 use super::odd::Odd;
 use super::prices::Prices;
 use super::seconds;
@@ -20,6 +20,9 @@ const THINNED_FROM: Duration = seconds(60);
 const THINNING_MARGIN: Duration = seconds(10);
 /// How long a new partition has the trial to itself. Other attempts may use the wait for its discovery.
 const NEW_PARTITION_LEAD: Duration = seconds(15);
+/// The same for other work on the cluster, if the next attempt lasts at least `LONG`.
+const CLUSTER_LEAD: Duration = seconds(6);
+const LONG: Duration = seconds(30);
 
 pub(super) struct Attempt {
     pub kind: Kind,
@@ -157,6 +160,17 @@ impl Attempt {
             Kind::NewPartition => NEW_PARTITION_LEAD,
             _ => self.length + self.recovery + REST,
         }
+    }
+
+    /// How soon after its start `next` may begin, if that need not wait for its end. Client libraries deal with the
+    /// cluster in the background, so they can do that while a long fault waits for a timeout.
+    pub fn lead_over(&self, next: &Attempt) -> Option<Duration> {
+        // Another fault would excuse a program that stands still while a broker stays down.
+        let is_routine = self.kind.area() == Area::Cluster && self.is_unlikely() && self.kind != Kind::BrokerStaysDown;
+        let leaves_connections = matches!(next.kind.area(), Area::Service | Area::Dependency)
+            && next.kind != Kind::ClusterUnreachable
+            && self.restarted().chain(next.restarted()).next().is_none();
+        (is_routine && leaves_connections && next.length >= LONG).then_some(CLUSTER_LEAD)
     }
 
     /// The start and the length of the stretch that gets less input.

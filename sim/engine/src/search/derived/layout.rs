@@ -38,8 +38,12 @@ impl Search {
         let mut next = self.subjects.begin;
         let mut end = next;
         let mut settle = Duration::ZERO;
+        let mut previous: Option<(Duration, &Attempt)> = None;
         for group in &groups {
-            let mut at = next + below(seconds(1).min(self.room.to_begin / 4), random);
+            let single = (group.len() == 1).then(|| &self.attempts[group[0]]);
+            let early = previous.and_then(|(start, attempt)| Some(start + attempt.lead_over(single?)?));
+            let mut at = early.unwrap_or(next) + below(seconds(1).min(self.room.to_begin / 4), random);
+            previous = Some(at).zip(single);
             for &index in group {
                 let attempt = &self.attempts[index];
                 let origin = if attempt.is_at_start() { Duration::ZERO } else { at };

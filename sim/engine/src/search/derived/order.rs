@@ -16,10 +16,7 @@ use super::seconds;
 
 /// How many trials are the same for every seed.
 pub(super) const OPENING: usize = 4;
-/// The first pass has a trial of drawn faults after each so many of its own, up to `EARLY_DRAWS` times.
-const FIRST_PASS_STRETCH: u64 = 8;
-const EARLY_DRAWS: u64 = 2;
-/// How many targets a classic kind gets in the first pass, and how many if its attempts are brief and restart nothing.
+/// How many programs a classic kind is aimed at in the first pass, and how many steps if its attempts are brief.
 const CLASSIC_TARGETS: usize = 2;
 const BRIEF_CLASSIC_TARGETS: usize = 5;
 const BRIEF_SPAN: Duration = seconds(10);
@@ -87,15 +84,11 @@ impl Order {
         Order { trials, first_pass }
     }
 
-    /// A few trials of the first pass are drawn, then every other one, and all once the list is used up.
+    /// After the first pass every other trial is drawn, and all are once the list is used up.
     pub fn turn(&self, number: u64) -> Turn<'_> {
-        let period = FIRST_PASS_STRETCH + 1;
-        let early_draws = EARLY_DRAWS.min(self.first_pass as u64 / FIRST_PASS_STRETCH);
-        let (is_drawn, draws) = match number.checked_sub(self.first_pass as u64 + early_draws) {
-            None if number / period >= early_draws => (false, early_draws),
-            None => (number % period == FIRST_PASS_STRETCH, number / period),
-            Some(later) => (later % 2 == 1, early_draws + later / 2),
-        };
+        let later = number.saturating_sub(self.first_pass as u64);
+        let is_drawn = later % 2 == 1;
+        let draws = later / 2;
         match self.trials.get((number - draws) as usize) {
             Some(attempts) if !is_drawn => Turn::Listed(attempts),
             _ if draws % 3 == 1 => Turn::Nemesis,
@@ -116,16 +109,22 @@ fn first_pass(attempts: &[Attempt], taken: &[usize], luck: &[f64]) -> Vec<usize>
     let mut candidates = Vec::from_iter((0..attempts.len()).filter(|index| !taken.contains(index)));
     candidates.sort_by(|one, other| merit(*other).partial_cmp(&merit(*one)).expect("costs are positive"));
     let mut counts = counts_by_kind(attempts, taken);
-    let aim = |index: &usize| (attempts[*index].kind, &attempts[*index].target);
+    let aim = |index: &usize| {
+        let attempt = &attempts[*index];
+        let program = attempt.target.split_once(':').filter(|_| !is_brief(attempt));
+        (
+            attempt.kind,
+            program.map_or(attempt.target.as_str(), |(program, _)| program),
+        )
+    };
     let mut aimed = BTreeSet::from_iter(taken.iter().map(aim));
     candidates.retain(|index| aimed.insert(aim(index)));
     candidates.retain(|index| {
         let attempt = &attempts[*index];
-        let is_brief = attempt.span() <= BRIEF_SPAN && attempt.restarted().next().is_none();
         let targets = match attempt.kind.weight() {
             Weight::Requested => usize::MAX,
             Weight::Classic if attempt.importance < Importance::Secondary => 1,
-            Weight::Classic if is_brief => BRIEF_CLASSIC_TARGETS,
+            Weight::Classic if is_brief(attempt) => BRIEF_CLASSIC_TARGETS,
             Weight::Classic => CLASSIC_TARGETS,
             Weight::Frequent | Weight::Occasional | Weight::Rare => 1,
         };
@@ -134,6 +133,10 @@ fn first_pass(attempts: &[Attempt], taken: &[usize], luck: &[f64]) -> Vec<usize>
         *count <= targets
     });
     ranked(attempts, candidates, taken, luck)
+}
+
+fn is_brief(attempt: &Attempt) -> bool {
+    attempt.span() <= BRIEF_SPAN && attempt.restarted().next().is_none() && attempt.burst.is_none()
 }
 
 /// Sorts by promise. The nth attempt of a kind counts for an nth of its own, so that the kinds take turns.

@@ -43,8 +43,9 @@ pub(super) fn packed(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec
             .filter(|number| attempts[trials[*number][0]].kind == Kind::NewPartition);
         let joined = waiting.chain(open).find_map(|number| {
             let trial = &trials[number][..];
-            let orders = [[trial, &[index]].concat(), [&[index], trial].concat()];
-            Some((number, orders.into_iter().find(fits)?))
+            let positions = [trial.len(), trial.len() - 1, 0].into_iter();
+            let mut orders = positions.map(|position| [&trial[..position], &[index], &trial[position..]].concat());
+            Some((number, orders.find(fits)?))
         });
         match joined {
             Some((number, trial)) => trials[number] = trial,
@@ -76,9 +77,12 @@ impl Room {
             return false;
         }
         let mut start = Duration::ZERO;
+        let mut over = Duration::ZERO;
         attempts.iter().enumerate().all(|(index, attempt)| {
             let is_in_time = start < self.to_begin && start + attempt.length <= self.to_end;
-            start += attempt.span();
+            let lead = attempts.get(index + 1).and_then(|next| attempt.lead_over(next));
+            over = over.max(start + attempt.span());
+            start = lead.map_or(over, |lead| start + lead);
             is_in_time && attempts[..index].iter().all(|earlier| may_follow(earlier, attempt))
         })
     }
@@ -97,7 +101,13 @@ impl Room {
             return true;
         }
         let mut budget = BUDGET_FACTOR * self.trial_price;
-        if attempts.iter().all(is_unlikely) {
+        if let [others @ .., last] = attempts
+            && last.cost > budget
+            && others.iter().all(is_unlikely)
+        {
+            // The trial is long anyway.
+            budget += last.cost;
+        } else if attempts.iter().all(is_unlikely) {
             budget *= UNLIKELY_FACTOR;
         }
         attempts.iter().map(|attempt| attempt.cost).sum::<f64>() <= budget

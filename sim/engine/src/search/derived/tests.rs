@@ -440,9 +440,9 @@ fn changed_programs_get_the_opening_again_and_nothing_else() {
 }
 
 #[test]
-fn the_first_pass_has_overlaps_and_a_nemesis_that_spares_dependencies() {
+fn the_first_pass_is_followed_by_overlaps_and_a_nemesis_that_spares_dependencies() {
     let search = seeded(0);
-    let early: Vec<Derived> = trials(&search).take(search.order.first_pass).collect();
+    let early: Vec<Derived> = trials(&search).skip(search.order.first_pass).take(4).collect();
     assert!(
         early
             .iter()
