@@ -346,7 +346,9 @@ pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) ->
             let has_recovered = client.steps.values().any(|step| step.last > *time);
             let mut lines = failure.lines();
             let exit = lines.next().unwrap_or_default();
-            let error = sim_check::error_line(lines).map(|line| format!(" after printing `{line}`"));
+            let error = sim_check::error_line(lines)
+                .map(sim_check::log_message)
+                .map(|line| format!(" after printing `{line}`"));
             (!has_recovered).then(|| format!("{name} {exit}{}", error.unwrap_or_default()))
         })
     };
