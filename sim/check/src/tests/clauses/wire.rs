@@ -65,13 +65,13 @@ const RETRIED: &str = r#"duration = "7s"
     faults = [{ at = "4s", for = "2s", drop = { from = "all", to = "client shop/1", api = "Produce", response = true } }]"#;
 
 /// A service copies each order. A second one can do so too.
-const COPIED: &str = r#"duration = "5s"
+const COPIED: &str = r#"duration = "30s"
     cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1, "group.initial.rebalance.delay.ms" = 0 } }
     topics = [{ name = "orders", replication_factor = 1 }, { name = "copies", partitions = 3, replication_factor = 1 }, { name = "other", replication_factor = 1 }]
     producers = [{ name = "shop", topic = "orders", rate = 2, headers = 1, keys = { distribution = "uniform", count = 1 } }]
     workers = [
-        { name = "billing", topics = ["orders"], program = "transform", output_topic = "copies", producer = {} },
-        { name = "audit", start = "4s", topics = ["orders"], program = "transform", output_topic = "other", consumer = { "auto.offset.reset" = "latest" } },
+        { name = "billing", topics = ["orders"], program = "blocking-retry", attempts = 1, poison = 1.0, dead_letter_topic = "copies", producer = {} },
+        { name = "audit", start = "26s", topics = ["orders"], program = "blocking-retry", attempts = 1, poison = 1.0, dead_letter_topic = "other", consumer = { "auto.offset.reset" = "latest" } },
     ]
     pipelines = [{ input = "orders", outputs = ["copies"], match = "header:header-1", group = "billing", order = "key" }]"#;
 
@@ -99,12 +99,12 @@ pub(super) fn pairs() -> Vec<Pair> {
         suspected(SEEKING, Check::PollSkip).unless("end", "beginning"),
         suspected(RESET, Check::UnexplainedReset).unless("quirks", "# quirks"),
         suspected(
-            &COPIED.replace("output_topic = \"other", "output_topic = \"copies"),
+            &COPIED.replace("topic = \"other", "topic = \"copies"),
             Check::NeedlessRepeat,
         )
         .unless("copies\", consumer", "other\", consumer"),
         suspected(
-            &COPIED.replace("5s", "80s").replace("producer = {}", "commit = 'none'"),
+            &COPIED.replace("30s", "90s").replace("producer = {}", "commit = 'none'"),
             Check::OverdueCommit,
         )
         .unless("none", "after"),
