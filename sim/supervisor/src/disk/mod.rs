@@ -29,11 +29,11 @@ pub struct Inode {
     number: u64,
 }
 
-/// A name on a host's disk.
+/// A name on a host's disk, or a staged file: one of the trial's that has no name there, but may be given one.
 pub struct Place {
     pub host: HostId,
     pub path: PathBuf,
-    /// The path below the disk's folder.
+    /// The path below the disk's folder. It is empty for a staged file.
     pub name: PathBuf,
 }
 
@@ -90,6 +90,11 @@ impl Inode {
 }
 
 impl Place {
+    /// The changes of a staged file are logged, but neither refused nor reported.
+    pub fn is_staged(&self) -> bool {
+        self.name.as_os_str().is_empty()
+    }
+
     fn change(&self, kind: ChangeKind) -> FileChange {
         FileChange {
             path: self.name.clone(),
@@ -178,7 +183,9 @@ impl Disks {
             return Ok(None);
         }
         let size = file.st_size as u64;
-        self.admit(&place, &kind, size)?;
+        if !place.is_staged() {
+            self.admit(&place, &kind, size)?;
+        }
         let before = if self.settings(place.host).may_lose_power {
             Before::read(&place.path, size, &kind)
         } else {
@@ -199,8 +206,10 @@ impl Disks {
     pub fn finish_edit(&mut self, edit: Edit, now: Nanos) {
         let host = edit.place.host;
         let change = edit.place.change(edit.kind);
-        self.report(host, DiskEvent::Changed(change.clone()));
-        self.keep_names_of_others(host, &edit.place.path);
+        if !edit.place.is_staged() {
+            self.report(host, DiskEvent::Changed(change.clone()));
+            self.keep_names_of_others(host, &edit.place.path);
+        }
         let entry = edit.before.map(|before| self.entry(change, before, now));
         let contents = self.files.entry(edit.inode).or_default();
         contents.writers.insert(host);

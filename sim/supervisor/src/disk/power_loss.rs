@@ -66,7 +66,14 @@ impl Disks {
             };
             let opened = File::options().write(true).open(&file.path);
             match opened.and_then(|opened| contents.undo(&opened, kept, random)) {
-                Ok(lost) => undone.extend(lost),
+                Ok(Some((sequence, mut lost))) => {
+                    // A file that was staged had no name at the time.
+                    if lost.first.path.as_os_str().is_empty() {
+                        lost.first.path = disk.name_of(&file.path).unwrap_or_default();
+                    }
+                    undone.insert(sequence, lost);
+                }
+                Ok(None) => {}
                 Err(_) => loss.unchecked.extend(disk.name_of(&file.path)),
             }
         }

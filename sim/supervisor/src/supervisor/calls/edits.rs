@@ -38,13 +38,15 @@ pub(super) struct Prepared {
 }
 
 impl Supervisor {
-    /// Notes that the caller changes a file, and returns its place if it is a regular file on a disk.
+    /// Notes that the caller changes a file, and returns its place if it is a regular file on a disk, or staged.
     fn edited_place(&mut self, call: &Call, copy: &OwnedFd, file: &Stat) -> Option<Place> {
         if FileType::from_raw_mode(file.st_mode) != FileType::RegularFile {
             return None;
         }
         self.note_change(call, file);
-        let place = self.place_of(call, copy, file);
+        let place = self
+            .place_of(call, copy, file)
+            .or_else(|| self.staged_place(call, copy));
         if place.is_none() {
             self.disks.write_back(Inode::of(file));
         }
@@ -74,6 +76,10 @@ impl Supervisor {
         };
         let is_synced =
             flags.bits() as i32 & libc::O_DSYNC != 0 || position.flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
+        if is_synced && place.is_staged() {
+            self.disks.write_back(Inode::of(&file));
+            return Ok(None);
+        }
         let length = length.min(MAX_LENGTH);
         let edit = self
             .disks
@@ -108,7 +114,7 @@ impl Supervisor {
     }
 
     pub(super) fn finish_edit(&mut self, call: &mut Call, edit: Edit) {
-        call.ends_slice = self.disks.settings(edit.place.host).is_watched;
+        call.ends_slice = self.disks.settings(edit.place.host).is_watched && !edit.place.is_staged();
         self.disks.finish_edit(edit, self.now);
     }
 

@@ -26,10 +26,22 @@ impl Supervisor {
 
     /// The place of an open file or folder, whose status is `file`.
     pub(super) fn place_of(&self, call: &Call, copy: &OwnedFd, file: &Stat) -> Option<Place> {
-        let inner = fs::read_link(format!("/proc/thread-self/fd/{}", copy.as_raw_fd())).ok()?;
+        let inner = fs::read_link(link_to(copy)).ok()?;
         let place = self.disks.place(self.host_of_disk(call), self.outer_path(&inner)?)?;
         // A descriptor outlives its name.
         (Inode::of(&lstat(&place.path).ok()?) == Inode::of(file)).then_some(place)
+    }
+
+    /// For an open file that has no name on the disk, as in `TMPDIR` or with `O_TMPFILE`. Giving it one syncs nothing.
+    pub(super) fn staged_place(&self, call: &Call, copy: &OwnedFd) -> Option<Place> {
+        let host = self.host_of_disk(call);
+        if !self.disks.settings(host).may_lose_power {
+            return None;
+        }
+        let path = link_to(copy);
+        let is_own = fs::read_link(&path).ok()?.starts_with(&self.launcher.folder);
+        let name = PathBuf::new();
+        is_own.then_some(Place { host, path, name })
     }
 
     /// The place of a folder's entry, which need not exist. If it is a symbolic link, that is not followed.
@@ -38,6 +50,10 @@ impl Supervisor {
         let folder = self.place_of(call, &folder, &fstat(&folder).ok()?)?;
         self.disks.place(folder.host, folder.path.join(path.file_name()?))
     }
+}
+
+fn link_to(copy: &OwnedFd) -> PathBuf {
+    format!("/proc/thread-self/fd/{}", copy.as_raw_fd()).into()
 }
 
 /// A descriptor that only names what the caller would open at `path`.

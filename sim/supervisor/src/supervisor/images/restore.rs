@@ -10,6 +10,7 @@ use rustix::fs::{fstat, lstat};
 use super::TEMPORARY;
 use super::image::{Image, SavedProcess, SavedWait};
 use crate::clock::{ClockKind, Clocks, Deadline, NEVER, Nanos};
+use crate::disk::Inode;
 use crate::futexes::Key;
 use crate::kernel::launcher::Launch;
 use crate::kernel::sys::{self, Registers};
@@ -98,7 +99,9 @@ impl Supervisor {
             new: &folder_name,
         };
         for path in image.temporary_files.restore(&self.folder.join(TEMPORARY), &renaming)? {
-            self.files.forget_times(&lstat(path)?);
+            let file = lstat(path)?;
+            self.files.forget_times(&file);
+            self.disks.forget(Inode::of(&file));
         }
         let bare = Launch {
             argv: vec![renaming.path(&image.processes[0].state.executable).into()],

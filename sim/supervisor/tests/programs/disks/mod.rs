@@ -32,6 +32,7 @@ pub fn all() -> Vec<Trial> {
     add![
         every_kind_of_change_is_undone,
         what_is_synced_stays,
+        a_temporary_file_needs_a_sync_too,
         a_file_keeps_a_prefix_for_each_sector,
         names_lose_a_suffix_or_nothing,
         a_loss_names_the_write_and_follows_its_seed,
@@ -107,6 +108,23 @@ fn what_is_synced_stays(machine: &mut Machine) {
     let script = "append a 1; sync; append b 2; fsync b; dsync c 3; append d 4; msync d; \
                   append next 5; fsync next; rename next e; fsync .";
     assert_eq!(outcomes(machine, FEW_SEEDS, running(script)), ["a=1 b=2 c=3 d=4 e=5"]);
+}
+
+fn a_temporary_file_needs_a_sync_too(machine: &mut Machine) {
+    let script = "append ../tmp/x 1; rename ../tmp/x a; link-unnamed b 2; \
+                  append ../tmp/x 3; fsync ../tmp/x; pwrite ../tmp/x 0 late; rename ../tmp/x c; \
+                  dsync ../tmp/x 4; rename ../tmp/x d; append ../tmp/x 5; rename ../tmp/x e; fsync e; \
+                  rewrite ../tmp/left 6";
+    let lose = |seed| {
+        machine.reset(HEALTHY);
+        machine.run(HOST, script);
+        let undone = machine.lose_power(seed).undone.into_iter();
+        let names = Vec::from_iter(undone.map(|file| file.first.path.display().to_string()));
+        assert_eq!(listing(&machine.state.join("../tmp")), "left=6");
+        assert!(machine.files().ends_with("d=4 e=5"));
+        format!("{}: {}", names.join(" "), machine.files())
+    };
+    assert_among("a b c: a= b= c=3 d=4 e=5", &Vec::from_iter((0..FEW_SEEDS).map(lose)));
 }
 
 fn a_file_keeps_a_prefix_for_each_sector(machine: &mut Machine) {

@@ -8,7 +8,9 @@ use std::ptr::null_mut;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use rustix::fs::{CWD, FallocateFlags, RenameFlags, copy_file_range, fallocate, renameat_with, sendfile};
+use rustix::fs::{
+    AtFlags, CWD, FallocateFlags, RenameFlags, copy_file_range, fallocate, linkat, renameat_with, sendfile,
+};
 
 /// Prints the steps that fail, and those that take milliseconds. A step that begins with `&` gets its own thread.
 pub fn run(script: &str) {
@@ -72,6 +74,12 @@ fn make(words: &[&str]) -> io::Result<()> {
             if verb == "msync" {
                 unsafe { libc::msync(address, 1, libc::MS_SYNC) };
             }
+        }
+        ["link-unnamed", path, text] => {
+            let mut file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(".")?;
+            file.write_all(text.as_bytes())?;
+            let unnamed = format!("/proc/self/fd/{}", file.as_raw_fd());
+            linkat(CWD, unnamed, CWD, path, AtFlags::SYMLINK_FOLLOW)?;
         }
         ["fsync", path] => File::open(path)?.sync_all()?,
         ["sync-range", path] => {
