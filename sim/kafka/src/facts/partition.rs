@@ -65,7 +65,9 @@ impl Partition {
         };
         replica.leading = None;
         replica.start = replica.start.min(replica.log.end());
-        replica.high_watermark = replica.high_watermark.min(replica.log.end());
+        if let Some(lost_from) = replica.log.lost_from.take() {
+            replica.high_watermark = replica.high_watermark.min(lost_from);
+        }
         let recovered = trace::LogRecovered {
             partition: self.state.partition,
             log_start_offset: replica.start,

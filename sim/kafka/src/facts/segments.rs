@@ -24,6 +24,8 @@ pub(super) struct Log {
     discarded: BTreeSet<Offset>,
     /// Batches before this offset are missing because of a power loss, not because of retention or compaction.
     hole_end: Offset,
+    /// The first batch that a power loss has removed, or replaced by undoing a truncation.
+    pub lost_from: Option<Offset>,
 }
 
 /// How a log has changed.
@@ -93,7 +95,9 @@ impl Log {
         self.hole_end = lost.last().map_or(self.hole_end, |last| last.plus(1));
         self.tail = None;
         self.unsynced_bytes = 0;
-        self.read(folder, &Log::default()).map(drop)
+        let change = self.read(folder, &Log::default())?;
+        self.lost_from = lost.into_iter().chain(change.truncated_to).min();
+        Ok(())
     }
 
     /// Catches up with the files. Batches that were removed before this replica copied them are taken from `leader`.

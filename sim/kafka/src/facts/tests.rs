@@ -110,6 +110,18 @@ fn a_power_loss_leaves_the_log_that_kafka_recovers() {
 }
 
 #[test]
+fn a_power_loss_can_undo_a_truncation() {
+    let folder = tempdir().unwrap();
+    let mut log = Log::default();
+    write(folder.path(), 0, &segment(0, &[0, 1]));
+    read(&mut log, folder.path());
+    log.take_stock(folder.path()).unwrap();
+    write(folder.path(), 0, &segment(0, &[0, 0, 0]));
+    log.lose_power(folder.path()).unwrap();
+    assert_eq!((offsets(&log), log.lost_from), (vec![0, 1, 2], Some(Offset(1))));
+}
+
+#[test]
 fn compacted_batches_are_not_blamed_on_a_power_loss() {
     let folder = tempdir().unwrap();
     let mut log = Log::default();
