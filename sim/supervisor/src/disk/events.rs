@@ -70,6 +70,8 @@ pub struct Loss {
     pub undone: Vec<Undone>,
     /// The files that were spared: they are mapped, shared with a living host, or have a name outside the disk.
     pub unchecked: Vec<PathBuf>,
+    /// The first of them that only another host's writes have saved.
+    pub shared: Option<PathBuf>,
 }
 
 /// What one file has lost, or one change of names that was undone.

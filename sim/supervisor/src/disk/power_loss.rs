@@ -55,6 +55,9 @@ impl Disks {
             let Some(file) = found.get(inode) else { continue };
             let is_shared = living.iter().any(|other| contents.writers.contains(other));
             if contents.is_mapped || is_shared || contents.owner != Some(host) || file.links_elsewhere > 0 {
+                if loss.shared.is_none() && !contents.is_mapped && contents.writers.len() > 1 {
+                    loss.shared = disk.name_of(&file.path);
+                }
                 contents.is_mapped &= is_shared;
                 loss.unchecked.extend(disk.name_of(&file.path));
                 continue;

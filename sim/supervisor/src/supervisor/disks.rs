@@ -48,6 +48,13 @@ impl Supervisor {
             .map(|process| self.programs[process.program.0].host);
         let living: Vec<HostId> = hosts.filter(|other| *other != host).collect();
         let (loss, created) = self.disks.lose_power(host, seed, self.now, &living);
+        if let Some(name) = &loss.shared {
+            self.warn(format!(
+                "a power loss spared the unsynced writes to `{}`, because several instances write that file; to \
+                 find a missing `fsync`, give each instance its own file",
+                name.to_string_lossy().escape_debug()
+            ));
+        }
         for folder in &created {
             self.files.forget_times(folder);
         }

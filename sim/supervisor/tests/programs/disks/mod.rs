@@ -294,7 +294,9 @@ fn mapped_and_shared_files_are_spared(machine: &mut Machine) {
         machine.run(HOST, "append shared 3");
     };
     work(machine);
-    assert_eq!(machine.lose_power(0).unchecked, ["mapped", "shared"].map(Path::new));
+    let loss = machine.lose_power(0);
+    assert_eq!(loss.unchecked, ["mapped", "shared"].map(Path::new));
+    assert_eq!(loss.shared, Some("shared".into()));
     assert_eq!(
         outcomes(machine, FEW_SEEDS, work)[0],
         "mapped=1 own= shared=123 theirs=1"
