@@ -146,17 +146,24 @@ impl Search<'_> {
             if let Some(deadline) = deadline.filter(|_| first > 0 || job.scenario > 0) {
                 watched.abandon_after(deadline.saturating_sub(self.started.elapsed()));
             }
-            let finished = execute(Wanted {
+            let wanted = Wanted {
                 record: records,
                 timeline: records,
                 reached: true,
-                gauge: Some(&watched.gauge),
                 ..Wanted::default()
+            };
+            let mut finished = execute(Wanted {
+                gauge: Some(&watched.gauge),
+                ..wanted
             })?;
-            // A violation that it has shown by then is worth a whole cold trial.
-            let is_suspect = backend.is_warm() && finished.outcome.judgement.word == Word::Violation;
-            let is_abandoned = watched.gauge.reason().is_some() && !is_suspect;
+            let is_cut_off = watched.gauge.reason().is_some();
             drop(watched);
+            // A violation that it has shown by then is worth a whole cold trial. A warm one gets it in `examine`.
+            let is_suspect = backend.runs_programs() && finished.outcome.judgement.word == Word::Violation;
+            let is_abandoned = is_cut_off && !is_suspect;
+            if is_cut_off && is_suspect && !backend.is_warm() && !backend.is_stopped() && !self.backend.is_stopped() {
+                finished = execute(wanted)?;
+            }
             let mut finished = if backend.runs_programs() && !backend.is_stopped() && !is_abandoned {
                 let derived = round[job.scenario].derived().filter(|_| is_virtual_time);
                 let prolonged = derived.and_then(|derived| derived.prolonged(&finished.outcome));

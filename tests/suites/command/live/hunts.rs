@@ -22,6 +22,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_hunt_runs_earlier_findings_first_until_they_are_fixed,
     a_hunt_runs_no_trial_without_a_reason,
     a_trial_that_outlasts_the_budget_does_not_count,
+    a_violation_counts_although_its_trial_outlasts_the_budget,
     a_hunt_reports_a_finding_that_does_not_repeat,
     #[ignore = "long"]
     an_interrupted_hunt_reports_what_it_has_tried,
@@ -232,4 +233,14 @@ fn a_trial_that_outlasts_the_budget_does_not_count(place: &Place) {
     job(place, "mkdir ran || sleep 10000000");
     let trials = hunt(place, "--for 2s --no-snapshots");
     assert_eq!(trials.len(), 1, "{trials:?}");
+}
+
+fn a_violation_counts_although_its_trial_outlasts_the_budget(place: &Place) {
+    // The program fails from the second run on, and the second run does not end by itself.
+    job(place, "sleep 1; mkdir first || ! mkdir second || sleep 10000000");
+    let program = "\nprograms = [{ name = 'job', command = 'mkdir started && sleep 1000' }]";
+    place.write("billing.toml", &(place.text("billing.toml") + program));
+    let said = place.real(&format!("{HUNT} --for 3s --no-snapshots --no-shrink"));
+    // A busy machine may spend the whole budget on the first trial.
+    said.ended(place.0.join("second").exists().into());
 }
