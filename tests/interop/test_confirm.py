@@ -6,6 +6,7 @@ import re
 import shlex
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 from harness import HERE, INSTALLED, PATIENCE, ROOT, TRIAL, eventually
@@ -109,6 +110,29 @@ def test_acls_small_segments_and_disk_errors_reach_a_node(tmp_path: Path) -> Non
     assert "No space left on device" in log
     assert "Input/output error" in log
     assert log.count("Kafka Server started") == 3
+
+
+def test_a_program_has_the_rights_of_its_user(tmp_path: Path) -> None:
+    program = """
+import os, signal, confluent_kafka
+producer = confluent_kafka.Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]})
+for topic in ["orders", "salaries"]:
+    producer.produce(topic, b"1", on_delivery=lambda error, record: print(record.topic(), error and error.name()))
+producer.flush()
+signal.pause()
+"""
+    scenario = tmp_path / "rights.toml"
+    scenario.write_text(f"""
+        duration = "4s"
+        cluster = {{ brokers = 1, version = "4.4" }}
+        topics = [{{ name = "orders", replication_factor = 1 }}, {{ name = "salaries", replication_factor = 1 }}]
+        authorizer.acls = [{{ user = "web", allow = ["Write"], topic = "orders" }}]
+        programs = [{{ name = "web", command = {json.dumps([sys.executable, "-uc", program])} }}]
+    """)
+    result, _ = trial(tmp_path / "out", 0, "confirm", scenario, "--exec", "--seed=0")
+    assert result["records_acked"] == 1
+    (log,) = tmp_path.glob("out/**/web*.log")
+    assert "salaries TOPIC_AUTHORIZATION_FAILED" in log.read_text()
 
 
 def test_measures_are_judged_or_named(tmp_path: Path) -> None:

@@ -15,9 +15,11 @@ pub(crate) fn settings<'a>(
     authorizer: &Authorization,
     names: impl Iterator<Item = &'a str>,
 ) -> [(&'static str, String); 6] {
-    let users: BTreeSet<&str> = names.map(Authorization::user_of).collect();
+    let mut users: BTreeSet<&str> = names.map(Authorization::user_of).collect();
+    // Nodes do not log in to each other, so this has to be a super user, which no client may become.
+    users.remove(ANONYMOUS);
     let accounts = Vec::from_iter(users.iter().map(|user| format!(r#""user_{user}"="{PASSWORD}""#)));
-    // Only users who can log in matter, and their names have no separator. Nodes do not log in to each other.
+    // Only users who can log in matter, and their names have no separator.
     let declared = authorizer.super_users.iter().map(String::as_str);
     let super_users = declared
         .filter(|user| users.contains(user))

@@ -104,7 +104,7 @@ impl Cluster {
         let voters = servers.iter().filter(|(_, roles)| *roles != Roles::Broker);
         let voters = Vec::from_iter(voters.map(|(id, _)| format!("{id}@{}:{CONTROLLER_PORT}", host_name(*id))));
         common.insert("controller.quorum.voters".to_owned(), voters.join(","));
-        let names = world::names(scenario);
+        let names = world::external::names(scenario);
         let access = scenario
             .authorizer
             .as_ref()

@@ -21,5 +21,5 @@ pub use cluster::{CLIENT_PORT, Cluster, Layout, Node, advertised_port};
 #[cfg(target_os = "linux")]
 pub use facts::{Facts, UnsyncedFrom};
 pub use installation::{Error, Installation};
-pub use protocol::{Codec, Pending, api_of, login};
+pub use protocol::{Codec, Pending, api_of, is_refusal, login};
 pub use segment_sizes::raise_segment_sizes;

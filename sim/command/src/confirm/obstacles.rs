@@ -72,7 +72,7 @@ pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
 }
 
 fn has_anonymous_client(case: &Scenario) -> bool {
-    world::names(case)
+    world::external::names(case)
         .values()
         .any(|name| name != EXTERNAL && Authorization::user_of(name) == ANONYMOUS)
 }

@@ -14,7 +14,7 @@ use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId};
 use bytes::{Buf, Bytes, BytesMut};
-use sim_kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, advertised_port, login};
+use sim_kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, advertised_port, is_refusal, login};
 use sim_supervisor::{Attachment, Host, HostId, Supervisor, Topology};
 use sim_world::world::external::{Arrival, BrokerEvent, BrokerOrder, DiskOrder, Order};
 use socket2::Socket;
@@ -280,7 +280,15 @@ impl Brokers {
             };
             link.write();
             let is_open = link.read();
-            while link.login_responses > 0 && link.next_frame().is_some() {
+            while link.login_responses > 0
+                && let Some(frame) = link.next_frame()
+            {
+                if is_refusal(&frame) {
+                    return Err(io::Error::other(format!(
+                        "broker {} refused a client's login; see its log",
+                        link.broker
+                    )));
+                }
                 link.login_responses -= 1;
             }
             while let Some(frame) = link.next_frame()

@@ -62,7 +62,7 @@ pub fn api_of(frame: &[u8]) -> Option<ApiKey> {
     ApiKey::ALL.iter().copied().find(|api| api.version().api_key == key)
 }
 
-/// The frames with which a connection logs in as `user`. Each gets one response, and a refusal closes the connection.
+/// The frames with which a connection logs in as `user`. Each gets one response.
 ///
 /// # Errors
 /// When the name does not fit in a request.
@@ -72,8 +72,14 @@ pub fn login(user: &str) -> Result<[Bytes; 2], String> {
     let authenticate = kafka::SaslAuthenticateRequest::default().with_auth_bytes(token.into());
     Ok([
         write_request(&handshake, 1, None)?,
-        write_request(&authenticate, 2, None)?,
+        write_request(&authenticate, 1, None)?,
     ])
+}
+
+/// Whether a response whose error code follows the correlation id reports an error. Those to [`login`] are such.
+#[must_use]
+pub fn is_refusal(frame: &[u8]) -> bool {
+    frame.get(SIZE + 4..SIZE + 6) != Some(&[0, 0])
 }
 
 /// Evaluates `$translated` with the body of a request that implements [`Translate`], and `$other` for any other.
@@ -173,8 +179,8 @@ impl Codec {
         if api == ApiKey::ApiVersions {
             // Later versions differ only in their requests.
             version = version.min(api.version().max_version);
-            // A refusal has version 0, whatever was asked for. Its code follows the correlation id.
-            if frame.get(SIZE + 4..SIZE + 6) != Some(&[0, 0]) {
+            // A refusal has version 0, whatever was asked for.
+            if is_refusal(&frame) {
                 return Ok((pending.request.error_response(ErrorCode::UnsupportedVersion), frame));
             }
             frame = cap_versions(&frame, version).map_err(failure)?;
