@@ -1,7 +1,7 @@
 //! Compiles the Python environments of a scenario's commands, before its first trial.
 //!
-//! Programs in virtual time write no bytecode, since a run that loads a module differs from one that compiles it. uv and
-//! Poetry install none, so every start would compile every library.
+//! Programs in virtual time write no bytecode, since a run that loads a module differs from one that compiles it.
+//! uv and Poetry install none, so every start would compile every library.
 
 use std::collections::BTreeSet;
 use std::env;

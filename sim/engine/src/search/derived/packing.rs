@@ -55,7 +55,7 @@ pub(super) fn packed(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec
     trials
 }
 
-/// Like [`packed`], but the likely attempts choose first, and the trials are sorted by what they promise for their cost.
+/// Like [`packed`], but the likely attempts choose first, and trials are sorted by what they promise for their cost.
 pub(super) fn packed_by_yield(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec<Vec<usize>> {
     let mut indexes = indexes.to_vec();
     indexes.sort_by_key(|index| attempts[*index].is_unlikely());
