@@ -1,0 +1,4 @@
+FROM localhost/musl
+COPY courier /bin/
+VOLUME /data
+CMD ["courier"]

@@ -1,0 +1,5 @@
+FROM localhost/musl
+COPY weed /bin/
+VOLUME /data
+WORKDIR /data
+ENTRYPOINT ["weed"]
