@@ -1,5 +1,4 @@
-//! Runs unchanged programs one thread at a time, on a virtual clock. Linux on x86-64 only; elsewhere the crate is
-//! empty.
+//! Runs unchanged programs one thread at a time, on a virtual clock. Linux only; elsewhere the crate is empty.
 //!
 //! A seccomp filter stops a thread at each system call that can wait, tell the time or reach outside, and ptrace hands
 //! the stop to the [`Supervisor`]. A thread that would wait stays stopped. The kernel makes a call only once it cannot
@@ -7,32 +6,38 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `clock`, `scheduler`, `futexes`, `timers`, `process_ids`, `journal` | pure state: no system calls |
-//! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; `kernel::sys` has the only `unsafe` code |
+//! | `clock`, `scheduler`, `futexes`, `timers`, `process_ids`, `credentials`, `journal` | pure state: no system calls |
+//! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; only its `sys` and `arch` are `unsafe` |
+//! | `root`, `containers` | root file systems from container images: overlays, volumes and bind mounts |
 //! | `disk` | the unsynced changes of each host, and how a power loss undoes them |
 //! | `network` | hosts, their names and ports, and the relay between TCP sockets |
 //! | `snapshot` | saving and restoring the memory, descriptors and threads of processes |
 //! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `images` starts from snapshots |
 //!
 //! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(target_os = "linux")]
 #![deny(unsafe_code)]
 
 mod clock;
+mod containers;
+mod credentials;
 mod disk;
 mod futexes;
 mod journal;
 mod kernel;
 mod network;
 mod process_ids;
+mod root;
 mod scheduler;
 mod snapshot;
 mod supervisor;
 mod timers;
 
 pub use clock::{Clock, Clocks, Nanos};
+pub use containers::{STATE, TEMPORARY};
 pub use disk::{ChangeKind, DiskEvent, DiskSettings, FileChange, Loss, Undone};
 pub use journal::{Difference, Journal};
 pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, survey};
 pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
-pub use supervisor::{Account, Event, FileUse, Images, Options, ProgramId, Stall, Supervisor, TEMPORARY};
+pub use root::{Mount, Root, Source, User};
+pub use supervisor::{Account, Event, FileUse, Images, Options, ProgramId, Stall, Supervisor};

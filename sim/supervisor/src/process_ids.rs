@@ -1,4 +1,6 @@
 //! Process and thread ids that are the same in every run, for hosts that allow no PID namespace.
+//!
+//! Containers share one namespace, and each is shown its own first process as process 1.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +12,9 @@ const OUTSIDE: i32 = 5_000_000;
 
 /// Translates between the kernel's ids and those that programs are shown.
 pub struct ProcessIds {
-    pub is_enabled: bool,
+    is_enabled: bool,
+    /// The real id of the first process in the container of the thread that runs.
+    pub first: Option<i32>,
     last: i32,
     shown: BTreeMap<i32, i32>,
     real: BTreeMap<i32, i32>,
@@ -20,6 +24,7 @@ impl ProcessIds {
     pub fn new(is_enabled: bool) -> ProcessIds {
         ProcessIds {
             is_enabled,
+            first: None,
             last: OUTSIDE,
             shown: BTreeMap::new(),
             real: BTreeMap::new(),
@@ -45,7 +50,16 @@ impl ProcessIds {
         self.real.insert(shown, real);
     }
 
+    pub fn translates(&self) -> bool {
+        self.is_enabled || self.first.is_some()
+    }
+
     pub fn shown(&self, real: i32) -> i32 {
+        if self.first == Some(real) { 1 } else { self.unique(real) }
+    }
+
+    /// The id that is shown outside of the thread's container. It is valid inside too.
+    pub fn unique(&self, real: i32) -> i32 {
         if !self.is_enabled || real <= 0 {
             return real;
         }
@@ -54,6 +68,9 @@ impl ProcessIds {
 
     /// A negative id names a process group.
     pub fn real(&self, shown: i32) -> i32 {
+        if let (1, Some(first)) = (shown, self.first) {
+            return first;
+        }
         self.real
             .get(&shown.wrapping_abs())
             .map_or(shown, |real| real * shown.signum())

@@ -91,6 +91,7 @@ impl Session<'_> {
             input: Some(step.input.to_vec()),
             host: HostId(0),
             cores: 1,
+            root: None,
         };
         // Clients that generate ids must not all draw the same numbers.
         let seed = self.supervisor.now();

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use libc::*;
 use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule, TargetArch,
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
 };
+
+use super::arch::FILTER_TARGET;
+use super::arch::nr::*;
 
 /// These never wait for a program, tell the time, or leave the trial.
 #[rustfmt::skip]
@@ -57,6 +59,14 @@ pub const REHEARSED: &[c_long] = &[
     SYS_setresgid, SYS_setgroups,
 ];
 
+/// Those that take or return a user or a group.
+#[rustfmt::skip]
+const WITH_USERS: &[c_long] = &[
+    SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid, SYS_getresgid, SYS_getgroups, SYS_setuid,
+    SYS_setgid, SYS_setreuid, SYS_setregid, SYS_setresuid, SYS_setresgid, SYS_setfsuid, SYS_setfsgid, SYS_setgroups,
+    SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat,
+];
+
 /// Which of the harmless calls stop their thread all the same. Each level includes those before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Traps {
@@ -69,9 +79,22 @@ pub enum Traps {
 
 /// The filter, as the bytes of its instructions.
 pub fn program(traps: Traps) -> Vec<u8> {
+    build(traps, false)
+}
+
+/// A second filter for programs in containers, which have their own users and their own process 1.
+pub fn for_containers() -> Vec<u8> {
+    build(Traps::Ids, true)
+}
+
+fn build(traps: Traps, fakes_users: bool) -> Vec<u8> {
     use SeccompCmpOp::{Eq, MaskedEq, Ne};
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
     let without = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), 0);
+    let mut trapped_options = vec![PR_SET_DUMPABLE, PR_SET_TSC];
+    if fakes_users {
+        trapped_options.extend([PR_SET_KEEPCAPS, PR_SET_SECUREBITS, PR_CAPBSET_DROP, PR_CAP_AMBIENT]);
+    }
     // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
     let conditional = [
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
@@ -87,7 +110,10 @@ pub fn program(traps: Traps) -> Vec<u8> {
         (SYS_mmap, vec![without(2, PROT_WRITE), without(3, MAP_DENYWRITE)]),
         (SYS_mmap, vec![without(3, MAP_DENYWRITE | MAP_SHARED)]),
         (SYS_msync, vec![without(2, MS_SYNC)]),
-        (SYS_prctl, vec![(0, Ne, PR_SET_DUMPABLE), (0, Ne, PR_SET_TSC)]),
+        (
+            SYS_prctl,
+            trapped_options.iter().map(|option| (0, Ne, *option)).collect(),
+        ),
     ];
     let rule = |conditions: Vec<(u8, SeccompCmpOp, c_int)>| {
         let conditions = conditions.into_iter().map(|(argument, comparison, value)| {
@@ -99,10 +125,13 @@ pub fn program(traps: Traps) -> Vec<u8> {
         let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
         rules.retain(|number, _| traps < Traps::Ids || !WITH_IDS.contains(number));
         rules.retain(|number, _| traps < Traps::Contacts || !REHEARSED.contains(number));
+        rules.retain(|number, _| !fakes_users || !WITH_USERS.contains(number));
         for (number, conditions) in conditional {
             rules.entry(number).or_default().push(rule(conditions)?);
         }
-        let filter = SeccompFilter::new(rules, SeccompAction::Trace(0), SeccompAction::Allow, TargetArch::x86_64);
+        // The other numbers stand for calls that this processor does not have.
+        rules.retain(|number, _| i32::try_from(*number).is_ok());
+        let filter = SeccompFilter::new(rules, SeccompAction::Trace(0), SeccompAction::Allow, FILTER_TARGET);
         BpfProgram::try_from(filter?)
     };
     let instructions = compile().expect("the rules are valid").into_iter();

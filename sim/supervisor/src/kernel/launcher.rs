@@ -17,11 +17,14 @@ use std::{env, fs, io, thread};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
 
+use super::arch::{self, Requirement};
 use super::filter::{self, Traps};
 use super::procfs::Status;
+use super::setup::{Arguments, Setup};
 use super::sys::{self, Request};
 use super::tracee::{Injector, Tracee, Tracer};
 use crate::network::HostId;
+use crate::root::Root;
 
 /// Where programs in namespaces have their trial's folder. Their POSIX shared memory thus stays within the trial too.
 pub const MOUNT_POINT: &str = "/dev/shm";
@@ -32,17 +35,17 @@ const IN_DOCKER: &str = "in Docker, add `--cap-add SYS_PTRACE --security-opt sec
 
 const WITHOUT_NAMESPACES: &str = "\
 trials still repeat, unless a program sends the path of TRIAL_STATE or TMPDIR, or lists /proc; no program can change \
-its user, as PostgreSQL must under root
-  hint: on Ubuntu 24.04, `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; in Docker, `--cap-add SYS_ADMIN \
+its user, as PostgreSQL must under root, or run from a container image";
+const ALLOW_NAMESPACES: &str = "\
+on Ubuntu 24.04, `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; in Docker, `--cap-add SYS_ADMIN \
 --security-opt apparmor=unconfined`; elsewhere raise `user.max_user_namespaces`";
 
 type Restriction = fn(&Launcher, &mut Tracer) -> io::Result<()>;
 
 /// These give the parent the state that programs inherit. A host may refuse each.
-const RESTRICTIONS: [(&str, Restriction); 4] = [
+const RESTRICTIONS: [(&str, Restriction); 3] = [
     ("pidfd_getfd", Launcher::check_borrowing),
     ("fixed addresses (personality)", Launcher::fix_addresses),
-    ("trapping rdtsc", Launcher::trap_counter),
     ("seccomp filters", Launcher::install_filter),
 ];
 
@@ -66,7 +69,14 @@ pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
         for (name, restrict) in RESTRICTIONS {
             results.push((name, true, attempt(&|launcher, tracer| restrict(launcher, tracer))));
         }
-        let explain = |cause| io::Error::other(format!("{cause}\n  {WITHOUT_NAMESPACES}"));
+        for requirement in arch::REQUIREMENTS {
+            let result = attempt(&|launcher, tracer| launcher.require(tracer, requirement));
+            results.push((requirement.name, true, result));
+        }
+        for (name, result) in arch::optional_controls() {
+            results.push((name, false, result));
+        }
+        let explain = |cause| io::Error::other(format!("{cause}\n  {WITHOUT_NAMESPACES}\n  hint: {ALLOW_NAMESPACES}"));
         results.push((
             "user namespaces",
             false,
@@ -115,6 +125,8 @@ pub struct Launch {
     pub host: HostId,
     /// How many cores it sees, up to 64.
     pub cores: u32,
+    /// Its root file system, unless that is the host's. `argv` and `directory` are in it; the latter defaults to `/`.
+    pub root: Option<Root>,
 }
 
 pub struct Launcher {
@@ -138,31 +150,6 @@ fn forbidden(what: &str, remedy: &str) -> impl FnOnce(Errno) -> io::Error {
     }
 }
 
-/// Copies arguments into the scratch memory of a process.
-struct Arguments(Tracee, u64);
-
-impl Arguments {
-    fn bytes(&mut self, bytes: &[u8]) -> rustix::io::Result<u64> {
-        let Arguments(tracee, address) = *self;
-        tracee.write(address, bytes)?;
-        self.1 += (bytes.len() as u64).next_multiple_of(8);
-        Ok(address)
-    }
-
-    fn words(&mut self, words: &[u64]) -> rustix::io::Result<u64> {
-        self.bytes(&words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>())
-    }
-
-    fn string(&mut self, text: impl AsRef<OsStr>) -> rustix::io::Result<u64> {
-        self.bytes(&[text.as_ref().as_bytes(), &[0]].concat())
-    }
-
-    fn strings(&mut self, texts: impl Iterator<Item = impl AsRef<OsStr>>) -> rustix::io::Result<u64> {
-        let pointers: rustix::io::Result<Vec<u64>> = texts.map(|text| self.string(text)).chain([Ok(0)]).collect();
-        self.words(&pointers?)
-    }
-}
-
 impl Launcher {
     /// Starts the parent. This is also the probe of the host.
     pub fn start(tracer: &mut Tracer, folder: &Path, wants_namespaces: bool, traps: Traps) -> io::Result<Launcher> {
@@ -180,6 +167,11 @@ impl Launcher {
         } else {
             traps.max(Traps::Ids)
         };
+        for requirement in arch::REQUIREMENTS {
+            launcher
+                .require(tracer, requirement)
+                .inspect_err(|_| launcher.stop(tracer))?;
+        }
         for (_, restrict) in RESTRICTIONS {
             restrict(&launcher, tracer).inspect_err(|_| launcher.stop(tracer))?;
         }
@@ -235,7 +227,17 @@ impl Launcher {
             .is_none_or(|owner| owner == (file.st_uid, file.st_gid))
     }
 
-    fn parent(&self) -> Tracee {
+    /// Has the parent mount something, for all programs that start afterwards.
+    pub fn mount<T>(&self, tracer: &mut Tracer, work: impl FnOnce(&mut Setup<'_>) -> io::Result<T>) -> io::Result<T> {
+        if !self.has_namespaces {
+            let message =
+                format!("a container image needs user namespaces, which this host refuses\n  hint: {ALLOW_NAMESPACES}");
+            return Err(io::Error::new(io::ErrorKind::Unsupported, message));
+        }
+        Setup::with(tracer, self.parent(), self.scratch, work)
+    }
+
+    pub fn parent(&self) -> Tracee {
         self.helpers[self.helpers.len() - 1]
     }
 
@@ -296,13 +298,10 @@ impl Launcher {
         Ok(injector.suspend()?)
     }
 
-    fn trap_counter(&self, tracer: &mut Tracer) -> io::Result<()> {
+    fn require(&self, tracer: &mut Tracer, requirement: &Requirement) -> io::Result<()> {
         let mut injector = Injector::new(tracer, self.parent())?;
-        let tsc = injector.call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
-        tsc.map_err(forbidden(
-            "to trap rdtsc with prctl",
-            "run on an x86-64 Linux kernel, without emulation",
-        ))?;
+        let result = injector.call(libc::SYS_prctl, &requirement.arguments);
+        result.map_err(forbidden(requirement.need, requirement.remedy))?;
         Ok(injector.suspend()?)
     }
 
@@ -316,30 +315,31 @@ impl Launcher {
             injector.call(libc::SYS_rt_sigaction, &[signal, default, 0, 8])?;
         }
         injector.call(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, 1])?;
-
-        let program = filter::program(self.traps);
-        let instructions = arguments.bytes(&program)?;
-        let program = arguments.words(&[program.len() as u64 / 8, instructions])?;
-        injector.call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1])?;
-        let (operation, flags) = (
-            libc::SECCOMP_SET_MODE_FILTER.into(),
-            libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW,
-        );
-        let seccomp = injector.call(libc::SYS_seccomp, &[operation, flags, program]);
-        seccomp.map_err(forbidden("a seccomp filter", IN_DOCKER))?;
-        Ok(injector.suspend()?)
+        injector.suspend()?;
+        Setup::with(tracer, parent, self.scratch, |parent| {
+            let added = parent.add_filter(&filter::program(self.traps));
+            added.map_err(forbidden("a seccomp filter", IN_DOCKER))
+        })
     }
 
     /// Starts a program, which is left stopped after `execve`. Returns the pipes of its standard output and error too.
-    pub fn launch(&self, tracer: &mut Tracer, launch: &Launch) -> io::Result<(Tracee, [OwnedFd; 2])> {
+    pub fn launch(
+        &self,
+        tracer: &mut Tracer,
+        launch: &Launch,
+        prepare: impl FnOnce(&mut Setup<'_>) -> io::Result<()>,
+    ) -> io::Result<(Tracee, [OwnedFd; 2])> {
         let mut injector = Injector::new(tracer, self.parent())?;
         let child = injector.fork();
         injector.suspend()?;
         let child = child?;
-        let pipes = self.execute(tracer, child, launch).inspect_err(|_| {
-            let _ = sys::kill(child.0, libc::SIGKILL);
-            tracer.reap(child);
-        })?;
+        let prepared = Setup::with(tracer, child, self.scratch, prepare);
+        let pipes = prepared
+            .and_then(|()| self.execute(tracer, child, launch))
+            .inspect_err(|_| {
+                let _ = sys::kill(child.0, libc::SIGKILL);
+                tracer.reap(child);
+            })?;
         Ok((child, pipes))
     }
 
@@ -356,13 +356,13 @@ impl Launcher {
                 libc::SYS_memfd_create,
                 &[arguments.string("input")?, libc::MFD_CLOEXEC.into()],
             )?;
-            injector.call(libc::SYS_dup2, &[fd, 0])?;
+            injector.call(libc::SYS_dup3, &[fd, 0])?;
             fs::File::from(borrow(child, 0)?).write_all_at(input, 0)?;
         }
         let mut pipe_for = |stream: u64| -> rustix::io::Result<OwnedFd> {
             let ends = arguments.words(&[0])?;
             injector.call(libc::SYS_pipe2, &[ends, libc::O_CLOEXEC as u64])?;
-            injector.call(libc::SYS_dup2, &[child.read_u32(ends + 4)?.into(), stream])?;
+            injector.call(libc::SYS_dup3, &[child.read_u32(ends + 4)?.into(), stream])?;
             borrow(child, child.read_u32(ends)? as i32)
         };
         let pipes = [pipe_for(1)?, pipe_for(2)?];

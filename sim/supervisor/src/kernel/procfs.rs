@@ -1,7 +1,11 @@
 //! What `/proc` says about a traced thread.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::{Component, Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
+use rustix::io::{Errno, Result};
 
 use super::tracee::Tracee;
 
@@ -71,9 +75,51 @@ fn descriptor_link(tracee: Tracee, directory: i32) -> PathBuf {
     }
 }
 
-/// How the supervisor reaches an absolute path of a thread, which may have other mounts.
+/// How the supervisor reaches an absolute path of a thread, which may have other mounts. An absolute symbolic link on
+/// the way leads to the supervisor's root; [`open_in`] avoids that.
 pub fn from_outside(tracee: Tracee, path: &Path) -> PathBuf {
     Path::new(&format!("/proc/{}/root", tracee.0)).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+pub fn root(tracee: Tracee) -> Result<OwnedFd> {
+    rustix::fs::open(
+        from_outside(tracee, Path::new("/")),
+        OFlags::PATH | OFlags::CLOEXEC,
+        Mode::empty(),
+    )
+}
+
+/// A descriptor that only names what a thread with this root would open. It does not follow the links in `/proc`.
+pub fn open_in(root: &OwnedFd, path: &Path, flags: OFlags) -> Result<OwnedFd> {
+    let flags = flags | OFlags::PATH | OFlags::CLOEXEC;
+    loop {
+        match openat2(root, path, flags, Mode::empty(), ResolveFlags::IN_ROOT) {
+            // The kernel gives up on `..` if anything on the host is renamed meanwhile.
+            Err(Errno::AGAIN) => {}
+            opened => return opened,
+        }
+    }
+}
+
+/// A path for one of the supervisor's own descriptors.
+pub fn link_to(copy: &OwnedFd) -> PathBuf {
+    format!("/proc/thread-self/fd/{}", copy.as_raw_fd()).into()
+}
+
+pub fn is_kernels(path: &Path) -> bool {
+    ["/proc", "/sys", "/dev"].iter().any(|folder| path.starts_with(folder))
+}
+
+pub fn without_dots(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for component in path.components() {
+        if component == Component::ParentDir {
+            plain.pop();
+        } else {
+            plain.push(component);
+        }
+    }
+    plain
 }
 
 /// The numbers of a thread's open descriptors.

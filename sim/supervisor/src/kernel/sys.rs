@@ -1,8 +1,6 @@
-//! The calls that `rustix` does not offer, and the machine code of the vDSO.
-#![allow(unsafe_code, reason = "these are the crate's only raw calls")]
+//! The calls that `rustix` does not offer.
+#![allow(unsafe_code, reason = "these are raw calls")]
 
-use core::arch::x86_64::{__cpuid_count, CpuidResult};
-use core::mem::MaybeUninit;
 use core::ops::{Deref, DerefMut};
 use core::ptr::null_mut;
 use core::sync::atomic::AtomicU64;
@@ -18,11 +16,7 @@ use libc::{c_int, c_long, c_uint, c_void, iovec, pid_t};
 use rustix::io::{Errno, Result};
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap, mmap_anonymous, munmap};
 
-use crate::clock::{Clock, ClockKind};
-
-pub type Registers = libc::user_regs_struct;
-
-fn check(result: c_long) -> Result<c_long> {
+pub(super) fn check(result: c_long) -> Result<c_long> {
     match result {
         -1 => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::INVAL)),
         result => Ok(result),
@@ -84,45 +78,18 @@ pub fn ptrace(tid: pid_t, request: Request) -> Result<()> {
     check(unsafe { libc::ptrace(request, tid, address, data) }).map(drop)
 }
 
-pub fn registers(tid: pid_t) -> Result<Registers> {
-    let mut registers = MaybeUninit::<Registers>::uninit();
-    // SAFETY: the request fills the struct if it succeeds.
-    unsafe {
-        check(libc::ptrace(libc::PTRACE_GETREGS, tid, 0_u64, registers.as_mut_ptr()))?;
-        Ok(registers.assume_init())
-    }
-}
-
-pub fn set_registers(tid: pid_t, registers: &Registers) -> Result<()> {
-    // SAFETY: the request only reads the struct.
-    check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, tid, 0_u64, &raw const *registers) }).map(drop)
-}
-
-/// The x87 and SSE registers.
-pub fn float_registers(tid: pid_t) -> Result<[u64; 64]> {
-    const _: () = assert!(size_of::<libc::user_fpregs_struct>() == size_of::<[u64; 64]>());
-    let mut registers = [0; 64];
-    // SAFETY: the request writes a `user_fpregs_struct`.
-    check(unsafe { libc::ptrace(libc::PTRACE_GETFPREGS, tid, 0_u64, &raw mut registers) })?;
-    Ok(registers)
-}
-
-const NT_X86_XSTATE: u64 = 0x202;
-
-/// All registers but the general ones, in the processor's XSAVE format.
-pub fn extended_registers(tid: pid_t) -> Result<Vec<u8>> {
-    let mut bytes = vec![0; 16 << 10];
-    let (mut vector, _) = vectors(bytes.as_mut_ptr(), 0, bytes.len());
+/// Reads one of a thread's sets of registers, and returns its size in bytes.
+pub fn read_registers<T: Plain>(tid: pid_t, set: c_int, values: &mut [T]) -> Result<usize> {
+    let (mut vector, _) = vectors(values.as_mut_ptr().cast(), 0, size_of_val(values));
     // SAFETY: the request writes at most the vector's length to the buffer, and then that length.
-    check(unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, NT_X86_XSTATE, &raw mut vector) })?;
-    bytes.truncate(vector.iov_len);
-    Ok(bytes)
+    check(unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, c_long::from(set), &raw mut vector) })?;
+    Ok(vector.iov_len)
 }
 
-pub fn set_extended_registers(tid: pid_t, bytes: &[u8]) -> Result<()> {
-    let (mut vector, _) = vectors(bytes.as_ptr().cast_mut(), 0, bytes.len());
+pub fn write_registers<T: Plain>(tid: pid_t, set: c_int, values: &[T]) -> Result<()> {
+    let (mut vector, _) = vectors(values.as_ptr().cast_mut().cast(), 0, size_of_val(values));
     // SAFETY: the request only reads the buffer, and writes the vector's length.
-    check(unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, NT_X86_XSTATE, &raw mut vector) }).map(drop)
+    check(unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, c_long::from(set), &raw mut vector) }).map(drop)
 }
 
 /// The signals that a thread blocks.
@@ -339,15 +306,9 @@ pub fn with_own_descriptors<T: Send>(
     })
 }
 
-pub fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
-    #[allow(
-        unused_unsafe,
-        reason = "the intrinsic is unsafe in Rust 1.91, and safe in later releases"
-    )]
-    // SAFETY: every x86-64 processor has the instruction.
-    unsafe {
-        __cpuid_count(leaf, subleaf)
-    }
+pub fn page_size() -> u64 {
+    // SAFETY: the function has no preconditions.
+    unsafe { libc::getauxval(libc::AT_PAGESZ) }
 }
 
 /// The offset at which a pattern first occurs.
@@ -435,27 +396,4 @@ impl Drop for SharedWords {
         // SAFETY: no reference from `words` outlives `self`.
         let _ = unsafe { munmap(self.0, SharedWords::BYTES) };
     }
-}
-
-/// Where programs have the page that `vdso.s` reads.
-pub const PAGE_ADDRESS: u64 = 0x7e80_0001_0000;
-/// The virtual time that a clock read takes, so that a loop that waits for the clock ends.
-pub const CLOCK_READ_COST: u64 = 1_000;
-const VDSO_CODE_SIZE: usize = 512;
-
-core::arch::global_asm!(
-    include_str!("vdso.s"),
-    page = const PAGE_ADDRESS,
-    cost = const CLOCK_READ_COST,
-    size = const VDSO_CODE_SIZE,
-    rate_bits = const Clock::RATE_BITS,
-    wall_ids = const ClockKind::WALL_IDS,
-    cpu_ids = const ClockKind::CPU_IDS,
-    sched_yield = const libc::SYS_sched_yield,
-);
-
-// SAFETY: `vdso.s` defines the symbol with this size, in read-only data.
-unsafe extern "C" {
-    #[link_name = "trial_vdso_code"]
-    pub safe static VDSO_CODE: [u8; VDSO_CODE_SIZE];
 }

@@ -7,7 +7,8 @@ use std::process::ExitStatus;
 use libc::pid_t;
 use rustix::io::{Errno, Result};
 
-use super::sys::{self, Registers, Request};
+use super::arch::{self, Registers};
+use super::sys::{self, Request};
 
 /// A traced thread, by the id that it has for the supervisor.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -91,14 +92,14 @@ impl Tracer {
     /// Has a trapped thread make a call, which must not block, and stops it afterwards.
     pub fn complete(&mut self, tracee: Tracee) -> Result<u64> {
         match self.resume(tracee, Request::Step) {
-            Stop::Stepped => result(sys::registers(tracee.0)?.rax),
+            Stop::Stepped => result(Registers::of(tracee.0)?.result()),
             _ => Err(Errno::SRCH),
         }
     }
 
     /// Takes a thread back to the trap of a call that it has completed. No signal with a handler may be pending.
     pub fn rewind(&mut self, tracee: Tracee, trapped: &Registers) -> Result<()> {
-        sys::set_registers(tracee.0, &before_call(trapped))?;
+        trapped.before_call().store(tracee.0)?;
         loop {
             match self.resume(tracee, Request::Continue(0)) {
                 Stop::Trapped => return Ok(()),
@@ -127,47 +128,26 @@ fn decode(tid: pid_t, status: i32) -> (Tracee, Stop) {
     (Tracee(tid), stop)
 }
 
-fn result(rax: u64) -> Result<u64> {
-    match rax as i64 {
+fn result(value: u64) -> Result<u64> {
+    match value as i64 {
         error @ -4095..0 => Err(Errno::from_raw_os_error(-error as i32)),
-        _ => Ok(rax),
+        _ => Ok(value),
     }
-}
-
-/// The registers with which a thread makes a trapped call again.
-pub fn before_call(trapped: &Registers) -> Registers {
-    Registers {
-        rip: trapped.rip - 2,
-        rax: trapped.orig_rax,
-        orig_rax: u64::MAX,
-        ..*trapped
-    }
-}
-
-pub fn arguments(registers: &Registers) -> [u64; 6] {
-    [
-        registers.rdi,
-        registers.rsi,
-        registers.rdx,
-        registers.r10,
-        registers.r8,
-        registers.r9,
-    ]
-}
-
-pub fn with_arguments(mut registers: Registers, arguments: [u64; 6]) -> Registers {
-    [
-        registers.rdi,
-        registers.rsi,
-        registers.rdx,
-        registers.r10,
-        registers.r8,
-        registers.r9,
-    ] = arguments;
-    registers
 }
 
 impl Tracee {
+    /// Whether its stop is [`Stop::Created`], so that its call has yet to return.
+    pub fn is_creating(self) -> Result<bool> {
+        let mut event = 0;
+        sys::change_signal_info(self.0, |[_, _, code, ..]| event = *code >> 8)?;
+        Ok([
+            libc::PTRACE_EVENT_FORK,
+            libc::PTRACE_EVENT_VFORK,
+            libc::PTRACE_EVENT_CLONE,
+        ]
+        .contains(&event))
+    }
+
     /// Whether it is no longer stopped. While no thread has been resumed, that means that it was killed.
     pub fn is_dying(self) -> bool {
         sys::event_message(self.0).is_err()
@@ -179,7 +159,7 @@ pub struct Injector<'a> {
     tracer: &'a mut Tracer,
     tracee: Tracee,
     saved: Registers,
-    /// The code that a `syscall` instruction has replaced.
+    /// The code that the call instruction has replaced.
     saved_code: u64,
     /// The process that the last call created.
     created: Option<Tracee>,
@@ -187,10 +167,9 @@ pub struct Injector<'a> {
 
 impl<'a> Injector<'a> {
     pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Injector<'a>> {
-        const SYSCALL: u64 = 0x050f;
-        let saved = sys::registers(tracee.0)?;
-        let [saved_code] = tracee.read_words(saved.rip)?;
-        let (address, word) = (saved.rip, SYSCALL);
+        let saved = Registers::of(tracee.0)?;
+        let [saved_code] = tracee.read_words(saved.instruction_pointer())?;
+        let (address, word) = (saved.instruction_pointer(), arch::CALL_INSTRUCTION);
         sys::ptrace(tracee.0, Request::Poke { address, word })?;
         Ok(Injector {
             tracer,
@@ -208,13 +187,13 @@ impl<'a> Injector<'a> {
     pub fn call(&mut self, number: i64, given: &[u64]) -> Result<u64> {
         let mut arguments = [0; 6];
         arguments[..given.len()].copy_from_slice(given);
-        let mut registers = with_arguments(self.saved, arguments);
-        (registers.rax, registers.orig_rax) = (number as u64, u64::MAX);
-        sys::set_registers(self.tracee.0, &registers)?;
+        let mut registers = self.saved.with_arguments(arguments);
+        registers.prepare_call(number);
+        registers.store(self.tracee.0)?;
         let mut has_entered = false;
         loop {
             match self.tracer.resume(self.tracee, Request::Step) {
-                Stop::Stepped if has_entered => return result(sys::registers(self.tracee.0)?.rax),
+                Stop::Stepped if has_entered => return result(Registers::of(self.tracee.0)?.result()),
                 Stop::Stepped => has_entered = true,
                 Stop::Created { child, .. } => self.created = Some(child),
                 Stop::Trapped | Stop::Executed(_) | Stop::Signal(_) => {}
@@ -233,19 +212,19 @@ impl<'a> Injector<'a> {
         self.call(libc::SYS_clone, &[clone_flags as u64])?;
         let child = self.created.take().ok_or(Errno::CHILD)?;
         self.tracer.wait(child);
-        sys::set_registers(child.0, &self.saved)?;
+        self.saved.store(child.0)?;
         Ok(child)
     }
 
     /// Puts the code and the registers back.
     pub fn finish(self) -> Result<()> {
-        let (address, word) = (self.saved.rip, self.saved_code);
+        let (address, word) = (self.saved.instruction_pointer(), self.saved_code);
         sys::ptrace(self.tracee.0, Request::Poke { address, word })?;
-        sys::set_registers(self.tracee.0, &self.saved)
+        self.saved.store(self.tracee.0)
     }
 
     /// Leaves the process where it can take further injected calls.
     pub fn suspend(self) -> Result<()> {
-        sys::set_registers(self.tracee.0, &self.saved)
+        self.saved.store(self.tracee.0)
     }
 }

@@ -11,23 +11,17 @@ use std::path::Path;
 
 use rustix::io::Result;
 
-use super::sys::{CLOCK_READ_COST, PAGE_ADDRESS, SharedWords, VDSO_CODE};
+use super::arch::{self, CLOCK_READ_COST, PAGE_ADDRESS, VDSO, VDSO_CODE};
+use super::sys::SharedWords;
 use super::tracee::{Injector, Tracee, Tracer};
 use crate::clock::{Clock, Clocks, Nanos};
 
-/// ThreadSanitizer refuses to start if anything is mapped outside the ranges that it leaves to the application.
-const IMAGE_ADDRESS: u64 = 0x7e80_0000_0000;
+const IMAGE_ADDRESS: u64 = VDSO.address;
 /// Where its two mappings begin.
 pub const ADDRESSES: [u64; 2] = [IMAGE_ADDRESS, PAGE_ADDRESS];
 /// Executable memory that no program uses.
 pub const SPARE_CODE_ADDRESS: u64 = IMAGE_ADDRESS + 0xf00;
-/// The functions of `vdso.s`, which are this many bytes apart.
-const FUNCTIONS: [&str; 4] = [
-    "__vdso_clock_gettime",
-    "__vdso_gettimeofday",
-    "__vdso_time",
-    "__vdso_getcpu",
-];
+/// The functions of `vdso.s` are this many bytes apart.
 const FUNCTION_SIZE: u64 = 64;
 
 /// The words of the page: the time, how many clock reads are left before the reader yields, and three clocks.
@@ -71,7 +65,7 @@ impl Page {
 /// Prepares a process that has just returned from `execve`. `random` replaces the bytes that the kernel drew for it.
 pub fn install(tracer: &mut Tracer, tracee: Tracee, page: &Path, random: [u8; 16]) -> Result<()> {
     let mut injector = Injector::new(tracer, tracee)?;
-    let stack = injector.registers().rsp;
+    let stack = injector.registers().stack_pointer();
     let fixed = libc::MAP_FIXED_NOREPLACE as u64;
     let (writable, executable) = (libc::PROT_READ | libc::PROT_WRITE, libc::PROT_READ | libc::PROT_EXEC);
     let anonymous = fixed | (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
@@ -81,16 +75,19 @@ pub fn install(tracer: &mut Tracer, tracee: Tracee, page: &Path, random: [u8; 16
     )?;
 
     tracee.write(IMAGE_ADDRESS, page.as_os_str().as_bytes())?;
-    let fd = injector.call(libc::SYS_open, &[IMAGE_ADDRESS, libc::O_RDWR as u64])?;
+    let fd = injector.call(
+        libc::SYS_openat,
+        &[libc::AT_FDCWD as u64, IMAGE_ADDRESS, libc::O_RDWR as u64],
+    )?;
     let (size, shared) = (SharedWords::BYTES as u64, fixed | libc::MAP_SHARED as u64);
     injector.call(libc::SYS_mmap, &[PAGE_ADDRESS, size, writable as u64, shared, fd, 0])?;
     injector.call(libc::SYS_close, &[fd])?;
 
     tracee.write(IMAGE_ADDRESS, &image())?;
     injector.call(libc::SYS_mprotect, &[IMAGE_ADDRESS, 4096, executable as u64])?;
-    // `execve` resets this. Without support in the processor, `cpuid` stays real.
-    const ARCH_SET_CPUID: u64 = 0x1012;
-    let _ = injector.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0]);
+    for (number, arguments) in arch::AFTER_EXECVE {
+        let _ = injector.call(*number, arguments);
+    }
     injector.finish()?;
 
     // The stack has the number of arguments, the arguments, the environment and the auxiliary vector.
@@ -103,6 +100,7 @@ pub fn install(tracer: &mut Tracer, tracee: Tracee, page: &Path, random: [u8; 16
         match tracee.read_words(address)? {
             [libc::AT_NULL, _] => break,
             [libc::AT_SYSINFO_EHDR, _] => tracee.write_words(address + 8, &[IMAGE_ADDRESS])?,
+            [libc::AT_HWCAP2, features] => tracee.write_words(address + 8, &[features & !arch::HIDDEN_FEATURES])?,
             [libc::AT_RANDOM, bytes] => tracee.write(bytes, &random)?,
             _ => {}
         }
@@ -121,8 +119,6 @@ fn image() -> Vec<u8> {
     const STRINGS: u64 = 0x400;
     const CODE: u64 = 0x600;
     const SIZE: u64 = 0x1000;
-    /// The ELF hash of `LINUX_2.6`.
-    const VERSION_HASH: u64 = 0x03ae_75f6;
 
     let mut image = vec![0; SIZE as usize];
     let mut strings = vec![0];
@@ -142,14 +138,14 @@ fn image() -> Vec<u8> {
             .for_each(|(slot, byte)| *slot = byte);
     };
 
-    // 64 bits, little-endian, a shared object for x86-64, two program headers and no sections.
+    // 64 bits, little-endian, a shared object, two program headers and no sections.
     put(
         0,
         &[
             (8, u64::from_le_bytes(*b"\x7fELF\x02\x01\x01\0")),
             (8, 0),
             (2, 3),
-            (2, 62),
+            (2, VDSO.machine.into()),
             (4, 1),
             (8, 0),
         ],
@@ -203,7 +199,7 @@ fn image() -> Vec<u8> {
             (4, 0),
         ],
     );
-    let version = string("LINUX_2.6");
+    let version = string(VDSO.version);
     put(
         VERSIONS + 28,
         &[
@@ -211,7 +207,7 @@ fn image() -> Vec<u8> {
             (2, 0),
             (2, 2),
             (2, 1),
-            (4, VERSION_HASH),
+            (4, VDSO.version_hash),
             (4, 20),
             (4, 0),
             (4, version),
@@ -219,9 +215,9 @@ fn image() -> Vec<u8> {
     );
 
     // The hash table has one bucket, whose chain runs from the last symbol to the first.
-    let count = FUNCTIONS.len() as u64;
+    let count = VDSO.functions.len() as u64;
     put(HASH, &[(4, 1), (4, count + 1), (4, count)]);
-    for (index, name) in (1..).zip(FUNCTIONS) {
+    for (index, name) in (1..).zip(VDSO.functions) {
         const GLOBAL_FUNCTION: u64 = 0x12;
         let address = CODE + FUNCTION_SIZE * (index - 1);
         let symbol = [

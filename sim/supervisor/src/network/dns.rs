@@ -1,19 +1,27 @@
-//! Answers DNS queries over TCP (RFC 1035). Names of the trial are in `/etc/hosts`, so it mostly hears of the others.
+//! Answers DNS queries (RFC 1035). Names of the trial are in `/etc/hosts`, so it mostly hears of the others.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub const SERVER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 53), 53);
-/// The text of `/etc/resolv.conf`. The option selects TCP, since a trial has no UDP.
-pub const CONFIGURATION: &str = "nameserver 127.0.0.53\nsearch .\noptions use-vc\n";
+/// The text of `/etc/resolv.conf`. `use-vc` selects TCP, though not for musl. Without `ndots:0`, musl before 1.2.4
+/// appends the search domain to short names, and sends a malformed query.
+pub const CONFIGURATION: &str = "nameserver 127.0.0.53\nsearch .\noptions use-vc ndots:0\n";
 
 const HEADER_SIZE: usize = 12;
 const TYPE_A: [u8; 2] = [0, 1];
 const NO_SUCH_NAME: u8 = 3;
 
-/// The size of the first query in `bytes` and its response, once the query is complete.
+/// The size of the first query in a TCP stream and its response, once the query is complete.
 pub fn answer(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<(usize, Vec<u8>)> {
     let (size, rest) = bytes.split_first_chunk()?;
     let query = rest.get(..usize::from(u16::from_be_bytes(*size)))?;
+    let response = respond(query, resolve)?;
+    let size = u16::try_from(response.len()).ok()?.to_be_bytes();
+    Some((2 + query.len(), [&size, &response[..]].concat()))
+}
+
+/// `None` if the query is malformed.
+pub fn respond(query: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<Vec<u8>> {
     let mut labels = Vec::new();
     let mut position = HEADER_SIZE;
     while let length @ 1.. = usize::from(*query.get(position)?) {
@@ -49,6 +57,5 @@ pub fn answer(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> O
         response.extend([0xc0, HEADER_SIZE as u8, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4]);
         response.extend(ip.octets());
     }
-    let size = u16::try_from(response.len()).ok()?.to_be_bytes();
-    Some((2 + query.len(), [&size, &response[..]].concat()))
+    Some(response)
 }

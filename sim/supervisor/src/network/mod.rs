@@ -1,4 +1,4 @@
-//! The trial's network: hosts with TCP on IPv4, and without UDP.
+//! The trial's network: hosts with TCP on IPv4, and with UDP only for name lookups.
 //!
 //! A TCP socket is a Unix socket in disguise, because the kernel's TCP has real timers. A connection to a port that the
 //! supervisor's caller has claimed goes straight to the caller's socket. Every other one passes the `relay`.
@@ -6,6 +6,7 @@
 pub mod dns;
 mod end;
 mod hosts;
+mod lookups;
 mod ports;
 mod relay;
 mod routes;
@@ -44,6 +45,8 @@ pub struct Network {
     turns: BTreeMap<(HostId, String, u16), usize>,
     /// The names and ports at which nothing had ever listened, with the first program that tried each.
     refused: BTreeMap<(String, u16), (HostId, String)>,
+    /// The DNS responses that UDP sockets have not read yet, by inode. No queue is empty.
+    responses: BTreeMap<u64, VecDeque<Vec<u8>>>,
     /// The Unix sockets that programs have bound.
     pub unix_names: BTreeSet<UnixName>,
 }
@@ -105,6 +108,7 @@ impl Network {
             relay: Relay::default(),
             turns: BTreeMap::new(),
             refused: BTreeMap::new(),
+            responses: BTreeMap::new(),
             unix_names: BTreeSet::new(),
         }
     }

@@ -16,6 +16,7 @@ use rustix::net::{AddressFamily, Shutdown, SocketType, getpeername, shutdown};
 use super::folder::{Quota, Renaming};
 use super::remote::Remote;
 use super::sockets::{SocketOptions, drain, find_peer};
+use crate::kernel::arch;
 use crate::kernel::launcher::borrow;
 use crate::kernel::procfs;
 use crate::kernel::tracee::Tracee;
@@ -149,7 +150,7 @@ impl Descriptors {
         }
         for entry in &self.tables[process] {
             for &[fd, events, data] in &entry.watches {
-                let event = remote.put(&[events as u32, data as u32, (data >> 32) as u32])?;
+                let event = remote.put(&arch::epoll_event(events, data))?;
                 remote.call(
                     libc::SYS_epoll_ctl,
                     &[entry.number, libc::EPOLL_CTL_ADD as u64, fd, event],
@@ -164,7 +165,7 @@ impl Descriptors {
     }
 
     fn keep(&self, remote: &mut Remote<'_>, fd: u64, file: usize) -> rustix::io::Result<()> {
-        remote.call(libc::SYS_dup2, &[fd, self.spare(file)])?;
+        remote.call(libc::SYS_dup3, &[fd, self.spare(file)])?;
         remote.call(libc::SYS_close, &[fd]).map(drop)
     }
 
@@ -190,7 +191,7 @@ impl Descriptors {
             Kind::Udp => {
                 let fd = remote.call(libc::SYS_socket, &[libc::AF_INET as u64, libc::SOCK_DGRAM as u64, 0])?;
                 // This has its effect, although it reports that the socket is not connected.
-                let _ = shutdown(remote.borrow(fd)?, Shutdown::Both);
+                let _ = shutdown(remote.borrow(fd)?, Shutdown::Write);
                 fd
             }
             Kind::End { queued, .. } => {
@@ -200,7 +201,7 @@ impl Descriptors {
                 }
                 let mut ends: [u32; 2] = match file.socket_options {
                     Some(_) => remote.query(libc::SYS_socketpair, &UNIX_STREAM)?,
-                    None => remote.query(libc::SYS_pipe, &[SCRATCH_ADDRESS])?,
+                    None => remote.query(libc::SYS_pipe2, &[SCRATCH_ADDRESS])?,
                 };
                 if file.flags.contains(OFlags::WRONLY) {
                     ends.reverse();

@@ -14,7 +14,6 @@ use crate::kernel::sys::{self, PrivateBytes};
 use crate::kernel::tracee::Tracee;
 use crate::kernel::vdso;
 
-const PAGE: u64 = 4_096;
 /// The flags of `smaps` that `mmap` and `madvise` set.
 const MAP_FLAGS: [(&str, i32); 2] = [("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)];
 const ADVICE: [(&str, i32); 2] = [("dc", libc::MADV_DONTFORK), ("wf", libc::MADV_WIPEONFORK)];
@@ -139,7 +138,13 @@ impl Memory {
     ) -> io::Result<()> {
         let start = mapping.addresses.start;
         let length = mapping.addresses.end - start;
-        let protection = mapping.protection | if mapping.runs.is_empty() { 0 } else { libc::PROT_WRITE };
+        // On ARM64, code reaches the instruction cache only if its page becomes executable after the write.
+        let writable = (mapping.protection | libc::PROT_WRITE) & !libc::PROT_EXEC;
+        let protection = if mapping.runs.is_empty() {
+            mapping.protection
+        } else {
+            writable
+        };
         let backing = if fd.is_some() { 0 } else { libc::MAP_ANONYMOUS };
         let flags = mapping.flags | backing | libc::MAP_PRIVATE | libc::MAP_FIXED_NOREPLACE;
         let arguments = [
@@ -204,18 +209,19 @@ impl Mapping {
         const PRESENT_OR_SWAPPED: u64 = 3 << 62;
         const OF_FILE: u64 = 1 << 61;
         const PAGES_PER_READ: u64 = 8_192;
+        let page = sys::page_size();
         let mut runs: Vec<Range<u64>> = Vec::new();
         if self.is_deleted() {
             runs.push(self.addresses.clone());
         } else if self.is_dirty {
-            for start in self.addresses.clone().step_by((PAGES_PER_READ * PAGE) as usize) {
-                let mut entries = vec![0_u64; PAGES_PER_READ.min((self.addresses.end - start) / PAGE) as usize];
-                sys::read_file(page_map, start / PAGE * 8, &mut entries)?;
-                let pages = (start..).step_by(PAGE as usize).zip(entries);
+            for start in self.addresses.clone().step_by((PAGES_PER_READ * page) as usize) {
+                let mut entries = vec![0_u64; PAGES_PER_READ.min((self.addresses.end - start) / page) as usize];
+                sys::read_file(page_map, start / page * 8, &mut entries)?;
+                let pages = (start..).step_by(page as usize).zip(entries);
                 for (address, _) in pages.filter(|(_, entry)| entry & PRESENT_OR_SWAPPED != 0 && entry & OF_FILE == 0) {
                     match runs.last_mut() {
-                        Some(run) if run.end == address => run.end += PAGE,
-                        _ => runs.push(address..address + PAGE),
+                        Some(run) if run.end == address => run.end += page,
+                        _ => runs.push(address..address + page),
                     }
                 }
             }

@@ -10,3 +10,4 @@ pub mod process;
 pub mod remote;
 pub mod sockets;
 pub mod sources;
+pub mod view;

@@ -7,8 +7,9 @@ use rustix::io::Result;
 
 use super::folder::Renaming;
 use super::remote::Remote;
+use crate::kernel::arch::{ExtendedRegisters, NO_CALL, Registers, nr};
 use crate::kernel::procfs::Status;
-use crate::kernel::sys::{self, Registers};
+use crate::kernel::sys;
 use crate::kernel::tracee::{Tracee, Tracer};
 use crate::kernel::vdso::SCRATCH_ADDRESS;
 
@@ -35,7 +36,7 @@ impl ProcessState {
                 remote.query(libc::SYS_rt_sigaction, &[signal, 0, SCRATCH_ADDRESS, SIGNAL_SET_SIZE])?;
             actions.extend((action != [0; 4]).then_some((signal, action)));
         }
-        let limits = (0..RESOURCES).map(|resource| remote.query(libc::SYS_getrlimit, &[resource, SCRATCH_ADDRESS]));
+        let limits = (0..RESOURCES).map(|resource| remote.query(nr::SYS_getrlimit, &[resource, SCRATCH_ADDRESS]));
         let limits = limits.collect::<Result<_>>()?;
         // A barrier fails unless the process has registered for it, with the command of the next bit.
         let barriers = [
@@ -65,7 +66,7 @@ impl ProcessState {
             )?;
         }
         for (resource, limit) in (0..).zip(&self.limits) {
-            remote.call(libc::SYS_setrlimit, &[resource, remote.put(limit)?])?;
+            remote.call(nr::SYS_setrlimit, &[resource, remote.put(limit)?])?;
         }
         for command in &self.barriers {
             remote.call(libc::SYS_membarrier, &[*command])?;
@@ -78,7 +79,7 @@ pub struct ThreadState {
     pub registers: Registers,
     /// Whether it is about to make the call in its registers.
     is_trapped: bool,
-    extended_registers: Vec<u8>,
+    extended_registers: ExtendedRegisters,
     blocked_signals: u64,
     /// A `stack_t`.
     signal_stack: [u64; 3],
@@ -95,20 +96,15 @@ impl ThreadState {
         if (status.signals("SigPnd") | status.signals("ShdPnd")) & !(1 << (libc::SIGSTOP - 1)) != 0 {
             return Err(io::Error::other("it has a pending signal"));
         }
-        let current = sys::registers(tracee.0)?;
-        let is_creating = matches!(
-            current.orig_rax as i64,
-            libc::SYS_clone | libc::SYS_fork | libc::SYS_vfork
-        );
-        if trapped.is_none() && is_creating && current.rax == -libc::ENOSYS as u64 {
+        if trapped.is_none() && tracee.is_creating()? {
             tracer.complete(tracee)?;
         }
-        let registers = trapped.map_or_else(|| sys::registers(tracee.0), Ok)?;
-        let mut remote = Remote::seize(tracer, tracee)?;
+        let mut registers = trapped.map_or_else(|| Registers::of(tracee.0), Ok)?;
+        let mut remote = Remote::seize(tracer, tracee, |actual| registers = registers.with_hidden_of(actual))?;
         Ok(ThreadState {
             registers,
             is_trapped: trapped.is_some(),
-            extended_registers: sys::extended_registers(tracee.0)?,
+            extended_registers: ExtendedRegisters::of(tracee.0)?,
             blocked_signals: sys::signal_mask(tracee.0)?,
             signal_stack: remote.query(libc::SYS_sigaltstack, &[0, SCRATCH_ADDRESS])?,
             robust_futexes: remote.query(libc::SYS_get_robust_list, &[0, SCRATCH_ADDRESS, SCRATCH_ADDRESS + 8])?,
@@ -118,23 +114,19 @@ impl ThreadState {
 
     /// Leaves a new thread where the saved one was stopped. The kernel clears the word at `clear_tid` when it exits.
     pub fn restore(&self, tracer: &mut Tracer, tracee: Tracee, clear_tid: u64) -> Result<()> {
-        let mut remote = Remote::new(tracer, tracee)?;
+        let mut remote = Remote::seize(tracer, tracee, |new| *new = new.with_hidden_of(&self.registers))?;
         remote.call(libc::SYS_set_tid_address, &[clear_tid])?;
         remote.call(libc::SYS_sigaltstack, &[remote.put(&self.signal_stack)?])?;
         remote.call(libc::SYS_set_robust_list, &self.robust_futexes)?;
         remote.call(libc::SYS_prctl, &[libc::PR_SET_NAME as u64, remote.put(&self.name)?])?;
-        sys::set_extended_registers(tracee.0, &self.extended_registers)?;
+        self.extended_registers.store(tracee.0)?;
         sys::set_signal_mask(tracee.0, self.blocked_signals)?;
         if self.is_trapped {
             tracer.rewind(tracee, &self.registers)
         } else {
-            sys::set_registers(
-                tracee.0,
-                &Registers {
-                    orig_rax: u64::MAX,
-                    ..self.registers
-                },
-            )
+            let mut registers = self.registers;
+            registers.set_number(NO_CALL);
+            registers.store(tracee.0)
         }
     }
 }

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use rustix::io::{Errno, Result};
 
+use crate::kernel::arch::{self, Registers};
 use crate::kernel::launcher::borrow;
 use crate::kernel::pointer::Ptr;
-use crate::kernel::sys::{self, Plain};
+use crate::kernel::sys::Plain;
 use crate::kernel::tracee::{Injector, Tracee, Tracer};
 use crate::kernel::vdso::{SCRATCH_ADDRESS, SPARE_CODE_ADDRESS};
 
@@ -20,23 +21,25 @@ pub struct Remote<'a> {
 impl<'a> Remote<'a> {
     /// Takes a thread that is stopped outside of a call.
     pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Remote<'a>> {
-        let mut registers = sys::registers(tracee.0)?;
-        registers.rip = SPARE_CODE_ADDRESS;
+        let mut registers = Registers::of(tracee.0)?;
+        registers.set_instruction_pointer(SPARE_CODE_ADDRESS);
         // `sigaltstack` looks at which stack the thread is on.
-        registers.rsp = 0;
-        sys::set_registers(tracee.0, &registers)?;
+        registers.set_stack_pointer(0);
+        registers.store(tracee.0)?;
         let injector = Injector::new(tracer, tracee)?;
         Ok(Remote { tracee, injector })
     }
 
-    /// Takes a thread in any stop. The call that it is trapped in is not made.
-    pub fn seize(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Remote<'a>> {
-        let mut trapped = *Remote::new(tracer, tracee)?.injector.registers();
-        trapped.rip += 2;
-        trapped.orig_rax = libc::SYS_getcpu as u64;
-        trapped.rdi = 0;
-        trapped.rsi = 0;
+    /// Takes a thread in any stop. The call that it is trapped in is not made. On the way, the thread passes a trap, where
+    /// ptrace hides no register, and `at_trap` is called.
+    pub fn seize(tracer: &'a mut Tracer, tracee: Tracee, at_trap: impl FnOnce(&mut Registers)) -> Result<Remote<'a>> {
+        let mut trapped = Remote::new(tracer, tracee)?.injector.registers().with_arguments([0; 6]);
+        trapped.set_instruction_pointer(SPARE_CODE_ADDRESS + arch::CALL_LENGTH);
+        trapped.set_number(libc::SYS_getcpu);
         tracer.rewind(tracee, &trapped)?;
+        let mut registers = Registers::of(tracee.0)?;
+        at_trap(&mut registers);
+        registers.store(tracee.0)?;
         tracer.complete(tracee)?;
         Remote::new(tracer, tracee)
     }
@@ -62,7 +65,10 @@ impl<'a> Remote<'a> {
     }
 
     pub fn open(&mut self, path: &Path, flags: i32) -> Result<u64> {
-        self.call(libc::SYS_open, &[self.put_path(path)?, flags as u64])
+        self.call(
+            libc::SYS_openat,
+            &[libc::AT_FDCWD as u64, self.put_path(path)?, flags as u64],
+        )
     }
 
     /// Executes a file, with its path as the only argument.

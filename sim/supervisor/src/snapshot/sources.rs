@@ -41,7 +41,7 @@ impl Version {
     }
 }
 
-fn names(folder: &Path) -> BTreeSet<OsString> {
+pub(super) fn names(folder: &Path) -> BTreeSet<OsString> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     entries.map(|entry| entry.file_name()).collect()
 }

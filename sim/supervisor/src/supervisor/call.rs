@@ -10,9 +10,9 @@ use super::ProgramId;
 use super::arguments::Time;
 use crate::clock::{Deadline, Nanos};
 use crate::disk::{Inode, Sequence};
+use crate::kernel::arch::Registers;
 use crate::kernel::pointer::Ptr;
-use crate::kernel::sys::Registers;
-use crate::kernel::tracee::{Tracee, arguments};
+use crate::kernel::tracee::Tracee;
 use crate::scheduler::ThreadId;
 
 /// A thread, and what it belongs to.
@@ -112,8 +112,8 @@ impl Call {
     pub fn new(caller: Caller, registers: Registers) -> Call {
         Call {
             caller,
-            number: registers.orig_rax as i64,
-            args: arguments(&registers),
+            number: registers.number(),
+            args: registers.arguments(),
             registers,
             wait: None,
             transferred: 0,

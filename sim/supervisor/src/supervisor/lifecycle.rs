@@ -3,6 +3,7 @@
 //! A death is complete, with every descriptor closed, before anything else runs.
 
 use std::os::fd::{OwnedFd, RawFd};
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 
 use rand_chacha::ChaCha8Rng;
@@ -15,17 +16,25 @@ use super::spins::Spinning;
 use super::stalls::LastCalls;
 use super::{Event, PAGE, ProgramId, Supervisor};
 use crate::clock::{Clock, Clocks, NEVER, Nanos};
+use crate::credentials::Credentials;
 use crate::futexes::Key;
+use crate::kernel::arch::{self, Registers};
 use crate::kernel::procfs::{self, Status};
 use crate::kernel::tracee::Tracee;
 use crate::kernel::{sys, vdso};
 use crate::network::HostId;
+use crate::root::User;
 use crate::scheduler::ThreadId;
 use crate::timers::TimerId;
 
 pub(super) struct Program {
     pub name: String,
     pub host: HostId,
+    /// An index into the containers.
+    pub container: Option<usize>,
+    /// Who it starts as there.
+    pub user: Option<User>,
+    pub stop_signal: i32,
     pub cores: u32,
     pub clocks: Clocks,
     /// How far its monotonic clock is ahead of its host's. That of an image goes on from where it was saved.
@@ -78,16 +87,27 @@ pub(super) struct Thread {
     pub empty_polls: u32,
     /// How many of them were calls of `epoll_wait` that timed out after a millisecond.
     pub idle_ticks: u32,
+    /// Only a thread in a container has them.
+    pub credentials: Option<Credentials>,
     pub spinning: Spinning,
     pub last_calls: LastCalls,
 }
 
 impl Supervisor {
-    /// Sends SIGTERM to every process of a program, which then ends with the last of them.
+    /// Sends SIGTERM to every process of a program, which then ends with the last of them. In a container, only the
+    /// first process gets a signal, which is [`Root::stop_signal`](crate::Root::stop_signal).
     pub fn terminate(&mut self, program: ProgramId) {
         self.programs[program.0].is_stopping = true;
-        for process in self.processes_where(|process| process.program == program) {
-            let _ = sys::kill(self.processes[&process].leader.0, libc::SIGTERM);
+        let Program {
+            container,
+            root,
+            stop_signal,
+            ..
+        } = self.programs[program.0];
+        let mut processes = self.processes_where(|process| process.program == program);
+        processes.retain(|process| container.is_none() || Some(*process) == root);
+        for process in processes {
+            let _ = sys::kill(self.processes[&process].leader.0, stop_signal);
             self.notice_signals(process);
         }
     }
@@ -186,6 +206,7 @@ impl Supervisor {
             may_have_signal: false,
             empty_polls: 0,
             idle_ticks: 0,
+            credentials: self.programs[program.0].user.as_ref().map(Credentials::of),
             spinning: Spinning::default(),
             last_calls: LastCalls::default(),
         };
@@ -196,20 +217,22 @@ impl Supervisor {
 
     pub(super) fn created(&mut self, parent: Caller, child: Tracee, is_vfork: bool) {
         self.tracer.wait(child);
-        let clone = sys::registers(parent.tracee.0).ok();
-        let clone = clone.filter(|registers| registers.orig_rax == libc::SYS_clone as u64);
-        let with_flag = |flag: i32| clone.filter(|registers| registers.rdi & flag as u64 != 0);
+        let clone = Registers::of(parent.tracee.0).ok();
+        let clone = clone.filter(|registers| registers.number() == libc::SYS_clone);
+        let with_flag = |flag: i32| clone.filter(|registers| registers.arguments()[0] & flag as u64 != 0);
         let id = self.adopt(
             child,
             parent.program,
             with_flag(libc::CLONE_THREAD).map(|_| parent.process),
         );
-        self.thread(id).clear_tid = with_flag(libc::CLONE_CHILD_CLEARTID).map_or(0, |registers| registers.r10);
+        self.thread(id).clear_tid = with_flag(libc::CLONE_CHILD_CLEARTID)
+            .map_or(0, |registers| registers.arguments()[arch::CHILD_TID_ARGUMENT]);
         // C libraries keep the kernel's ids for threads, and programs get theirs from `gettid`.
         self.thread(parent.thread).is_in_clone = with_flag(libc::CLONE_THREAD).is_none();
         if let Some(registers) = &clone {
             self.store_shown_id(id, registers);
         }
+        self.thread(id).credentials = self.thread(parent.thread).credentials.clone();
         if is_vfork {
             self.thread(parent.thread).vfork_child = Some(id);
             self.scheduler.wait(parent.thread, self.now, NEVER);
@@ -231,6 +254,9 @@ impl Supervisor {
         let inner_id = self.process(caller.process).inner_id;
         let thread = self.thread(caller.thread);
         (thread.caller.tracee, thread.inner_id, thread.clear_tid) = (tracee, inner_id, 0);
+        if let Some(credentials) = &mut thread.credentials {
+            credentials.execute();
+        }
         self.timers
             .remove_where(|(process, timer)| process == caller.process && matches!(timer, TimerId::Posix(_)));
         self.release_vfork_parent(caller.thread);
@@ -247,12 +273,13 @@ impl Supervisor {
         if let Err(error) = vdso::install(&mut self.tracer, tracee, &self.launcher.folder.join(PAGE), random) {
             let (name, path) = (&self.programs[program.0].name, executable.display());
             self.warn(format!(
-                "{name}: {path} cannot run in virtual time and was killed: {error}; it must be a readable x86-64 \
-                 executable that sees the trial's folder"
+                "{name}: {path} cannot run in virtual time and was killed: {error}; it must be a readable {} \
+                 executable that sees the trial's folder",
+                arch::NAME
             ));
             let _ = sys::kill(tracee.0, libc::SIGKILL);
         }
-        self.files.note_input(executable);
+        self.note_input(program, executable);
     }
 
     /// Lets a thread that is trapped in `exit` end.
@@ -303,9 +330,17 @@ impl Supervisor {
         self.timers.remove_where(|(process, _)| process == id);
         self.unpolled += 1;
         if self.programs[program.0].root == Some(id) {
+            // A container ends with its process 1, but a real one would have ignored a signal that it does not handle.
+            let Program {
+                container,
+                is_stopping,
+                stop_signal,
+                ..
+            } = self.programs[program.0];
+            let goes_on = is_stopping && (container.is_none() || status.signal() == Some(stop_signal));
             match self.processes_where(|process| process.program == program).first() {
                 // A shell dies of SIGTERM at once, while the service that it has started still shuts down.
-                Some(&oldest) if self.programs[program.0].is_stopping => self.programs[program.0].root = Some(oldest),
+                Some(&oldest) if goes_on => self.programs[program.0].root = Some(oldest),
                 _ => {
                     self.kill(program);
                     self.events.push_back(Event::Exited(program, status));

@@ -7,6 +7,7 @@ mod connections;
 mod disks;
 mod images;
 mod lifecycle;
+mod roots;
 mod slice;
 mod spins;
 mod stalls;
@@ -28,10 +29,12 @@ use rand_core::SeedableRng;
 use tempfile::TempDir;
 
 use crate::clock::{Clocks, Nanos};
+use crate::containers::{Container, Storage};
 use crate::disk::Disks;
 use crate::futexes::Futexes;
 use crate::journal::Journal;
-use crate::kernel::cpu::{Cpuid, Pinned};
+use crate::kernel::arch::Emulator;
+use crate::kernel::cpu::Pinned;
 use crate::kernel::filter::Traps;
 use crate::kernel::launcher::{Launch, Launcher};
 use crate::kernel::tracee::Tracer;
@@ -43,7 +46,7 @@ use crate::scheduler::{Scheduler, ThreadId};
 use crate::timers::Timers;
 pub use calls::FileUse;
 use calls::Files;
-pub use images::{Images, TEMPORARY};
+pub use images::Images;
 use lifecycle::{Process, Program, Thread};
 pub use stalls::Stall;
 
@@ -130,6 +133,8 @@ pub struct Supervisor {
     network: Network,
     files: Files,
     disks: Disks,
+    containers: Vec<Container>,
+    storage: Storage,
     segments: calls::Segments,
     /// Only a warm supervisor has them.
     images: Option<Arc<Images>>,
@@ -144,7 +149,7 @@ pub struct Supervisor {
     tracer: Tracer,
     launcher: Launcher,
     page: Page,
-    cpuid: Cpuid,
+    emulator: Emulator,
     watchdog: Watchdog,
     busy_limit: Nanos,
     _pinned: Option<Pinned>,
@@ -197,6 +202,8 @@ impl Supervisor {
             ),
             files,
             disks: Disks::new(temporary.path().to_owned()),
+            containers: Vec::new(),
+            storage: Storage::new(folder.clone()),
             segments: calls::Segments::default(),
             images: None,
             starts: BTreeMap::new(),
@@ -208,7 +215,7 @@ impl Supervisor {
             launcher,
             tracer,
             page,
-            cpuid: Cpuid::default(),
+            emulator: Emulator::default(),
             watchdog,
             busy_limit: options.busy_limit.as_nanos().try_into().unwrap_or(Nanos::MAX),
             _pinned: pinned,
@@ -240,20 +247,24 @@ impl Supervisor {
     /// # Errors
     /// When it cannot be executed.
     pub fn spawn(&mut self, launch: &Launch, seed: u64, clocks: Clocks) -> io::Result<(ProgramId, [OwnedFd; 2])> {
-        let (tracee, pipes) = self.launcher.launch(&mut self.tracer, launch)?;
-        let program = self.add_program(launch, seed, clocks);
+        let container = self.container_for(launch)?;
+        let (tracee, pipes) = self.launch(launch, container)?;
+        let program = self.add_program(launch, container, seed, clocks);
         let root = self.adopt(tracee, program, None);
         self.programs[program.0].root = Some(root);
         self.prepare_executable(root);
         Ok((program, pipes))
     }
 
-    fn add_program(&mut self, launch: &Launch, seed: u64, clocks: Clocks) -> ProgramId {
+    fn add_program(&mut self, launch: &Launch, container: Option<usize>, seed: u64, clocks: Clocks) -> ProgramId {
         let program = ProgramId(self.programs.len());
         self.journal.add_program(&launch.name);
         self.programs.push(Program {
             name: launch.name.clone(),
             host: launch.host,
+            container,
+            user: launch.root.as_ref().map(|root| root.user.clone()),
+            stop_signal: launch.root.as_ref().map_or(libc::SIGTERM, |root| root.stop_signal),
             cores: launch.cores.clamp(1, u64::BITS),
             clocks,
             monotonic_lead: 0,

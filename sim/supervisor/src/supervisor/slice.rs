@@ -5,8 +5,9 @@ use rustix::io::{Errno, Result};
 use super::call::{Call, Caller, Step};
 use super::{Event, Supervisor, calls};
 use crate::clock::{Clock, MICROSECOND, NEVER, Nanos};
-use crate::kernel::sys::{self, CLOCK_READ_COST, Request};
-use crate::kernel::tracee::{Stop, with_arguments};
+use crate::kernel::arch::{self, CLOCK_READ_COST, NO_CALL, Registers, nr};
+use crate::kernel::sys::Request;
+use crate::kernel::tracee::Stop;
 use crate::scheduler::ThreadId;
 
 /// The virtual time that a trapped call takes, so that time passes in a loop of calls.
@@ -19,6 +20,9 @@ impl Supervisor {
         let has_waited = pending
             .as_ref()
             .is_some_and(|call| call.wait.is_some() && call.number != libc::SYS_sched_yield);
+        self.ids.first = self
+            .container(caller.program)
+            .and_then(|container| container.first_process);
         let cpu = self.start_cpu_clock(caller.process, has_waited);
         self.page.set_clocks(&self.programs[caller.program.0].clocks, cpu);
         self.watchdog.watch(Some(caller.tracee));
@@ -70,7 +74,7 @@ impl Supervisor {
             };
             match stop {
                 Stop::Trapped => {
-                    let call = sys::registers(caller.tracee.0).map(|registers| Call::new(caller, registers));
+                    let call = Registers::of(caller.tracee.0).map(|registers| Call::new(caller, registers));
                     if let Ok(call) = call
                         && !self
                             .unless_stalled(Box::new(call))
@@ -119,7 +123,7 @@ impl Supervisor {
                 (Stop::Signal(libc::SIGSTOP), _) => {}
                 (Stop::Trapped, Some(_)) => {
                     // The signal is still pending and would interrupt the call, so the thread takes it first.
-                    let _ = sys::registers(tracee.0).and_then(|registers| self.tracer.rewind(tracee, &registers));
+                    let _ = Registers::of(tracee.0).and_then(|registers| self.tracer.rewind(tracee, &registers));
                     return Some(Stop::Trapped);
                 }
                 (stop, _) => return Some(stop),
@@ -140,12 +144,12 @@ impl Supervisor {
             program,
             ..
         } = call.caller;
-        if call.number != libc::SYS_poll {
+        if call.number != arch::POLL {
             self.thread(thread).empty_polls = 0;
         }
         if !matches!(
             call.number,
-            libc::SYS_epoll_wait | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2
+            nr::SYS_epoll_wait | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2
         ) {
             self.thread(thread).idle_ticks = 0;
         }
@@ -176,9 +180,9 @@ impl Supervisor {
             }
             Step::Return(value) => {
                 let mut registers = call.registers;
-                // This number makes the kernel skip the call.
-                (registers.orig_rax, registers.rax) = (u64::MAX, value);
-                let _ = sys::set_registers(tracee.0, &registers);
+                registers.set_number(NO_CALL);
+                registers.set_result(value);
+                let _ = registers.store(tracee.0);
             }
             Step::Pass | Step::Made => {}
         }
@@ -201,7 +205,7 @@ impl Supervisor {
     /// [`Step::Return`] or [`Supervisor::rewind`] it, either of which restores the arguments.
     pub(super) fn make(&mut self, call: &Call, args: [u64; 6]) -> Result<u64> {
         if args != call.args {
-            sys::set_registers(call.tracee().0, &with_arguments(call.registers, args))?;
+            call.registers.with_arguments(args).store(call.tracee().0)?;
         }
         self.tracer.complete(call.tracee())
     }
@@ -211,26 +215,18 @@ impl Supervisor {
         self.tracer.rewind(call.tracee(), &call.registers).map(|()| Step::Wait)
     }
 
-    /// Executes `rdtsc`, `rdtscp` or `cpuid`, which fault in programs. Returns false for the program's own faults.
+    /// Executes an instruction that is made to fault in programs. Returns false for the program's own faults.
     fn emulate_instruction(&mut self, caller: Caller) -> Result<bool> {
-        let mut registers = sys::registers(caller.tracee.0)?;
-        let length = match caller.tracee.read_u32(registers.rip)?.to_le_bytes() {
-            [0x0f, 0xa2, ..] => {
-                let result = self.cpuid.query(registers.rax as u32, registers.rcx as u32);
-                [registers.rax, registers.rbx, registers.rcx, registers.rdx] = result.map(u64::from);
-                2
-            }
-            code @ ([0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, _]) => {
-                self.spend(caller.thread, CLOCK_READ_COST);
-                let counter = self.programs[caller.program.0].clocks.monotonic.at(self.now);
-                (registers.rax, registers.rdx) = (counter & 0xffff_ffff, counter >> 32);
-                let is_rdtscp = code[1] == 0x01;
-                registers.rcx = if is_rdtscp { 0 } else { registers.rcx };
-                2 + u64::from(is_rdtscp)
-            }
-            _ => return Ok(false),
+        let mut registers = Registers::of(caller.tracee.0)?;
+        let code = caller.tracee.read_u32(registers.instruction_pointer())?;
+        let counter = || {
+            self.now += CLOCK_READ_COST;
+            self.scheduler.charge(caller.thread, CLOCK_READ_COST);
+            self.programs[caller.program.0].clocks.monotonic.at(self.now)
         };
-        registers.rip += length;
-        sys::set_registers(caller.tracee.0, &registers).map(|()| true)
+        if !self.emulator.execute(code, &mut registers, counter) {
+            return Ok(false);
+        }
+        registers.store(caller.tracee.0).map(|()| true)
     }
 }

@@ -14,6 +14,7 @@ use super::arguments::Argument;
 use super::call::Call;
 use super::{Event, Supervisor, calls};
 use crate::clock::{Nanos, SECOND};
+use crate::containers::Container;
 use crate::kernel::procfs::{self, Status};
 use crate::network::HostId;
 
@@ -93,7 +94,7 @@ impl Stalls {
     }
 
     /// What a call acts on, with its name. `None` if the call is never stalled.
-    fn object(&self, call: &Call, name: &str) -> Option<(Object, String)> {
+    fn object(&self, call: &Call, name: &str, container: Option<&Container>) -> Option<(Object, String)> {
         let tracee = call.tracee();
         let fd = RawFd::decode(&call.args, 0);
         let named = |directory, index| {
@@ -109,17 +110,21 @@ impl Stalls {
             "openat" | "renameat" | "renameat2" | "unlinkat" => named(fd, 1)?,
             _ => return None,
         };
-        Some(if path.is_absolute() {
-            // Other files may be caches, which must not change a run.
-            let file = path.strip_prefix(&self.state).ok()?;
-            (Object::File, format!(" on $TRIAL_STATE/{}", file.display()))
-        } else if matches!(fd, libc::STDOUT_FILENO | libc::STDERR_FILENO) {
-            (Object::Output, " on its output".to_owned())
-        } else if path.to_string_lossy().starts_with("socket:") {
-            (Object::Socket, " on a socket".to_owned())
-        } else {
-            (Object::Wait, String::new())
-        })
+        Some(
+            if container.is_some_and(|container| container.volume_path(&path).is_some()) {
+                (Object::File, format!(" on {}", path.display()))
+            } else if path.is_absolute() {
+                // Other files may be caches, which must not change a run.
+                let file = path.strip_prefix(&self.state).ok()?;
+                (Object::File, format!(" on $TRIAL_STATE/{}", file.display()))
+            } else if matches!(fd, libc::STDOUT_FILENO | libc::STDERR_FILENO) {
+                (Object::Output, " on its output".to_owned())
+            } else if path.to_string_lossy().starts_with("socket:") {
+                (Object::Socket, " on a socket".to_owned())
+            } else {
+                (Object::Wait, String::new())
+            },
+        )
     }
 }
 
@@ -131,7 +136,7 @@ fn stream(seed: u64) -> ChaCha8Rng {
 
 impl Supervisor {
     /// Stalls the threads of a host's programs from now on. Calls on files are stalled only below `state`, which is a
-    /// path as programs see it.
+    /// path as programs see it, and in volumes.
     pub fn begin_stalls(&mut self, host: HostId, longest: Duration, state: &Path) {
         self.stalls.faults.push((host, longest));
         state.clone_into(&mut self.stalls.state);
@@ -164,7 +169,7 @@ impl Supervisor {
         let host = self.programs[call.caller.program.0].host;
         let longest = self.stalls.longest(host)?;
         let name = *calls::name(call.number);
-        let (object, words) = self.stalls.object(call, name)?;
+        let (object, words) = self.stalls.object(call, name, self.container(call.caller.program))?;
         // Runtimes stop their threads with signals, and spin until those have answered.
         if self.scheduler.runs_urgently() || self.is_interrupted(call) {
             return None;

@@ -91,6 +91,7 @@ pub fn all() -> Vec<Trial> {
         an_unsupported_call_fails_and_is_reported,
         connections_to_the_host_are_refused_and_named,
         datagrams_to_the_host_are_refused_and_named,
+        lookups_over_udp_are_answered_at_once,
         parallel_runs_share_no_port,
         a_process_of_the_host_cannot_be_signalled,
         a_changed_input_shows_in_the_journal,
@@ -310,6 +311,13 @@ fn connections_to_the_host_are_refused_and_named() {
         errors.map(|error| error.map(|error| error.kind())),
         [Some(ErrorKind::WouldBlock); 3]
     );
+}
+
+fn lookups_over_udp_are_answered_at_once() {
+    let ran = program(&["looks-up", "localhost", "nowhere"]).run();
+    assert_eq!(ran.printed(), "0 Some([127, 0, 0, 1]), 3 None, WouldBlock at 5");
+    assert_eq!(ran.account.warnings.len(), 1);
+    assert!(ran.account.warnings[0].contains("looked up the host name `nowhere`"));
 }
 
 fn datagrams_to_the_host_are_refused_and_named() {

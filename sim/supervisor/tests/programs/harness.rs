@@ -68,6 +68,7 @@ impl Setup<'_> {
                     .collect(),
                 host: sim_supervisor::HostId(0),
                 cores: 1,
+                root: None,
                 input: None,
                 directory: Some(supervisor.inner_folder().to_owned()),
                 environment: [

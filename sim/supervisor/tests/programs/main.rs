@@ -5,28 +5,34 @@
     reason = "the programs use clocks and threads"
 )]
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
+mod arch;
+#[cfg(target_os = "linux")]
 mod cases;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod disks;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod harness;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod images;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod programs;
+#[cfg(target_os = "linux")]
+mod roots;
 
 fn main() {
-    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    #[cfg(target_os = "linux")]
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [flag, name, arguments @ ..] if flag == "--program" => programs::run(name, arguments),
         [flag, name, arguments @ ..] if flag == "--service" => images::services::run(name, arguments),
         [flag, script] if flag == "--files" => disks::script::run(script),
+        [flag, script] if flag == "--root" => roots::script::run(script),
         _ => {
             let tests = cases::all()
                 .into_iter()
                 .chain(images::all())
                 .chain(disks::all())
+                .chain(roots::all())
                 .collect();
             libtest_mimic::run(&libtest_mimic::Arguments::from_args(), tests).exit()
         }

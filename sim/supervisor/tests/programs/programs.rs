@@ -15,6 +15,8 @@ use std::sync::{Condvar, LazyLock, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::arch;
+
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 static SIGNALS: AtomicU32 = AtomicU32::new(0);
 
@@ -92,6 +94,7 @@ pub fn run(name: &str, arguments: &[String]) {
         ($($program:ident)+) => {
             match name {
                 $(stringify!($program) => $program(),)+
+                "looks-up" => looks_up(arguments),
                 "connects" => connects(arguments),
                 "sends-datagrams" => sends_datagrams(&arguments[0]),
                 "probes" => probes(arguments[0].parse().unwrap()),
@@ -119,7 +122,7 @@ fn sleeps() {
         unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
         time.tv_sec
     };
-    let counter = || unsafe { core::arch::x86_64::_rdtsc() } / 1_000_000_000;
+    let counter = || arch::read_counter() / 1_000_000_000;
     let before = (raw(), counter());
     sleep(3_600);
     let wall = unix_seconds(SystemTime::now());
@@ -504,14 +507,12 @@ fn file_times() {
 fn host() {
     let mut name = [0_u8; 64];
     unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len()) };
-    // Without this feature of the processor, `cpuid` cannot be trapped.
-    let can_hide = unsafe { libc::syscall(libc::SYS_arch_prctl, 0x1011) } == 0;
     println!(
         "{} core, load {}, host {}, rdrand {}",
         thread::available_parallelism().unwrap(),
         &fs::read_to_string("/proc/loadavg").unwrap()[..4],
         String::from_utf8_lossy(&name).trim_end_matches('\0'),
-        can_hide && is_x86_feature_detected!("rdrand"),
+        arch::sees_random_instruction(),
     );
 }
 
@@ -713,7 +714,7 @@ fn spin_until_set(mut turn: impl FnMut()) {
 
 fn spin_waits() {
     spin_until_set(|| ());
-    spin_until_set(|| _ = unsafe { core::arch::x86_64::_rdtsc() });
+    spin_until_set(|| _ = arch::read_counter());
     count_signals(libc::SIGALRM, 0);
     unsafe { libc::alarm(1) };
     thread::sleep(Duration::from_millis(990));
@@ -741,13 +742,8 @@ fn computes() {
     sleep(1);
     let mut counter = Box::new(100_000_000_u64);
     let before = Instant::now();
-    unsafe { core::arch::asm!("2: dec qword ptr [{}]", "jnz 2b", in(reg) &raw mut *counter) };
-    unsafe {
-        core::arch::asm!(
-            "2: addsd {sum}, {step}", "ucomisd {sum}, {end}", "jb 2b",
-            sum = inout(xmm_reg) 0.0 => _, step = in(xmm_reg) 1.0, end = in(xmm_reg) 1e8,
-        );
-    }
+    arch::count_down_in_memory(&mut counter);
+    arch::count_in_float_register(1e8);
     println!("{:?}", before.elapsed());
 }
 
@@ -780,6 +776,44 @@ fn busy() {
 fn unsupported() {
     assert_eq!(unsafe { libc::msgget(libc::IPC_PRIVATE, 0o600) }, -1);
     println!("{:?}", io::Error::last_os_error().kind());
+}
+
+/// Makes the calls of musl's `getaddrinfo`, and prints the code and the address of each response.
+fn looks_up(names: &[String]) {
+    UdpSocket::bind("127.0.0.1:0")
+        .unwrap()
+        .connect("127.0.0.1:65535")
+        .unwrap();
+    let configuration = fs::read_to_string("/etc/resolv.conf").unwrap();
+    let server = format!("{}:53", configuration.split_whitespace().nth(1).unwrap());
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_nonblocking(true).unwrap();
+    let mut watched = libc::pollfd {
+        fd: socket.as_raw_fd(),
+        events: libc::POLLIN,
+        revents: 0,
+    };
+    socket.send_to(b"malformed", &server).unwrap();
+    assert_eq!(unsafe { libc::poll(&raw mut watched, 1, 5_000) }, 0);
+    let query = |name: &str| {
+        let header = [0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, name.len() as u8];
+        [&header, name.as_bytes(), &[0, 0, 1, 0, 1]].concat()
+    };
+    for name in names {
+        socket.send_to(&query(name), &server).unwrap();
+    }
+    let mut response = [0; 512];
+    for name in names {
+        assert_eq!(unsafe { libc::poll(&raw mut watched, 1, 5_000) }, 1);
+        let (size, sender) = socket.recv_from(&mut response).unwrap();
+        assert_eq!(sender.to_string(), server);
+        print!(
+            "{} {:?}, ",
+            response[3] & 0xf,
+            response[query(name).len()..size].last_chunk::<4>()
+        );
+    }
+    println!("{:?} at {}", socket.recv(&mut response).unwrap_err().kind(), now());
 }
 
 fn connects(destinations: &[String]) {

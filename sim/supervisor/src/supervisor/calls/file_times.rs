@@ -2,14 +2,16 @@
 //!
 //! The kernel stamps files with the real time. The supervisor notes the virtual time of each change, and `stat` shows
 //! that instead. Changes through a mapping, of the owner or of extended attributes are not seen.
+//!
+//! In a container, `stat` also shows the owner that was noted. A file without one appears to belong to the caller.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::RawFd;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use libc::timespec;
-use rustix::fs::{Stat, Statx, fstat, lstat, makedev};
+use rustix::fs::{OFlags, Stat, Statx, fstat, lstat, makedev};
 use rustix::io::Result;
 
 use crate::clock::{ClockKind, Nanos, SECOND};
@@ -53,23 +55,14 @@ impl At {
         At(fd, Ptr::NULL)
     }
 
-    fn locate(self, call: &Call) -> Result<PathBuf> {
-        let At(directory, path) = self;
-        Ok(procfs::locate(
-            call.tracee(),
-            directory,
-            &call.tracee().read_path(path)?,
-        ))
-    }
-
-    fn stat(self, supervisor: &Supervisor, call: &Call, flags: i32) -> Result<Stat> {
+    pub fn stat(self, supervisor: &Supervisor, call: &Call, flags: i32) -> Result<Stat> {
         let At(fd, path) = self;
         if path.is_null() {
             fstat(supervisor.descriptor(call, fd)?)
         } else if flags & libc::AT_SYMLINK_NOFOLLOW != 0 {
-            lstat(self.locate(call)?)
+            supervisor.status(call, fd, &call.tracee().read_path(path)?, OFlags::NOFOLLOW)
         } else {
-            rustix::fs::stat(self.locate(call)?)
+            supervisor.status(call, fd, &call.tracee().read_path(path)?, OFlags::empty())
         }
     }
 }
@@ -85,7 +78,7 @@ pub(super) enum Change {
 
 pub(super) struct FileTimes {
     /// The real time at which the trial began, by the file system's clock.
-    started: Timestamp,
+    pub started: Timestamp,
     files: BTreeMap<FileId, Times>,
 }
 
@@ -94,6 +87,8 @@ struct Times {
     created: Stamp,
     modified: Stamp,
     changed: Stamp,
+    user: Option<u32>,
+    group: Option<u32>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -119,6 +114,12 @@ impl FileTimes {
         self.files.remove(&FileId::of(file));
     }
 
+    pub fn set_owner(&mut self, file: FileId, user: Option<u32>, group: Option<u32>) {
+        let noted = self.files.entry(file).or_default();
+        noted.user = user.or(noted.user);
+        noted.group = group.or(noted.group);
+    }
+
     fn get(&self, file: FileId) -> Times {
         self.files.get(&file).copied().unwrap_or_default()
     }
@@ -133,10 +134,14 @@ impl Supervisor {
 
     pub(super) fn stamp(&mut self, call: &Call, file: &Stat, change: Change) {
         let now = Stamp::Virtual(self.clocks(call).read(ClockKind::Wall, self.now));
+        let creator = self
+            .credentials(call)
+            .map(|own| (own.user.effective, own.group.effective));
         let times = self.files.times.files.entry(FileId::of(file)).or_default();
         times.changed = now;
         match change {
             Change::Created => {
+                (times.user, times.group) = creator.unzip();
                 times.created = now;
                 times.modified = now;
             }
@@ -146,9 +151,12 @@ impl Supervisor {
         }
     }
 
-    /// Notes that a folder has gained or lost the entry at `path`, which is a path for the supervisor.
-    pub(super) fn stamp_parent(&mut self, call: &Call, path: &Path) {
-        if let Some(Ok(folder)) = path.parent().map(rustix::fs::stat) {
+    /// Notes that a folder has gained or lost the entry at `path`.
+    pub(super) fn stamp_parent(&mut self, call: &Call, directory: RawFd, path: &Path) {
+        if let Some(Ok(folder)) = path
+            .parent()
+            .map(|folder| self.status(call, directory, folder, OFlags::empty()))
+        {
             self.stamp(call, &folder, Change::Contents);
         }
     }
@@ -212,17 +220,23 @@ fn change_attributes(
 
 /// Makes a call that creates, removes or renames these entries.
 pub(super) fn change_entries(supervisor: &mut Supervisor, call: &Call, entries: &[At], change: Change) -> Result<Step> {
+    let target = entries
+        .last()
+        .filter(|_| supervisor.container(call.caller.program).is_some());
+    let removed = target.and_then(|entry| entry.stat(supervisor, call, libc::AT_SYMLINK_NOFOLLOW).ok());
     supervisor.make(call, call.args)?;
+    // An overlay may reuse the inode unseen, when it copies a file of the image.
+    if let Some(file) = removed.filter(|file| file.st_nlink == 1) {
+        supervisor.files.forget_times(&file);
+    }
     for entry in entries {
         let At(directory, name) = *entry;
         let name = call.tracee().read_path(name)?;
-        supervisor
-            .files
-            .outputs
-            .extend(procfs::absolute(call.tracee(), directory, &name));
-        let path = procfs::locate(call.tracee(), directory, &name);
-        supervisor.stamp_parent(call, &path);
-        if let Ok(file) = lstat(&path) {
+        if let Some(path) = procfs::absolute(call.tracee(), directory, &name) {
+            supervisor.note_output(call.caller.program, path);
+        }
+        supervisor.stamp_parent(call, directory, &name);
+        if let Ok(file) = supervisor.status(call, directory, &name, OFlags::NOFOLLOW) {
             supervisor.stamp(call, &file, change);
         }
     }
@@ -252,6 +266,13 @@ fn stat(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Stat>) -> Resu
 
 fn write_stat(supervisor: &Supervisor, call: &Call, mut file: Stat, result: Ptr<Stat>) -> Result<()> {
     let times = supervisor.files.times.get(FileId::of(&file));
+    if let Some(own) = supervisor.credentials(call) {
+        file.st_uid = times.user.unwrap_or(own.user.effective);
+        file.st_gid = times.group.unwrap_or(own.group.effective);
+        // The kernel's tells when the image was unpacked.
+        file.st_ctime = file.st_mtime;
+        file.st_ctime_nsec = file.st_mtime_nsec;
+    }
     for (stamp, seconds, nanoseconds) in [
         (times.modified, &mut file.st_mtime, &mut file.st_mtime_nsec),
         (times.changed, &mut file.st_ctime, &mut file.st_ctime_nsec),
@@ -314,6 +335,12 @@ pub(super) fn statx(
         inode: file.stx_ino,
         kind: u32::from(file.stx_mode) & libc::S_IFMT,
     });
+    if let Some(own) = supervisor.credentials(call) {
+        file.stx_uid = times.user.unwrap_or(own.user.effective);
+        file.stx_gid = times.group.unwrap_or(own.group.effective);
+        file.stx_btime = file.stx_mtime;
+        file.stx_ctime = file.stx_mtime;
+    }
     for (stamp, time) in [
         (times.created, &mut file.stx_btime),
         (times.modified, &mut file.stx_mtime),

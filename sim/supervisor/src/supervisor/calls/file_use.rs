@@ -46,6 +46,9 @@ impl Supervisor {
         let is_volatile = FileType::from_raw_mode(file.st_mode) != FileType::RegularFile
             || file.st_nlink == 0
             || path.parent() == Some(Path::new("/dev/shm"))
+            || self
+                .container(call.caller.program)
+                .is_some_and(|container| container.is_temporary(path))
             || VOLATILE_FOLDERS.iter().any(|folder| path.starts_with(folder))
             || program
                 .temporary

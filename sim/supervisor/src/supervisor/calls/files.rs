@@ -27,7 +27,7 @@ pub(in crate::supervisor) struct Files {
     /// By the name of the program.
     pub(super) writers: BTreeMap<String, Writer>,
     inputs: BTreeSet<PathBuf>,
-    pub(super) outputs: BTreeSet<PathBuf>,
+    outputs: BTreeSet<PathBuf>,
 }
 
 impl Files {
@@ -48,6 +48,14 @@ impl Files {
 
     pub fn note_input(&mut self, path: PathBuf) {
         self.inputs.insert(path);
+    }
+
+    pub fn note_output(&mut self, path: PathBuf) {
+        self.outputs.insert(path);
+    }
+
+    pub fn is_during_trial(&self, real: rustix::fs::Timespec) -> bool {
+        (real.tv_sec, real.tv_nsec) >= self.times.started
     }
 
     pub fn take_use(&mut self) -> BTreeMap<String, FileUse> {
@@ -97,16 +105,16 @@ pub(super) fn open(
     }
     // This flag tells `shm_open` from other uses of its folder.
     if flags & libc::O_NOFOLLOW != 0
-        && let Some(private) = shared_memory::private_path(supervisor, &path)
+        && let Some(name) = shared_memory::private_name(supervisor, call, &path)
     {
+        let private = supervisor.launcher.folder.join(name);
         return make_with_path(supervisor, call, path_slot, &private);
     }
     let is_unnamed = flags & libc::O_TMPFILE == libc::O_TMPFILE;
     if flags & (libc::O_DIRECTORY | libc::O_PATH) != 0 && !is_unnamed {
         return Ok(Step::Pass);
     }
-    let outside = procfs::from_outside(tracee, &path);
-    let existing = rustix::fs::stat(&outside);
+    let existing = supervisor.status(call, directory, &path, OFlags::empty());
     let kind = existing.map(|file| FileType::from_raw_mode(file.st_mode));
     if let Ok(file) = &existing
         && flags & (libc::O_WRONLY | libc::O_TRUNC) == 0
@@ -121,14 +129,14 @@ pub(super) fn open(
     }
     if flags & (libc::O_ACCMODE | libc::O_CREAT) == libc::O_RDONLY {
         if kind == Ok(FileType::RegularFile) {
-            supervisor.files.inputs.insert(path);
+            supervisor.note_input(call.caller.program, path);
         }
         return Ok(Step::Pass);
     }
     if flags & (libc::O_ACCMODE | libc::O_TRUNC) == libc::O_RDWR && kind == Ok(FileType::RegularFile) {
-        supervisor.files.inputs.insert(path.clone());
+        supervisor.note_input(call.caller.program, path.clone());
     }
-    supervisor.files.outputs.insert(path.clone());
+    supervisor.note_output(call.caller.program, path.clone());
     let found = (flags & (libc::O_CREAT | libc::O_TRUNC) != 0).then(|| places::reach(call, directory, &path));
     let found = found.flatten();
     // Only `existing` follows the links in /proc, and only `found` follows absolute links as the program does.
@@ -155,7 +163,7 @@ pub(super) fn open(
         supervisor.stamp(call, &file, Change::Created);
     } else if is_new {
         supervisor.stamp(call, &file, Change::Created);
-        supervisor.stamp_parent(call, &outside);
+        supervisor.stamp_parent(call, directory, &path);
     } else if flags & libc::O_TRUNC != 0 {
         supervisor.stamp(call, &file, Change::Contents);
     }
@@ -174,11 +182,19 @@ fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr
 }
 
 /// `unlink`, which is also how `shm_unlink` removes an object.
-pub(super) fn unlink(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Ptr<u8>>) -> Result<Step> {
+pub(super) fn unlink(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    directory: RawFd,
+    path: Slot<Ptr<u8>>,
+) -> Result<Step> {
     call.is_local = true;
-    match shared_memory::private_path(supervisor, &call.tracee().read_path(path.value)?) {
-        Some(private) if private.exists() => make_with_path(supervisor, call, path, &private),
-        _ => entries::remove(supervisor, call, At::path(path.value)),
+    match shared_memory::private_name(supervisor, call, &call.tracee().read_path(path.value)?) {
+        Some(name) if supervisor.folder.join(&name).exists() => {
+            let private = supervisor.launcher.folder.join(name);
+            make_with_path(supervisor, call, path, &private)
+        }
+        _ => entries::remove(supervisor, call, At(directory, path.value)),
     }
 }
 

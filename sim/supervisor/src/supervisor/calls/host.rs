@@ -5,7 +5,9 @@ use std::path::Path;
 use rand_core::Rng;
 use rustix::io::{Errno, Result};
 
+use super::users;
 use crate::clock::{ClockKind, SECOND};
+use crate::credentials::Credentials;
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs::Status;
 use crate::kernel::sys::Plain;
@@ -67,7 +69,7 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
             " 0".repeat(28)
         ),
         (_, Some("statm")) => "65536 16384 0 0 0 0 0\n".to_owned(),
-        (_, Some("status")) => status(call, pid, cores),
+        (_, Some("status")) => status(call, supervisor.credentials(call), pid, cores),
         ("cpuinfo", _) => for_each_core(cores, |core| {
             format!("processor\t: {core}\nmodel name\t: Trial\ncpu MHz\t\t: 1000.000\ncpu cores\t: {cores}\n\n")
         }),
@@ -108,12 +110,15 @@ fn for_each_core(cores: u32, lines: impl Fn(u32) -> String) -> String {
 }
 
 /// `/proc/self/status`, with those of the real fields that are the same in every run.
-fn status(call: &Call, pid: i32, cores: u32) -> String {
+fn status(call: &Call, credentials: Option<&Credentials>, pid: i32, cores: u32) -> String {
     const REAL_FIELDS: &str = "Name Umask Uid Gid Groups Threads SigBlk SigIgn SigCgt CapInh CapPrm CapEff CapBnd";
     let real = Status::of(call.tracee());
     let real: Vec<String> = REAL_FIELDS
         .split(' ')
-        .map(|name| format!("{name}:\t{}", real.field(name)))
+        .map(|name| {
+            let faked = credentials.and_then(|own| users::status_field(own, name));
+            format!("{name}:\t{}", faked.as_deref().unwrap_or(real.field(name)))
+        })
         .collect();
     format!(
         "{}\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{pid}\nTracerPid:\t0\nVmSize:\t262144 kB\nVmHWM:\t65536 kB\n\
@@ -149,6 +154,9 @@ pub(super) fn uname(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<li
 
 fn network_file(supervisor: &Supervisor, call: &Call, path: &str) -> Option<String> {
     match path {
+        "/etc/hosts" if supervisor.container(call.caller.program).is_some() => {
+            Some(supervisor.network.hosts.hosts_file(""))
+        }
         "/etc/hosts" => Some(
             supervisor
                 .network

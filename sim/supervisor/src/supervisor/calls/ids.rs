@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use libc::pid_t;
 use rustix::io::Result;
 
+use crate::kernel::arch::Registers;
 use crate::kernel::pointer::Ptr;
 use crate::kernel::sys;
 use crate::kernel::tracee::Tracee;
@@ -25,6 +26,15 @@ pub(super) fn own_thread(supervisor: &mut Supervisor, call: &mut Call) -> Result
     call.is_local = true;
     let real = supervisor.thread(call.caller.thread).inner_id;
     Ok(Step::Return(supervisor.ids.shown(real) as u64))
+}
+
+/// The parent of a container's process 1 is outside, and has no id there.
+pub(super) fn parent(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    call.is_local = true;
+    if Some(supervisor.process(call.caller.process).inner_id) == supervisor.ids.first {
+        return Ok(Step::Return(0));
+    }
+    returning(supervisor, call, &[])
 }
 
 pub(super) fn taking(supervisor: &mut Supervisor, call: &mut Call, ids: &[Slot<pid_t>]) -> Result<Step> {
@@ -69,7 +79,7 @@ impl Supervisor {
 
     /// Makes a call whose path has shown ids, such as `/proc/ID/task/ID/comm`. Returns `None` for any other path.
     pub(super) fn make_in_proc(&mut self, call: &Call, slot: Slot<Ptr<u8>>) -> Option<Result<Step>> {
-        if !self.ids.is_enabled {
+        if !self.ids.translates() {
             return None;
         }
         let path = self.real_path(&call.tracee().read_path(slot.value).ok()?)?;
@@ -84,8 +94,10 @@ impl Supervisor {
         let mut real = PathBuf::from("/proc");
         for name in path.strip_prefix("/proc").ok()? {
             match name.to_str().and_then(|name| name.parse().ok()) {
-                Some(id) => real.push(self.ids.real(id).to_string()),
-                None => real.push(name),
+                Some(id) if real.ends_with("proc") || real.ends_with("task") => {
+                    real.push(self.ids.real(id).to_string())
+                }
+                _ => real.push(name),
             }
         }
         (real != path).then_some(real)
@@ -93,19 +105,19 @@ impl Supervisor {
 
     /// Completes a thread's `fork` or `clone`, if it is in one, and translates the result.
     pub(in crate::supervisor) fn return_from_clone(&mut self, caller: Caller) -> Result<()> {
-        if !self.ids.is_enabled || !std::mem::take(&mut self.thread(caller.thread).is_in_clone) {
+        if !self.ids.translates() || !std::mem::take(&mut self.thread(caller.thread).is_in_clone) {
             return Ok(());
         }
         let child = self.tracer.complete(caller.tracee)?;
-        let mut registers = sys::registers(caller.tracee.0)?;
-        registers.rax = self.ids.shown(child as pid_t) as u64;
-        sys::set_registers(caller.tracee.0, &registers)
+        let mut registers = Registers::of(caller.tracee.0)?;
+        registers.set_result(self.ids.shown(child as pid_t) as u64);
+        registers.store(caller.tracee.0)
     }
 
     /// Translates the sender of the signal that a thread is about to get. glibc ignores its internal signals, for
     /// `setuid` and `pthread_cancel`, unless that equals `getpid()`.
     pub(in crate::supervisor) fn show_sender(&self, tracee: Tracee) -> Result<()> {
-        if !self.ids.is_enabled {
+        if !self.ids.translates() {
             return Ok(());
         }
         sys::change_signal_info(tracee.0, |[signal, _, code, _, sender, ..]| {

@@ -11,6 +11,7 @@ mod ids;
 mod libraries;
 mod listings;
 mod network;
+mod owners;
 mod places;
 mod polls;
 mod processes;
@@ -20,6 +21,7 @@ mod syncs;
 mod time;
 mod timers;
 mod transfers;
+mod users;
 
 use libc::AT_FDCWD;
 use rustix::io::{Errno, Result};
@@ -27,13 +29,15 @@ use rustix::io::{Errno, Result};
 use super::Supervisor;
 use super::arguments::Argument;
 use super::call::{Call, Step};
+use crate::credentials::Kind::{Group, User};
+use crate::kernel::arch::nr;
 use crate::kernel::pointer::Ptr;
 use edits::Position;
 use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
 pub(super) use host::is_hidden;
-pub(super) use network::{describe_refusal, reaches_trial};
+pub(super) use network::{describe_refusal, is_lookup, reaches_trial};
 pub(super) use shared_memory::Segments;
 pub(super) use timers::TimerDescriptor;
 use transfers::{Buffers, Destination};
@@ -44,7 +48,7 @@ macro_rules! table {
     ($($($number:ident)|+ ($($argument:tt),*) => $($handler:ident)::+ ($($value:expr),*),)+) => {
         pub(super) fn name(number: i64) -> &'static &'static str {
             match number {
-                $($(libc::$number => const { &stringify!($number).split_at("SYS_".len()).1 },)+)+
+                $($(nr::$number => const { &stringify!($number).split_at("SYS_".len()).1 },)+)+
                 _ => &UNKNOWN,
             }
         }
@@ -54,7 +58,7 @@ macro_rules! table {
                 return syncs::resume(supervisor, call, sync);
             }
             match call.number {
-                $($(libc::$number)|+ => {
+                $($(nr::$number)|+ => {
                     decode!(call, 0, $($argument)*);
                     $($handler)::+(supervisor, call, $($value),*)
                 })+
@@ -152,7 +156,7 @@ table! {
     SYS_link (_, path) => entries::link(At::path(path)),
     SYS_linkat (_, _, directory, path) => entries::link(At(directory, path)),
     SYS_rmdir (path) => entries::remove(At::path(path)),
-    SYS_unlinkat (directory, path) => entries::remove(At(directory, path)),
+    SYS_unlinkat (directory, path) => files::unlink(directory, path),
     SYS_rename (old, new) => entries::rename(At::path(old), At::path(new), 0),
     SYS_renameat (old_directory, old, new_directory, new)
         => entries::rename(At(old_directory, old), At(new_directory, new), 0),
@@ -162,7 +166,7 @@ table! {
     SYS_mmap (_, length, _, flags, fd, offset) => map(length, flags, fd, offset),
     SYS_shmget (key, size, flags) => shared_memory::get(key, size, flags),
     SYS_shmctl (id, command) => shared_memory::control(id, command),
-    SYS_unlink (path) => files::unlink(path),
+    SYS_unlink (path) => files::unlink(AT_FDCWD, path),
 
     SYS_clock_gettime (clock, result) => time::clock_gettime(clock, result),
     SYS_gettimeofday (result, zone) => time::gettimeofday(result, zone),
@@ -196,15 +200,37 @@ table! {
 
     SYS_getpid () => ids::own_process(),
     SYS_gettid () => ids::own_thread(),
-    SYS_getppid | SYS_getpgrp | SYS_setsid () => ids::returning(&[]),
+    SYS_getppid () => ids::parent(),
+    SYS_getpgrp | SYS_setsid () => ids::returning(&[]),
     SYS_getpgid | SYS_getsid (pid) => ids::returning(&[pid]),
     SYS_setpgid (pid, group) => ids::taking(&[pid, group]),
     SYS_getpriority | SYS_setpriority | SYS_ioprio_get | SYS_ioprio_set (_, pid) => ids::taking(&[pid]),
     SYS_prlimit64 | SYS_pidfd_open | SYS_sched_getparam | SYS_sched_setparam | SYS_sched_getscheduler
     | SYS_sched_setscheduler | SYS_sched_getattr | SYS_sched_setattr (pid) => ids::taking(&[pid]),
-    SYS_capget | SYS_capset (header) => ids::capabilities(header),
     SYS_readlink | SYS_access (path) => ids::with_path(path),
     SYS_readlinkat | SYS_faccessat | SYS_faccessat2 (_, path) => ids::with_path(path),
+
+    SYS_getuid () => users::real(User),
+    SYS_getgid () => users::real(Group),
+    SYS_geteuid | SYS_setfsuid () => users::effective(User),
+    SYS_getegid | SYS_setfsgid () => users::effective(Group),
+    SYS_getresuid (real, effective, saved) => users::each(User, [real, effective, saved]),
+    SYS_getresgid (real, effective, saved) => users::each(Group, [real, effective, saved]),
+    SYS_setuid (id) => users::set(User, id),
+    SYS_setgid (id) => users::set(Group, id),
+    SYS_setreuid (real, effective) => users::set_pair(User, [real, effective]),
+    SYS_setregid (real, effective) => users::set_pair(Group, [real, effective]),
+    SYS_setresuid (real, effective, saved) => users::set_each(User, [real, effective, saved]),
+    SYS_setresgid (real, effective, saved) => users::set_each(Group, [real, effective, saved]),
+    SYS_getgroups (room, list) => users::groups(room, list),
+    SYS_setgroups (count, list) => users::set_groups(count, list),
+    SYS_capget (header, sets) => users::capabilities(header, sets),
+    SYS_capset (header) => users::set_capabilities(header),
+    SYS_prctl (option, value) => users::control(option, value),
+    SYS_chown (path, user, group) => owners::change(At::path(path), [user, group], 0),
+    SYS_lchown (path, user, group) => owners::change(At::path(path), [user, group], libc::AT_SYMLINK_NOFOLLOW),
+    SYS_fchown (fd, user, group) => owners::change(At::descriptor(fd), [user, group], 0),
+    SYS_fchownat (directory, path, user, group, flags) => owners::change(At(directory, path), [user, group], flags),
 
     SYS_getrandom (buffer, length) => host::fill(buffer, length),
     SYS_uname (result) => host::uname(result),
@@ -214,8 +240,8 @@ table! {
     SYS_sched_getaffinity (_, size, cores) => host::affinity(size, cores),
     SYS_getcpu (core, node) => host::current_cpu(core, node),
 
-    // These would take the program off its core, or out of the supervisor's sight. A timer's overruns are not counted.
-    SYS_sched_setaffinity | SYS_prctl | SYS_timer_getoverrun () => skip(Ok(0)),
+    // The first would take the program off its core. A timer's overruns are not counted.
+    SYS_sched_setaffinity | SYS_timer_getoverrun () => skip(Ok(0)),
     SYS_restart_syscall () => skip(Err(Errno::INTR)),
     // Libraries try these and fall back, as on an older kernel.
     SYS_clone3 | SYS_rseq | SYS_io_uring_setup | SYS_openat2 | SYS_futex_waitv () => skip(Err(Errno::NOSYS)),

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::slice;
 
 use rustix::event::PollFlags;
-use rustix::fs::{OFlags, fcntl_getfl, stat};
+use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::{Errno, Result};
 use rustix::net::{self, Shutdown};
 
@@ -24,6 +24,10 @@ use crate::supervisor::waits::Wake;
 /// The C library asks these daemons about users and hosts, and then reads files.
 const OPTIONAL_DAEMONS: [&str; 5] = ["/var/run/nscd", "/run/nscd", "/run/systemd", "/var/lib/sss", "/dev/log"];
 const WAY_OUT: &str = "run that service as one of the programs, or run the trial in real time";
+/// Under `AI_ADDRCONFIG`, musl resolves no name unless a UDP socket can connect to this address.
+const IPV4_PROBE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, u16::MAX);
+/// The longest DNS message over UDP (RFC 1035).
+const MAX_QUERY: usize = 512;
 
 enum Address {
     Inet(SocketAddrV4),
@@ -54,6 +58,10 @@ pub(super) fn socket(
 ) -> Result<Step> {
     const TYPE_MASK: i32 = 0xf;
     match (domain.value, kind & TYPE_MASK) {
+        // `su` and `useradd` do without auditing only if the kernel lacks it.
+        (libc::AF_NETLINK, _) if protocol.value == libc::NETLINK_AUDIT && supervisor.credentials(call).is_some() => {
+            Err(Errno::PROTONOSUPPORT)
+        }
         (libc::AF_UNIX | libc::AF_NETLINK, _) => Ok(Step::Pass),
         (libc::AF_INET, libc::SOCK_STREAM) => {
             let fd = supervisor.make(call, protocol.replace(domain.replace(call.args, libc::AF_UNIX), 0))?;
@@ -65,7 +73,7 @@ pub(super) fn socket(
         // Programs use these to ask about interfaces. Shut down, one sends nothing, although the call reports an error.
         (libc::AF_INET, libc::SOCK_DGRAM) => {
             let fd = supervisor.make(call, call.args)?;
-            let _ = net::shutdown(supervisor.descriptor(call, fd as RawFd)?, Shutdown::Both);
+            let _ = net::shutdown(supervisor.descriptor(call, fd as RawFd)?, Shutdown::Write);
             Ok(Step::Return(fd))
         }
         _ => Err(Errno::AFNOSUPPORT),
@@ -91,7 +99,8 @@ pub(super) fn bind(
         }
         Address::Unix(name) => {
             supervisor.make(call, call.args)?;
-            supervisor.network.unix_names.extend(unix_name(call, &name));
+            let name = unix_name(supervisor, call, &name);
+            supervisor.network.unix_names.extend(name);
         }
         Address::Other => return Ok(Step::Pass),
     }
@@ -127,6 +136,7 @@ pub(super) fn connect(
         supervisor.network.tcp_inode(&socket)?,
     ) {
         (Address::Inet(address), Some(inode)) => connect_tcp(supervisor, call, fd, &socket, inode, address),
+        (Address::Inet(address), None) if address == IPV4_PROBE => Ok(Step::Return(0)),
         // The C library does this to sort addresses, so it is not worth a warning.
         (Address::Inet(address), None) if is_local(address) && address.port() != dns::SERVER.port() => {
             Err(Errno::NETUNREACH)
@@ -153,6 +163,11 @@ pub(in crate::supervisor) fn reaches_trial(
             .any(|daemon| name.starts_with(daemon.as_bytes())),
         Ok(Address::Other) | Err(_) => false,
     }
+}
+
+/// Whether a datagram is addressed to the trial's DNS server.
+pub(in crate::supervisor) fn is_lookup(call: &Call, name: Ptr<u8>, length: u32) -> bool {
+    !name.is_null() && matches!(read_address(call, name, length), Ok(Address::Inet(to)) if to == dns::SERVER)
 }
 
 fn connect_tcp(
@@ -207,7 +222,8 @@ fn check_destination(supervisor: &mut Supervisor, call: &Call, name: Ptr<u8>, le
         }
         Address::Inet(address) => refusal(program, &address.to_string()),
         Address::Unix(name)
-            if unix_name(call, &name).is_some_and(|name| !supervisor.network.unix_names.contains(&name)) =>
+            if unix_name(supervisor, call, &name)
+                .is_some_and(|name| !supervisor.network.unix_names.contains(&name)) =>
         {
             let shown = String::from_utf8_lossy(&name).replace('\0', "@");
             if OPTIONAL_DAEMONS.iter().any(|daemon| shown.starts_with(daemon)) {
@@ -322,12 +338,12 @@ fn write_address(call: &Call, name: Ptr<u8>, length: Ptr<u32>, address: Option<S
 }
 
 /// `None` for a path at which there is nothing.
-fn unix_name(call: &Call, name: &[u8]) -> Option<UnixName> {
+fn unix_name(supervisor: &Supervisor, call: &Call, name: &[u8]) -> Option<UnixName> {
     if name.first() == Some(&0) {
         return Some(UnixName::Abstract(name.to_vec()));
     }
     let path = procfs::absolute(call.tracee(), libc::AT_FDCWD, Path::new(OsStr::from_bytes(name)))?;
-    let file = stat(procfs::from_outside(call.tracee(), &path)).ok()?;
+    let file = supervisor.status(call, libc::AT_FDCWD, &path, OFlags::empty()).ok()?;
     Some(UnixName::File {
         device: file.st_dev,
         inode: file.st_ino,
@@ -344,6 +360,15 @@ pub(super) fn receive_from(
     name: Ptr<u8>,
     length: Ptr<u32>,
 ) -> Result<Step> {
+    if supervisor.network.has_responses() {
+        let socket = supervisor.descriptor(call, fd)?;
+        if let Some(response) = supervisor.network.next_response(&socket, flags & libc::MSG_PEEK != 0) {
+            if !name.is_null() {
+                write_address(call, name, length, Some(dns::SERVER))?;
+            }
+            return Ok(Step::Return(buffers.fill(call, &response)? as u64));
+        }
+    }
     let step = transfers::read(supervisor, call, fd, buffers, flags)?;
     if name.is_null() || step == Step::Wait || tcp_inode(supervisor, call, fd)?.is_none() {
         return Ok(step);
@@ -381,6 +406,15 @@ pub(super) fn send_to(
     name: Ptr<u8>,
     length: u32,
 ) -> Result<Step> {
+    if is_lookup(call, name, length) && tcp_inode(supervisor, call, fd)?.is_none() {
+        let query = buffers.gather(call, MAX_QUERY)?;
+        let socket = supervisor.descriptor(call, fd)?;
+        let program = &supervisor.programs[call.caller.program.0];
+        supervisor
+            .network
+            .look_up(&socket, program.host, &program.name, &query)?;
+        return Ok(Step::Return(query.len() as u64));
+    }
     let is_plain = check_destination(supervisor, call, name, length)?;
     send(supervisor, call, fd, is_plain.then_some(buffers), flags)
 }

@@ -3,13 +3,15 @@
 //! The kernel resolves every path, so links and `..` count for where they lead.
 
 use std::fs;
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{OwnedFd, RawFd};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags, ResolveFlags, Stat, fstat, lstat, openat2};
+use rustix::fs::{OFlags, Stat, fstat, lstat, stat};
+use rustix::io::{Errno, Result};
 
+use crate::containers::DEVICE_LINKS;
 use crate::disk::{Inode, Place};
-use crate::kernel::procfs;
+use crate::kernel::procfs::{self, link_to};
 use crate::network::HostId;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::Call;
@@ -19,15 +21,40 @@ impl Supervisor {
         self.programs[call.caller.program.0].host
     }
 
-    /// The supervisor's path for a canonical path of programs, if that is in the trial's folder.
-    fn outer_path(&self, inner: &Path) -> Option<PathBuf> {
-        Some(self.folder.join(inner.strip_prefix(&self.launcher.folder).ok()?))
+    /// The status of the file that the caller names. The only flag is `NOFOLLOW`.
+    pub(super) fn status(&self, call: &Call, directory: RawFd, path: &Path, flags: OFlags) -> Result<Stat> {
+        let tracee = call.tracee();
+        let outside = if self.container(call.caller.program).is_none() {
+            procfs::locate(tracee, directory, path)
+        } else if let Some(own) = below_own_process(path) {
+            Path::new("/proc").join(tracee.0.to_string()).join(own)
+        } else {
+            let path = procfs::absolute(tracee, directory, path).ok_or(Errno::BADF)?;
+            return fstat(procfs::open_in(&procfs::root(tracee)?, &path, flags)?);
+        };
+        if flags.contains(OFlags::NOFOLLOW) {
+            lstat(outside)
+        } else {
+            stat(outside)
+        }
+    }
+
+    /// The supervisor's path for a canonical path of the caller, if that is in the trial's folder or in a volume.
+    fn outer_path(&self, call: &Call, inner: &Path) -> Option<PathBuf> {
+        Some(match inner.strip_prefix(&self.launcher.folder) {
+            Ok(shared) => self.folder.join(shared),
+            Err(_) => self
+                .folder
+                .join(self.container(call.caller.program)?.volume_path(inner)?),
+        })
     }
 
     /// The place of an open file or folder, whose status is `file`.
     pub(super) fn place_of(&self, call: &Call, copy: &OwnedFd, file: &Stat) -> Option<Place> {
         let inner = fs::read_link(link_to(copy)).ok()?;
-        let place = self.disks.place(self.host_of_disk(call), self.outer_path(&inner)?)?;
+        let place = self
+            .disks
+            .place(self.host_of_disk(call), self.outer_path(call, &inner)?)?;
         // A descriptor outlives its name.
         (Inode::of(&lstat(&place.path).ok()?) == Inode::of(file)).then_some(place)
     }
@@ -39,7 +66,7 @@ impl Supervisor {
             return None;
         }
         let path = link_to(copy);
-        let is_own = fs::read_link(&path).ok()?.starts_with(&self.launcher.folder);
+        let is_own = self.outer_path(call, &fs::read_link(&path).ok()?).is_some();
         let name = PathBuf::new();
         is_own.then_some(Place { host, path, name })
     }
@@ -52,21 +79,20 @@ impl Supervisor {
     }
 }
 
-fn link_to(copy: &OwnedFd) -> PathBuf {
-    format!("/proc/thread-self/fd/{}", copy.as_raw_fd()).into()
+/// What a path names in `/proc/self`, which means another process to the supervisor.
+fn below_own_process(path: &Path) -> Option<PathBuf> {
+    if let Ok(own) = path.strip_prefix("/proc/self") {
+        return Some(own.to_owned());
+    }
+    let device = path.strip_prefix("/dev").ok()?;
+    DEVICE_LINKS.iter().find_map(|(name, target)| {
+        let rest = device.strip_prefix(name).ok()?;
+        Some(Path::new(target).iter().chain(rest).collect())
+    })
 }
 
 /// A descriptor that only names what the caller would open at `path`.
 pub(super) fn reach(call: &Call, directory: RawFd, path: &Path) -> Option<OwnedFd> {
-    let flags = OFlags::PATH | OFlags::CLOEXEC;
-    let root = procfs::from_outside(call.tracee(), Path::new("/"));
-    let root = rustix::fs::open(root, flags, Mode::empty()).ok()?;
     let path = procfs::absolute(call.tracee(), directory, path)?;
-    loop {
-        match openat2(&root, &path, flags, Mode::empty(), ResolveFlags::IN_ROOT) {
-            // The kernel gives up on `..` if anything on the host is renamed meanwhile.
-            Err(rustix::io::Errno::AGAIN) => {}
-            opened => return opened.ok(),
-        }
-    }
+    procfs::open_in(&procfs::root(call.tracee()).ok()?, &path, OFlags::empty()).ok()
 }

@@ -7,6 +7,7 @@ use rustix::event::PollFlags;
 use rustix::io::{Errno, Result};
 
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
+use crate::kernel::arch;
 use crate::kernel::pointer::Ptr;
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Time;
@@ -76,6 +77,10 @@ pub(super) fn ppoll(
     timeout: Ptr<timespec>,
     mask: Ptr<u64>,
 ) -> Result<Step> {
+    if call.number == arch::POLL && mask.is_null() && call.time(timeout)? == Some(0) {
+        return poll(supervisor, call, entries, count, 0);
+    }
+    supervisor.thread(call.caller.thread).empty_polls = 0;
     if call.wait.is_none() {
         let timeout = call.time(timeout)?;
         if !begin_poll(supervisor, call, entries, count, timeout, mask)? {

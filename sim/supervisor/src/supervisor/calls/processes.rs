@@ -55,8 +55,8 @@ pub(super) fn wait(
         Err(error) => {
             // Unlike a returned error, this lets the kernel restart the call after a signal.
             let mut registers = call.registers;
-            registers.rax = -error.raw_os_error() as u64;
-            return sys::set_registers(tracee.0, &registers).map(|()| Step::Made);
+            registers.set_result(-error.raw_os_error() as u64);
+            return registers.store(tracee.0).map(|()| Step::Made);
         }
     };
     let result = supervisor.ids.shown(result as pid_t);
@@ -90,6 +90,7 @@ pub(super) fn signal_process(
     let group = |tracee| Status::of(tracee).inner_id("NSpgid");
     let targets = match pid {
         -1 if !supervisor.launcher.has_namespaces => return Err(Errno::PERM),
+        -1 if supervisor.container(call.caller.program).is_some() => return signal_container(supervisor, call, signal),
         -1 => Vec::from_iter(
             supervisor
                 .processes
@@ -108,6 +109,23 @@ pub(super) fn signal_process(
         }
     };
     signal_all(supervisor, call, args, targets, signal)
+}
+
+/// `kill(-1)`, which the kernel would apply to the whole trial. It spares the caller and process 1.
+fn signal_container(supervisor: &mut Supervisor, call: &Call, signal: i32) -> Result<Step> {
+    let container = supervisor.programs[call.caller.program.0].container;
+    let mut targets = supervisor.processes_where(|process| {
+        supervisor.programs[process.program.0].container == container && Some(process.inner_id) != supervisor.ids.first
+    });
+    targets.retain(|process| *process != call.caller.process);
+    if targets.is_empty() {
+        return Err(Errno::SRCH);
+    }
+    for process in targets.iter().filter(|_| signal != libc::SIGSTOP) {
+        sys::kill(supervisor.processes[process].leader.0, signal)?;
+    }
+    // The call itself becomes `kill(0, 0)`, which sends nothing.
+    signal_all(supervisor, call, [0; 6], targets, signal)
 }
 
 pub(super) fn signal_pidfd(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, signal: i32) -> Result<Step> {

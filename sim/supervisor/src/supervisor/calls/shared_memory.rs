@@ -1,9 +1,10 @@
 //! Keeps shared memory within the trial on a host without namespaces. With them, the kernel does that.
 //!
-//! Parallel trials of one seed choose the same keys and names, and a killed server removes nothing.
+//! Parallel trials of one seed choose the same keys and names, and a killed server removes nothing. Containers
+//! share `/dev/shm`, so their names are kept apart too.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use libc::key_t;
 use rustix::io::{Errno, Result};
@@ -72,11 +73,14 @@ pub(super) fn control(supervisor: &mut Supervisor, call: &mut Call, id: i32, com
     Ok(Step::Made)
 }
 
-/// The file in the trial's folder that stands for an object of `shm_open`. Named semaphores stay the host's.
-pub(super) fn private_path(supervisor: &Supervisor, path: &Path) -> Option<PathBuf> {
-    if supervisor.launcher.has_namespaces {
+/// The name in the trial's folder that stands for an object of `shm_open`. Named semaphores keep theirs.
+pub(super) fn private_name(supervisor: &Supervisor, call: &Call, path: &Path) -> Option<String> {
+    let name = path.to_str()?.strip_prefix("/dev/shm/")?;
+    if name.contains('/') || name.starts_with("sem.") {
         return None;
     }
-    let name = path.to_str()?.strip_prefix("/dev/shm/")?;
-    (!name.contains('/') && !name.starts_with("sem.")).then(|| supervisor.folder.join(format!(".shm.{name}")))
+    match supervisor.programs[call.caller.program.0].container {
+        Some(container) => (!supervisor.folder.join(name).exists()).then(|| format!(".shm.{container}.{name}")),
+        None => (!supervisor.launcher.has_namespaces).then(|| format!(".shm.{name}")),
+    }
 }

@@ -4,6 +4,7 @@ use std::os::fd::RawFd;
 
 use rustix::io::Result;
 
+use super::users;
 use crate::kernel::pointer::Ptr;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
@@ -38,6 +39,9 @@ pub(super) fn get(
     value: Ptr<u8>,
     length: Ptr<u32>,
 ) -> Result<Step> {
+    if name == (libc::SOL_SOCKET, libc::SO_PEERCRED) && supervisor.credentials(call).is_some() {
+        return users::peer(supervisor, call, value.cast(), length);
+    }
     let Some(inode) = emulated(supervisor, call, fd, name)? else {
         return Ok(Step::Pass);
     };

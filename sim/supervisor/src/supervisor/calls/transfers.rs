@@ -150,10 +150,7 @@ pub(super) fn write_at(
 /// The kernel would block until everything is written, so the supervisor writes as much as fits each time.
 fn write_all(supervisor: &mut Supervisor, call: &mut Call, buffers: Buffers) -> Result<Step> {
     loop {
-        let mut bytes = Vec::new();
-        for (address, length) in buffers.remaining(call)? {
-            bytes.extend(address.read_many(call.tracee(), length.min(CHUNK - bytes.len()))?);
-        }
+        let bytes = buffers.gather(call, CHUNK)?;
         let copy = descriptor(call);
         let written = match send(copy, &bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
             // Trial ignores SIGPIPE, as Rust programs do.
@@ -307,6 +304,26 @@ pub(super) enum Buffers {
 impl Buffers {
     pub fn of(message: &libc::msghdr) -> Buffers {
         Buffers::Vectors(Ptr::new(message.msg_iov as u64), message.msg_iovlen as _)
+    }
+
+    /// Up to `limit` of the bytes that the call has not transferred yet.
+    pub fn gather(self, call: &Call, limit: usize) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for (address, length) in self.remaining(call)? {
+            bytes.extend(address.read_many(call.tracee(), length.min(limit - bytes.len()))?);
+        }
+        Ok(bytes)
+    }
+
+    /// Copies as many bytes as fit, and returns their number.
+    pub fn fill(self, call: &Call, bytes: &[u8]) -> Result<usize> {
+        let mut copied = 0;
+        for (address, length) in self.remaining(call)? {
+            let count = length.min(bytes.len() - copied);
+            address.write_many(call.tracee(), &bytes[copied..copied + count])?;
+            copied += count;
+        }
+        Ok(copied)
     }
 
     /// The address and the length of each part that the call has not transferred yet.

@@ -3,17 +3,17 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::path::{Component, Path, PathBuf};
-
-use libc::*;
+use std::path::Path;
 
 use super::TEMPORARY;
+use crate::kernel::arch::nr::*;
+use crate::kernel::arch::{self, Registers};
 use crate::kernel::pointer::Ptr;
-use crate::kernel::sys::Registers;
 use crate::kernel::{filter, procfs};
 use crate::scheduler::ThreadId;
 use crate::snapshot::sources::Sources;
-use crate::supervisor::call::{Call, Step};
+use crate::snapshot::view::View;
+use crate::supervisor::call::{Call, Caller, Step};
 use crate::supervisor::{Event, Supervisor, calls};
 
 /// What is known of a program that is being rehearsed.
@@ -24,11 +24,12 @@ pub(in crate::supervisor) struct Rehearsal {
     /// How many of its calls were about files. Loading code takes many, and waiting takes none.
     pub(super) file_calls: usize,
     pub(super) sources: Sources,
+    pub(super) view: View,
     pub(super) temporary_names: BTreeSet<OsString>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Access {
+pub(super) enum Access {
     Read,
     List,
     /// This does nothing to a path that exists.
@@ -65,15 +66,16 @@ impl Supervisor {
     /// gets the shown id, which a restored thread has too.
     pub(in crate::supervisor) fn store_shown_id(&mut self, thread: ThreadId, clone: &Registers) {
         let id = self.shown_id(thread);
-        for (flag, address) in [(CLONE_PARENT_SETTID, clone.rdx), (CLONE_CHILD_SETTID, clone.r10)] {
-            if self.rehearsal.is_some() && clone.rdi & flag as u64 != 0 {
-                let _ = Ptr::new(address).write(self.thread(thread).caller.tracee, &id);
+        let arguments = clone.arguments();
+        for (flag, index) in [(CLONE_PARENT_SETTID, 2), (CLONE_CHILD_SETTID, arch::CHILD_TID_ARGUMENT)] {
+            if self.rehearsal.is_some() && arguments[0] & flag as u64 != 0 {
+                let _ = Ptr::new(arguments[index]).write(self.thread(thread).caller.tracee, &id);
             }
         }
     }
 
     pub(super) fn shown_id(&self, thread: ThreadId) -> i32 {
-        self.ids.shown(self.threads[&thread].inner_id)
+        self.ids.unique(self.threads[&thread].inner_id)
     }
 
     pub(super) fn rehearsal(&mut self) -> &mut Rehearsal {
@@ -117,6 +119,7 @@ impl Supervisor {
             SYS_connect if calls::reaches_trial(self, call, first as i32, Ptr::new(second), third as u32) => {
                 doing("connects")
             }
+            SYS_sendto if calls::is_lookup(call, Ptr::new(fifth), sixth as u32) => doing("looks up a name"),
             SYS_sendto if sixth != 0 && family(fifth) == AF_UNIX => doing("sends to a Unix socket"),
             SYS_bind if family(second) == AF_UNIX => doing("binds a Unix socket"),
             SYS_kill | SYS_rt_sigqueueinfo | SYS_pidfd_send_signal => doing("signals a process"),
@@ -128,6 +131,7 @@ impl Supervisor {
             SYS_setsid | SYS_setpgid => doing("changes its process group"),
             SYS_setuid | SYS_setgid | SYS_setreuid | SYS_setregid | SYS_setresuid | SYS_setresgid | SYS_setgroups
             | SYS_capset => doing("changes its privileges"),
+            SYS_prctl if matches!(first as i32, PR_SET_KEEPCAPS | PR_SET_SECUREBITS) => doing("changes its privileges"),
             SYS_link | SYS_linkat | SYS_symlink | SYS_symlinkat | SYS_mknod | SYS_mknodat => {
                 doing("creates a link or a special file")
             }
@@ -145,14 +149,19 @@ impl Supervisor {
             return None;
         }
         let absolute = procfs::absolute(call.tracee(), directory, &given)?;
-        let path = without_dots(&absolute);
+        let path = procfs::without_dots(&absolute);
         let folders = [&self.launcher.folder, Path::new("/dev/shm")];
         if let Some(inner) = folders.iter().find_map(|folder| path.strip_prefix(folder).ok()) {
             return self.rehearsal().folder_contact(inner, access);
         }
-        let is_kernels = ["/proc", "/sys", "/dev"].iter().any(|folder| path.starts_with(folder));
-        if is_kernels || calls::is_hidden(&path.to_string_lossy()) || Some(&*path) == self.folder.parent() {
+        if procfs::is_kernels(&path)
+            || calls::is_hidden(&path.to_string_lossy())
+            || Some(&*path) == self.folder.parent()
+        {
             return (access == Access::List && path == Path::new("/proc")).then(|| "lists processes".to_owned());
+        }
+        if self.container(call.caller.program).is_some() {
+            return self.container_contact(call.caller, &absolute, access);
         }
         let sources = &mut self.rehearsal().sources;
         match access {
@@ -160,6 +169,24 @@ impl Supervisor {
             Access::List => sources.add_listing(&absolute),
             Access::Create if absolute.exists() => sources.add(&absolute),
             Access::Create | Access::Write => return Some(format!("writes {}", path.display())),
+        }
+        None
+    }
+
+    pub(super) fn container_contact(&mut self, caller: Caller, path: &Path, access: Access) -> Option<String> {
+        if self.container(caller.program)?.volume_path(path).is_some() {
+            return Some(format!("uses {} in a volume", path.display()));
+        }
+        let root = procfs::root(caller.tracee).ok()?;
+        let source = self.host_path(caller.program, path.to_owned());
+        let Rehearsal { view, sources, .. } = self.rehearsal();
+        if access == Access::List {
+            view.add_listing(&root, path);
+            sources.add_listing(&source?);
+        } else if access == Access::Write || !view.add(&root, path) && access == Access::Create {
+            return Some(format!("writes {}", path.display()));
+        } else {
+            sources.add(&source?);
         }
         None
     }
@@ -178,16 +205,4 @@ impl Rehearsal {
             (_, None) => (access == Access::List).then(|| "lists the trial's files".to_owned()),
         }
     }
-}
-
-fn without_dots(path: &Path) -> PathBuf {
-    let mut plain = PathBuf::new();
-    for component in path.components() {
-        if component == Component::ParentDir {
-            plain.pop();
-        } else {
-            plain.push(component);
-        }
-    }
-    plain
 }

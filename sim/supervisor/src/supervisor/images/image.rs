@@ -16,6 +16,7 @@ use crate::snapshot::folder::Tree;
 use crate::snapshot::memory::Memory;
 use crate::snapshot::process::{ProcessState, ThreadState};
 use crate::snapshot::sources::Sources;
+use crate::snapshot::view::View;
 
 /// All that a rehearsal gets.
 #[derive(Clone, PartialEq, Eq)]
@@ -47,6 +48,7 @@ pub(super) struct Image {
     pub temporary_files: Tree,
     /// The names in the temporary folder that the program has looked for or created. It found none of them there.
     pub temporary_names: BTreeSet<OsString>,
+    pub view: View,
     pub folder_name: Vec<u8>,
     /// What it has written to standard output and standard error.
     pub output: [Vec<u8>; 2],

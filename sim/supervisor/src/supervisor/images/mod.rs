@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use super::{Options, ProgramId, Supervisor};
 use crate::clock::{Clocks, MILLISECOND, Nanos, SECOND};
+use crate::containers::TEMPORARY;
 use crate::kernel::filter::Traps;
 use crate::kernel::launcher::Launch;
 use crate::snapshot::folder::Renaming;
@@ -26,8 +27,6 @@ use image::Recipe;
 pub(super) use restore::Start;
 pub use store::Images;
 
-/// The subfolder of the trial's folder in which a program may write files without that being a contact.
-pub const TEMPORARY: &str = "tmp";
 /// Each life of an instance has its own image, so that no two share an id that is drawn at the start.
 const MAX_LIVES: usize = 8;
 /// The wall clock jumps from the image's time to the trial's. An image serves the starts within one such period, so

@@ -8,15 +8,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::thread;
 
+use rustix::fs::OFlags;
 use rustix::net::AddressFamily;
 use rustix::net::sockopt::socket_domain;
 
-use super::contacts::Rehearsal;
+use super::contacts::{Access, Rehearsal};
 use super::image::{Image, Recipe, Rehearsed};
 use super::{TEMPORARY, placeholder, renamed};
 use crate::clock::{Clock, Clocks, MILLISECOND, Nanos, SECOND};
 use crate::kernel::filter::Traps;
-use crate::kernel::launcher::{borrow, candidates, on_isolated_thread};
+use crate::kernel::launcher::{Launch, borrow, candidates, on_isolated_thread};
 use crate::kernel::{procfs, sys};
 use crate::snapshot::folder::Renaming;
 use crate::snapshot::sources::Sources;
@@ -74,7 +75,7 @@ impl Supervisor {
                 new,
             },
         );
-        for executable in candidates(&launch) {
+        for executable in candidates(&launch).into_iter().filter(|_| launch.root.is_none()) {
             let directory = launch.directory.as_deref().unwrap_or(Path::new("."));
             self.rehearsal().sources.add(&directory.join(executable));
         }
@@ -82,7 +83,7 @@ impl Supervisor {
             monotonic: Clock::starting_at(UPTIME + recipe.number as u64 * SECOND),
             wall: Clock::starting_at(recipe.wall),
         };
-        let (_, pipes) = self.spawn(&launch, recipe.number as u64, clocks)?;
+        let (program, pipes) = self.spawn(&launch, recipe.number as u64, clocks)?;
         let pipes = pipes.map(File::from);
         let output = self.run_to_contact(&pipes)?;
         let rehearsal = self.rehearsal();
@@ -92,21 +93,47 @@ impl Supervisor {
                 "it does too little before it {contact} to gain from a snapshot"
             )));
         }
+        if launch.root.is_some() {
+            self.finish_view(&launch, recipe.seed_variable)?;
+        }
         let inodes = [pipes[0].metadata()?.ino(), pipes[1].metadata()?.ino()];
         let image = self.save(output, inodes, recipe.max_size)?;
         for file in image.processes.iter().flat_map(|process| process.memory.files()) {
-            if !file.starts_with(&self.launcher.folder) {
+            if !file.starts_with(&self.launcher.folder)
+                && let Some(file) = self.host_path(program, file)
+            {
                 self.rehearsal().sources.add(&file);
             }
         }
         match image.inputs.iter().find(|file| mentions(file, recipe.seed_variable)) {
-            Some(file) => Err(io::Error::other(format!(
-                "{} uses {}",
-                file.display(),
-                recipe.seed_variable
-            ))),
+            Some(file) => Err(uses(file, recipe.seed_variable)),
             None => Ok(image),
         }
+    }
+
+    /// Adds the executables, which the kernel has opened, and searches the container's files for the seed's variable.
+    fn finish_view(&mut self, launch: &Launch, seed_variable: &str) -> io::Result<()> {
+        let caller = self.threads.values().next().ok_or(io::ErrorKind::NotFound)?.caller;
+        let directory = launch.directory.as_deref().unwrap_or(Path::new("/"));
+        let mut executables = candidates(launch);
+        executables.extend(
+            self.processes
+                .values()
+                .filter_map(|process| procfs::executable(process.leader)),
+        );
+        for executable in executables {
+            if let Some(contact) = self.container_contact(caller, &directory.join(executable), Access::Read) {
+                return Err(io::Error::other(format!("it {contact}")));
+            }
+        }
+        let root = procfs::root(caller.tracee)?;
+        for path in self.rehearsal().view.files() {
+            let file = procfs::open_in(&root, path, OFlags::empty())?;
+            if mentions(&procfs::link_to(&file), seed_variable) {
+                return Err(uses(path, seed_variable));
+            }
+        }
+        Ok(())
     }
 
     /// Returns what the program has printed.
@@ -155,6 +182,10 @@ impl Supervisor {
             copies.any(|copy| socket_domain(copy) == Ok(AddressFamily::NETLINK))
         })
     }
+}
+
+fn uses(file: &Path, variable: &str) -> io::Error {
+    io::Error::other(format!("{} uses {variable}", file.display()))
 }
 
 fn mentions(file: &Path, word: &str) -> bool {

@@ -7,15 +7,14 @@ use std::os::fd::OwnedFd;
 
 use rustix::fs::{fstat, lstat};
 
-use super::TEMPORARY;
 use super::image::{Image, SavedProcess, SavedWait};
 use crate::clock::{ClockKind, Clocks, Deadline, NEVER, Nanos};
-use crate::disk::Inode;
 use crate::futexes::Key;
+use crate::kernel::arch::Registers;
 use crate::kernel::launcher::Launch;
-use crate::kernel::sys::{self, Registers};
+use crate::kernel::sys;
 use crate::kernel::tracee::Tracee;
-use crate::kernel::vdso;
+use crate::kernel::{procfs, vdso};
 use crate::network::{BACKLOG, HostId, Socket, State};
 use crate::scheduler::ThreadId;
 use crate::snapshot::folder::Renaming;
@@ -52,7 +51,8 @@ impl Supervisor {
         seed: u64,
         clocks: Clocks,
     ) -> io::Result<(ProgramId, [OwnedFd; 2])> {
-        let temporary = self.folder.join(TEMPORARY);
+        let container = self.container_for(launch)?;
+        let temporary = self.temporary_folder(container);
         if let Some(name) = image
             .temporary_names
             .iter()
@@ -64,7 +64,7 @@ impl Supervisor {
             )));
         }
         let mut created = Created::new();
-        let (start, pipes) = self.rebuild(image, launch, &mut created).inspect_err(|_| {
+        let (start, pipes) = self.rebuild(image, launch, container, &mut created).inspect_err(|_| {
             for threads in created.iter().rev() {
                 let _ = sys::kill(threads[0].0, libc::SIGKILL);
                 for thread in threads.iter().rev() {
@@ -75,7 +75,7 @@ impl Supervisor {
         })?;
 
         let lead = image.started.wrapping_sub(clocks.monotonic.at(self.now)) as i64;
-        let program = self.add_program(launch, seed, clocks.with_monotonic_lead(lead, self.now));
+        let program = self.add_program(launch, container, seed, clocks.with_monotonic_lead(lead, self.now));
         self.programs[program.0].monotonic_lead = lead;
         let mut ids = BTreeMap::new();
         for (saved, threads) in image.processes.iter().zip(created) {
@@ -92,16 +92,23 @@ impl Supervisor {
         Ok((program, pipes))
     }
 
-    fn rebuild(&mut self, image: &Image, launch: &Launch, created: &mut Created) -> io::Result<(Start, [OwnedFd; 2])> {
+    fn rebuild(
+        &mut self,
+        image: &Image,
+        launch: &Launch,
+        container: Option<usize>,
+        created: &mut Created,
+    ) -> io::Result<(Start, [OwnedFd; 2])> {
         let folder_name = self.folder_name().to_vec();
         let renaming = Renaming {
             old: &image.folder_name,
             new: &folder_name,
         };
-        for path in image.temporary_files.restore(&self.folder.join(TEMPORARY), &renaming)? {
-            let file = lstat(path)?;
-            self.files.forget_times(&file);
-            self.disks.forget(Inode::of(&file));
+        for path in image
+            .temporary_files
+            .restore(&self.temporary_folder(container), &renaming)?
+        {
+            self.forget_inode(&path);
         }
         let bare = Launch {
             argv: vec![renaming.path(&image.processes[0].state.executable).into()],
@@ -109,8 +116,15 @@ impl Supervisor {
             ..launch.clone()
         };
         let page = self.launcher.folder.join(PAGE);
-        let (root, pipes) = self.launcher.launch(&mut self.tracer, &bare)?;
+        let may_differ = container.is_some_and(|index| !self.containers[index].is_pristine());
+        let (root, pipes) = self.launch(&bare, container)?;
         created.push(vec![root]);
+        if may_differ && let Some(path) = image.view.difference(&procfs::root(root)?) {
+            return Err(io::Error::other(format!(
+                "{} has changed in its container",
+                path.display()
+            )));
+        }
         vdso::install(&mut self.tracer, root, &page, [0; 16])?;
 
         let mut remote = Remote::new(&mut self.tracer, root)?;

@@ -2,11 +2,10 @@
 
 use std::io;
 
-use super::TEMPORARY;
 use super::image::{Image, SavedProcess, SavedThread, SavedWait};
 use crate::kernel::procfs::Status;
-use crate::kernel::sys::{self, ChildInfo};
-use crate::kernel::tracee::{Tracee, before_call};
+use crate::kernel::sys::ChildInfo;
+use crate::kernel::tracee::Tracee;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::scheduler::ThreadId;
 use crate::snapshot::descriptors::Descriptors;
@@ -37,8 +36,9 @@ impl Supervisor {
                 .map(|(thread, address, bits)| (self.shown_id(thread), address, bits))
                 .collect(),
             descriptors: Descriptors::save(&leaders, pipes, &mut self.network, &mut quota)?,
-            temporary_files: Tree::save(&self.folder.join(TEMPORARY), &mut quota)?,
+            temporary_files: Tree::save(&self.temporary_folder(self.programs[0].container), &mut quota)?,
             temporary_names: std::mem::take(&mut self.rehearsal().temporary_names),
+            view: std::mem::take(&mut self.rehearsal().view),
             folder_name: self.folder_name().to_vec(),
             output,
             started: monotonic.at(0),
@@ -88,7 +88,7 @@ impl Supervisor {
         let mut call = self.thread(caller.thread).call.take();
         // A call that has not begun to wait is simply made again. A trial's filter may not even trap it.
         if let Some(call) = call.take_if(|call| call.wait.is_none()) {
-            sys::set_registers(caller.tracee.0, &before_call(&call.registers))?;
+            call.registers.before_call().store(caller.tracee.0)?;
         }
         Ok(SavedThread {
             id: self.shown_id(caller.thread),

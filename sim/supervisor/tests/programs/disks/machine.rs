@@ -80,6 +80,7 @@ impl Machine {
             argv: vec![env::current_exe().unwrap().into(), "--files".into(), script.into()],
             host,
             cores: 1,
+            root: None,
             input: None,
             directory: None,
             environment: [("STATE".into(), self.supervisor.inner_folder().join("state").into())].into(),

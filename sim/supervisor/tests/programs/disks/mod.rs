@@ -1,6 +1,6 @@
 //! The disks of hosts. Every test runs with and without namespaces.
 
-mod machine;
+pub mod machine;
 pub mod script;
 
 use std::collections::BTreeSet;

@@ -39,7 +39,7 @@ fn report(step: &str) {
     }
 }
 
-fn make(words: &[&str]) -> io::Result<()> {
+pub fn make(words: &[&str]) -> io::Result<()> {
     let open = |path: &str, flags| {
         File::options()
             .write(true)

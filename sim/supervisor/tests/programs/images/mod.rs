@@ -125,6 +125,7 @@ impl Session {
             ],
             host: HostId(0),
             cores: 1,
+            root: None,
             input: None,
             directory: None,
             environment: [

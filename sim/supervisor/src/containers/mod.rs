@@ -1,0 +1,229 @@
+//! Containers: programs with a root file system of their own.
+//!
+//! A container is created once in a trial, as an overlay of its image in the mount namespace of the launcher's parent.
+//! Each program that enters it gets a copy of that namespace, binds the mounts, and makes the overlay its root.
+
+mod storage;
+pub mod tree;
+
+use std::fs::Metadata;
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::Timespec;
+
+use crate::kernel::filter;
+use crate::kernel::launcher::MOUNT_POINT;
+use crate::kernel::setup::Setup;
+use crate::root::{Mount, Root, Source};
+pub use storage::{STATE, Storage};
+use storage::{inner, upper_layer};
+
+/// The subfolder of the trial's folder for temporary files, which snapshots include. Each container has its own.
+pub const TEMPORARY: &str = "tmp";
+const DEVICES: [&str; 6] = [
+    "/dev/null",
+    "/dev/zero",
+    "/dev/full",
+    "/dev/random",
+    "/dev/urandom",
+    "/dev/tty",
+];
+/// The links in `/dev`, each with its target in `/proc/self`.
+pub const DEVICE_LINKS: [(&str, &str); 4] = [("fd", "fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
+/// The supervisor supplies their contents, but programs first check that they exist.
+const NETWORK_FILES: [&str; 3] = ["/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
+/// The folder of [`Root::kept`] that has the changes to the image.
+const KEPT_LAYER: &str = "layer";
+
+/// Its paths are relative to the trial's folder.
+pub struct Container {
+    pub name: String,
+    /// The kernel's id, in the programs' namespace, of the process that appears as process 1.
+    pub first_process: Option<i32>,
+    pub temporary: PathBuf,
+    overlay: PathBuf,
+    devices: PathBuf,
+    /// A mount comes before those below it.
+    mounts: Vec<Mounted>,
+}
+
+struct Mounted {
+    given: Mount,
+    /// The absolute target, without symbolic links.
+    target: PathBuf,
+    /// It is absolute for a read-only file of the host, which needs no copy.
+    storage: PathBuf,
+}
+
+impl Container {
+    pub fn create(root: &Root, storage: &mut Storage, parent: &mut Setup<'_>) -> io::Result<Container> {
+        let kept_layer = root.kept.iter().map(|kept| kept.join(KEPT_LAYER));
+        let layers: Vec<PathBuf> = kept_layer.chain([root.image.clone()]).collect();
+        let overlay = storage
+            .overlay(parent, &layers)
+            .map_err(failed_to("mount", &root.image))?;
+        let top = parent.outside(&inner(&overlay));
+        for file in NETWORK_FILES {
+            tree::ensure_file(&top.join(tree::resolve(&top, file.as_ref())?))?;
+        }
+        tree::ensure_folder(&top.join(tree::resolve(&top, "/tmp".as_ref())?), 0o1777)?;
+        let devices = storage.new_folder(0o755)?;
+        for (name, target) in DEVICE_LINKS {
+            symlink(
+                Path::new("/proc/self").join(target),
+                parent.outside(&inner(&devices)).join(name),
+            )?;
+        }
+
+        let mut targets = Vec::new();
+        for mount in &root.mounts {
+            let target = tree::resolve(&top, &mount.target).map_err(failed_to("mount", &mount.target))?;
+            targets.push((target, mount));
+        }
+        // Deployments mount /dev/shm only to enlarge it, and programs need the trial's folder there.
+        targets.retain(|(target, _)| Path::new("/").join(target) != Path::new(MOUNT_POINT));
+        targets.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let mut mounts = Vec::new();
+        for (index, (target, mount)) in targets.into_iter().enumerate() {
+            let kept = root.kept.as_ref().map(|kept| kept_volume(kept, index));
+            let stored = match &mount.source {
+                _ if target.as_os_str().is_empty() => Err(io::Error::other("it would cover the whole image")),
+                Source::Volume(name) => storage.volume(name, Some(&kept.unwrap_or_else(|| top.join(&target)))),
+                Source::Host(source) if mount.is_read_only && source.is_file() => source.canonicalize(),
+                Source::Host(source) => storage.stand_in(parent, source, kept.as_deref()),
+                Source::Temporary => storage.new_folder(0o1777),
+            };
+            mounts.push(Mounted {
+                given: mount.clone(),
+                target: Path::new("/").join(target),
+                storage: stored.map_err(failed_to("mount", &mount.target))?,
+            });
+        }
+        Ok(Container {
+            name: root.name.clone(),
+            first_process: None,
+            temporary: storage.new_folder(0o1777)?,
+            overlay,
+            devices,
+            mounts,
+        })
+    }
+
+    pub fn empty_temporary_mounts(&mut self, storage: &mut Storage) -> io::Result<()> {
+        for mount in &mut self.mounts {
+            if mount.given.source == Source::Temporary {
+                mount.storage = storage.new_folder(0o1777)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves a new process into the container, and creates its working directory.
+    pub fn enter(&mut self, child: &mut Setup<'_>, directory: Option<&Path>) -> io::Result<()> {
+        let root = inner(&self.overlay);
+        child.unshare_mounts()?;
+        bind(child, &root, &inner(&self.devices), "/dev".as_ref(), 0)?;
+        let kernels = DEVICES.into_iter().chain(["/proc", "/sys"]).map(Path::new);
+        for path in kernels.filter(|path| path.exists()) {
+            bind(child, &root, path, path, libc::MS_REC)?;
+        }
+        bind(child, &root, MOUNT_POINT.as_ref(), MOUNT_POINT.as_ref(), 0)?;
+        bind(child, &root, &inner(&self.temporary), &inner(TEMPORARY.as_ref()), 0)?;
+        for mount in &mut self.mounts {
+            mount.target = bind(child, &root, &inner(&mount.storage), &mount.given.target, 0)?;
+        }
+        if let Some(directory) = directory {
+            let top = child.outside(&root);
+            tree::resolve(&top, directory)
+                .and_then(|resolved| tree::ensure_folder(&top.join(resolved), 0o755))
+                .map_err(failed_to("create", directory))?;
+        }
+        child.pivot(&root)?;
+        for mount in self.mounts.iter().filter(|mount| mount.given.is_read_only) {
+            child.make_read_only(&mount.target)?;
+        }
+        child.set_umask(0o022)?;
+        child.limit_capabilities()?;
+        Ok(child.add_filter(&filter::for_containers())?)
+    }
+
+    /// Copies its changes to the image, and its volumes. `folder` is the trial's, with the parent's mounts.
+    pub fn keep(&self, folder: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io::Result<()> {
+        let volumes = self
+            .mounts
+            .iter()
+            .enumerate()
+            .filter(|(_, mount)| mount.storage.starts_with(STATE));
+        let volumes = volumes.map(|(index, mount)| (mount.storage.clone(), kept_volume(to, index)));
+        for (from, to) in volumes.chain([(upper_layer(&self.overlay), to.join(KEPT_LAYER))]) {
+            let from = folder.join(tree::resolve(folder, &from)?);
+            tree::unlock(&from);
+            tree::copy(&from, &to, time)?;
+        }
+        Ok(())
+    }
+
+    /// Whether its files can only be those of its image.
+    pub fn is_pristine(&self) -> bool {
+        self.first_process.is_none() && self.mounts.is_empty()
+    }
+
+    /// Where one of its paths is in the trial's folder, if it is in a volume.
+    pub fn volume_path(&self, path: &Path) -> Option<PathBuf> {
+        let (mount, rest) = self.mount_of(path)?;
+        mount
+            .storage
+            .starts_with(STATE)
+            .then(|| mount.storage.iter().chain(rest).collect())
+    }
+
+    /// The host's file that one of its paths shows, if it is in a bind mount.
+    pub fn host_path(&self, path: &Path) -> Option<PathBuf> {
+        let (mount, rest) = self.mount_of(path)?;
+        match &mount.given.source {
+            Source::Host(source) if !mount.storage.starts_with(STATE) => Some(source.iter().chain(rest).collect()),
+            _ => None,
+        }
+    }
+
+    /// Whether a restart loses the file at a path.
+    pub fn is_temporary(&self, path: &Path) -> bool {
+        self.mount_of(path)
+            .is_some_and(|(mount, _)| mount.given.source == Source::Temporary)
+    }
+
+    fn mount_of<'a>(&self, path: &'a Path) -> Option<(&Mounted, &'a Path)> {
+        self.mounts.iter().rev().find_map(|mount| {
+            let rest = path
+                .strip_prefix(&mount.target)
+                .or_else(|_| path.strip_prefix(&mount.given.target));
+            Some((mount, rest.ok()?))
+        })
+    }
+}
+
+fn kept_volume(kept: &Path, index: usize) -> PathBuf {
+    kept.join(format!("volume-{index}"))
+}
+
+/// Mounts `source` at a path below the future `root`, and returns where that path leads.
+fn bind(child: &mut Setup<'_>, root: &Path, source: &Path, target: &Path, flags: u64) -> io::Result<PathBuf> {
+    let top = child.outside(root);
+    let mut mount = || {
+        let resolved = tree::resolve(&top, target)?;
+        if child.outside(source).is_dir() {
+            tree::ensure_folder(&top.join(&resolved), 0o755)?;
+        } else {
+            tree::ensure_file(&top.join(&resolved))?;
+        }
+        child.bind(source, &root.join(&resolved), flags)?;
+        Ok(Path::new("/").join(resolved))
+    };
+    mount().map_err(failed_to("mount", target))
+}
+
+fn failed_to(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+    move |cause| io::Error::other(format!("failed to {verb} {}: {cause}", path.display()))
+}
