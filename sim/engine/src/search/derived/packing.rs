@@ -127,8 +127,8 @@ fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
     let cures = later
         .restarted()
         .any(|instance| earlier.restarted().all(|other| other != instance));
-    // Nothing is owed for the records of a deleted topic, so an earlier loss would go unnoticed.
-    let erases = later.kind == Kind::TopicRecreated;
+    // Nothing is owed for deleted records, so an earlier loss could go unnoticed.
+    let erases = matches!(later.kind, Kind::TopicRecreated | Kind::RetentionOvertakes);
     // A new partition moves keys, which would hide an earlier reordering.
     let moves_keys = later.kind == Kind::NewPartition;
     // A second instance may take the work that a fault is aimed at, but the cluster's faults reach both.
