@@ -45,6 +45,7 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
         ("outbox-delete-before-ack", "which the service accepted, has no output"),
         ("intake-ok-before-ack", "which the service accepted, has no output"),
         ("shipper-full-queue", "stopped sending for good"),
+        ("batches-auto-resolve", "missing-output"),
         ("sales-separate-marker", "wrong-aggregate"),
         ("archiver-stale-buffer", "duplicate-output"),
         ("exporter-no-fsync", "never synced"),

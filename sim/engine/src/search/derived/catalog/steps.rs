@@ -20,6 +20,8 @@ use crate::search::derived::subjects::Subject;
 
 /// A program may commit in several places, such as its loop and a timer, so this many commits in a row get a kill.
 const COMMITS: u32 = 5;
+/// The first steps after a burst may still be for earlier records. By this one, a program is inside the batch.
+const STEPS_INTO_BATCH: u32 = 5;
 /// Time for a request to arrive.
 const TRANSIT: Duration = Duration::from_millis(5);
 
@@ -256,14 +258,12 @@ impl Catalog<'_> {
             );
         }
         if let Some(batch) = self.batch(subject, NOW) {
-            let in_batch = |kind, delay, fault| {
-                aim.attempt(kind, vec![point.then(delay, fault)])
-                    .with_burst(batch)
-                    .waiting(wait)
-            };
-            let kill = in_batch(Kind::KillInBatch, TRANSIT, aim.kill(batch.length));
+            let in_batch = |kind, fault| aim.attempt(kind, vec![fault]).with_burst(batch).waiting(wait);
+            let kill = in_batch(Kind::KillInBatch, point.then(TRANSIT, aim.kill(batch.length)));
             self.add(kill.recovering(aim.rejoin()));
-            let stop = in_batch(Kind::StopInBatch, NOW, aim.stop(batch.length));
+            let is_frequent = point.period.is_some_and(|period| period * STEPS_INTO_BATCH <= wait);
+            let steps = if is_frequent { STEPS_INTO_BATCH } else { 1 };
+            let stop = in_batch(Kind::StopInBatch, point.after(steps, NOW, aim.stop(batch.length)));
             self.add(stop.at_most(importance).recovering(subject.startup));
         }
     }
