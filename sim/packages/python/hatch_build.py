@@ -12,6 +12,8 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
+ELF_MACHINES = {62: "x86_64", 183: "aarch64"}
+
 
 class BinaryHook(BuildHookInterface):  # type: ignore[type-arg]  # Its parameters differ between versions.
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
@@ -41,7 +43,9 @@ def platform_tag(binary: Path) -> str:
     """Names the newest glibc whose symbols the binary uses, so that pip refuses a host where it would not start."""
     if sys.platform == "darwin":
         return f"macosx_11_0_{platform.machine()}"
-    minors = [int(minor) for minor in re.findall(rb"\0GLIBC_2\.(\d+)(?=[.\0])", binary.read_bytes())]
+    contents = binary.read_bytes()
+    minors = [int(minor) for minor in re.findall(rb"\0GLIBC_2\.(\d+)(?=[.\0])", contents)]
     if not minors:
         sys.exit(f"error: {binary} is not linked with glibc, which Trial needs")
-    return f"manylinux_2_{max(minors)}_{platform.machine()}"
+    machine = ELF_MACHINES[int.from_bytes(contents[18:20], "little")]
+    return f"manylinux_2_{max(minors)}_{machine}"
