@@ -27,6 +27,23 @@ jobs:
             trial-runs
             target/tmp/scenarios
           if-no-files-found: ignore
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04-arm, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo run --locked -- run scenarios/tour
+      - if: runner.os == 'Linux'
+        run: |
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+          target/debug/trial doctor
+          scenarios/programs/install python
+          target/debug/trial run scenarios/programs/python-faulty.toml --exec
+      - run: cargo test --workspace --locked --no-fail-fast
   oldest-rust:
     runs-on: ubuntu-latest
     timeout-minutes: 60

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [lint, test, interop, packages, kafka]
+        stage: [lint, test, interop, containers, packages, kafka]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -24,6 +24,11 @@ jobs:
             ~/.cargo/git
             target
           key: ${{ runner.os }}-${{ matrix.stage }}-${{ hashFiles('Cargo.lock') }}
+      - if: matrix.stage == 'containers'
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes buildah debian-archive-keyring mmdebstrap musl-tools
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.stage }}
       - uses: actions/upload-artifact@v4
         if: failure()
