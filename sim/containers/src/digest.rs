@@ -1,0 +1,47 @@
+//! SHA-256, by which an image names its parts.
+
+use std::io::{self, Read};
+
+use ring::digest::{Context, Digest, SHA256};
+
+pub(crate) const PREFIX: &str = "sha256:";
+
+/// In hexadecimal digits.
+pub(crate) fn of(bytes: &[u8]) -> String {
+    hex(ring::digest::digest(&SHA256, bytes))
+}
+
+fn hex(digest: Digest) -> String {
+    Vec::from_iter(digest.as_ref().iter().map(|byte| format!("{byte:02x}"))).concat()
+}
+
+/// The digits of a well-formed digest, which are safe in a path.
+pub(crate) fn digits(text: &str) -> Option<&str> {
+    let digits = text.strip_prefix(PREFIX).unwrap_or(text);
+    (digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some(digits)
+}
+
+/// Hashes what is read through it.
+pub(crate) struct Hashing<R> {
+    reader: R,
+    context: Context,
+}
+
+impl<R> Hashing<R> {
+    pub fn new(reader: R) -> Hashing<R> {
+        let context = Context::new(&SHA256);
+        Hashing { reader, context }
+    }
+
+    pub fn finish(self) -> String {
+        hex(self.context.finish())
+    }
+}
+
+impl<R: Read> Read for Hashing<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.reader.read(buffer)?;
+        self.context.update(&buffer[..count]);
+        Ok(count)
+    }
+}

@@ -1,0 +1,38 @@
+//! Paths as a program inside a root would follow them.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// As in Linux.
+const MOST_LINKS: u32 = 40;
+
+/// Where `path` leads if `root` is `/`. The result is relative, and has neither links nor `..`. It need not exist.
+pub(crate) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
+    resolve_with(path, |link| fs::read_link(root.join(link)).ok())
+}
+
+/// The same in any tree of files.
+pub(crate) fn resolve_with(path: &Path, read_link: impl Fn(&Path) -> Option<PathBuf>) -> io::Result<PathBuf> {
+    let mut pending = Vec::from_iter(path.iter().rev().map(OsString::from));
+    let mut resolved = PathBuf::new();
+    let mut links = 0;
+    while let Some(part) = pending.pop() {
+        if part == "/" {
+            resolved.clear();
+        } else if part == ".." {
+            resolved.pop();
+        } else if part != "." {
+            resolved.push(part);
+            if let Some(target) = read_link(&resolved) {
+                links += 1;
+                if links > MOST_LINKS {
+                    return Err(rustix::io::Errno::LOOP.into());
+                }
+                resolved.pop();
+                pending.extend(target.iter().rev().map(OsString::from));
+            }
+        }
+    }
+    Ok(resolved)
+}
