@@ -131,12 +131,12 @@ pub mod scenario {
     pub use sim_scenario::scenario::{
         Aggregate, Aggregation, Backpressure, Bounds, Cases, ClientAuth, Cluster, Command, CommitMode, ConsumerGroup,
         ConsumerStep, Database, DatabaseKind, Evidence, Expectation, Failure, Filter, Fork, Guarantee, Hardware,
-        Invariant, KeyStrategy, Keys, Limits, MainCommand, Match, Measure, Mechanism, NemesisSpec, Network, OddRecords,
-        OnFenced, OutputOrder, Pipeline, ProducerGroup, Profile, ProgramGroup, Query, RateChange, RateCurve, Ready,
-        RecordKeys, RecordSchema, Restart, Scenario, ScheduledStep, Security, SecurityProtocol, SeekTarget, Service,
-        Stub, StubKind, StubResponse, TOP, Template, Time, Timestamps, Topic, TransactionalIds, Transactions, User,
-        Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault,
-        rate_file, samples, schema, validate, write,
+        ImageName, Invariant, KeyStrategy, Keys, Limits, MainCommand, Match, Measure, Mechanism, NemesisSpec, Network,
+        OddRecords, OnFenced, OutputOrder, Pipeline, ProducerGroup, Profile, ProgramGroup, Query, RateChange,
+        RateCurve, Ready, RecordKeys, RecordSchema, Restart, Scenario, ScheduledStep, Security, SecurityProtocol,
+        SeekTarget, Service, Stub, StubKind, StubResponse, TOP, Template, Time, Timestamps, Topic, TransactionalIds,
+        Transactions, User, Volume, VolumeSource, Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint,
+        measures, notes, parse, parse_fault, rate_file, samples, schema, validate, write,
     };
 
     pub mod shipped {

@@ -13,9 +13,9 @@ use sim_gateway::expand;
 use sim_history::clocks::EPOCH;
 use sim_scenario::scenario::{DatabaseQuery, ProgramGroup, Scenario, Time};
 
-use super::{portable, temporary};
+use super::{containers, portable, temporary};
 
-/// Each server with the name of its program. `base` is the folder of the scenario's file.
+/// Each installed server with the name of its program. `base` is the folder of the scenario's file.
 ///
 /// The first call builds the servers' templates, and later ones find them in the cache.
 pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a str, Prepared)>> {
@@ -24,7 +24,7 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
     let start = (scenario.time == Some(Time::Virtual)).then(|| wall_clock(scenario));
     let mut servers = Vec::new();
     for (group, attached) in scenario.programs.iter().zip(&attached.programs) {
-        if let Some(database) = &attached.database {
+        if let Some(database) = attached.database.as_ref().filter(|_| group.image.is_none()) {
             temporary::check_room()?;
             let prepared = sim_databases::prepare(database, &variables(attached)?, &directory, start);
             servers.push((
@@ -40,7 +40,7 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
 pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery, time: Time) -> io::Result<Plan> {
     let mut named = scenario.programs.iter().filter(|group| group.name == query.program);
     let (group, mut database) = named
-        .find_map(|group| Some((group, group.database.clone()?)))
+        .find_map(|group| Some((group, group.server()?)))
         .expect("a valid query names a database");
     let arguments = Vec::from_iter(database.args.iter().map(Into::into));
     let arguments = expand::arguments(&arguments, &expand::variables(&[], &group.env)?)?;
@@ -50,7 +50,20 @@ pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery, time: Time) -> io:
     } else {
         Ipv4Addr::LOCALHOST.to_string()
     };
-    Plan::new(query, &database, &variables(group)?, &host).map_err(|cause| failure(group, &cause.to_string()))
+    let plan = if let Some(name) = &group.image {
+        let image = containers::image(name, containers::directory(scenario))?;
+        let variables = image.config.env.iter().cloned().chain(variables(group)?).collect();
+        Plan::new(
+            query,
+            &database,
+            &variables,
+            &host,
+            Some(&|client| image.has_executable(client)),
+        )
+    } else {
+        Plan::new(query, &database, &variables(group)?, &host, None)
+    };
+    plan.map_err(|cause| failure(group, &cause.to_string()))
 }
 
 fn variables(group: &ProgramGroup) -> io::Result<BTreeMap<String, String>> {

@@ -14,6 +14,7 @@ mod capacity;
 mod catalogue;
 mod columns;
 mod confirm;
+mod containers;
 mod databases;
 mod diagnose;
 mod doctor;

@@ -14,7 +14,7 @@ use sim_scenario::toml_file::assignment::Assignment;
 
 use super::overrides::Overrides;
 use super::plan::{PlanError, needs_exec};
-use super::{builtin, databases, portable};
+use super::{builtin, containers, databases, portable};
 
 /// Reads a file whose programs are to run in virtual time. `command` replaces its own.
 pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, PlanError> {
@@ -41,6 +41,10 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     }
     sim_hosts::load::Plan::new(&portable::attach(scenario)).map_err(PlanError::Host)?;
     databases::prepare(scenario, &base(path)).map_err(PlanError::Host)?;
+    if cfg!(target_os = "linux") && scenario.programs.iter().any(|group| group.image.is_some()) {
+        // This fills the cache, so that no trial's time limit pays for it.
+        commands(scenario, time, &base(path), Path::new(""), Echo::No).map_err(PlanError::Host)?;
+    }
     Ok(loaded)
 }
 
@@ -97,6 +101,7 @@ pub fn commands(
     logs: &Path,
     echo: Echo,
 ) -> io::Result<Vec<Option<Command>>> {
+    containers::check_support(scenario, time)?;
     let servers = databases::prepare(scenario, base)?;
     let redacted = portable::secret_values(scenario, &[]);
     let scenario = &portable::attach(scenario);
@@ -116,6 +121,7 @@ pub fn commands(
         echo: Echo::No,
         watch,
         redacted: redacted.clone(),
+        container: None,
         wants_image: false,
         cores: 1,
         plan: None,
@@ -161,11 +167,7 @@ pub fn commands(
         match query {
             Query::Ready(instance) => {
                 let (name, log) = &names[instance];
-                let (group, _) = scenario.instances().nth(instance).expect("a probe has an instance");
-                Command {
-                    env: group.env.clone(),
-                    ..of(name.clone(), format!("{log}.ready"), command, Watch::Failure)
-                }
+                of(name.clone(), format!("{log}.ready"), command, Watch::Failure)
             }
             Query::Source(pipeline) => listing("source", pipeline),
             Query::Sink(pipeline) => listing("sink", pipeline),
@@ -179,6 +181,7 @@ pub fn commands(
     });
     let mut commands = Vec::from_iter([command].into_iter().chain(programs.chain(queries).map(Some)));
     builtin::install(scenario, time, &mut commands)?;
+    containers::install(scenario, databases::wall_clock(scenario), &mut commands)?;
     Ok(commands)
 }
 
@@ -192,6 +195,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         echo,
         watch: Watch::Failure,
         redacted: Vec::new(),
+        container: None,
         wants_image: true,
         cores: 1,
         plan: None,

@@ -90,7 +90,10 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
             .project
             .as_ref()
             .is_some_and(|project| *project != files.project);
-    let cause = if has_changed {
+    let rebuilt = files.images.iter().find(|image| !failure.images.contains(image));
+    let cause = if let Some((program, _)) = rebuilt.filter(|_| has_changed) {
+        format!("the image of `{program}` has changed")
+    } else if has_changed {
         let newest = files
             .newest
             .as_ref()

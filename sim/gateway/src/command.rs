@@ -12,6 +12,7 @@ use sim_history::requests::LoadReport;
 use sim_security::{Realm, Redactor};
 use sim_world::world::external::Arrival;
 
+use crate::container::Container;
 use crate::expand;
 use crate::tail::{Tail, last_lines};
 
@@ -36,6 +37,8 @@ pub struct Command {
     pub env: Vec<(String, String)>,
     /// Its working directory, unless it is Trial's.
     pub directory: Option<PathBuf>,
+    /// Where it runs, unless on the host. `argv` and `directory` are then paths in the image.
+    pub container: Option<Container>,
     /// The file that its output is appended to.
     pub log: PathBuf,
     /// Where else its output goes.
@@ -166,17 +169,21 @@ impl Command {
         state: &Path,
     ) -> io::Result<Invocation> {
         let variables = expand::variables(&self.variables(client, addresses, seed, state), &self.env)?;
+        let mut argv = expand::arguments(&self.argv, &variables)?;
+        let literal = self.container.as_ref().map_or(0, |container| container.words_of_image);
+        argv[..literal].clone_from_slice(&self.argv[..literal]);
         Ok(Invocation {
-            argv: expand::arguments(&self.argv, &variables)?,
+            argv,
             variables,
             input: None,
         })
     }
 
-    /// The variables that tell the client about its trial.
+    /// The variables of its container, and those that tell the client about its trial.
     fn variables(&self, client: usize, addresses: &Addresses, seed: u64, state: &Path) -> Vec<(OsString, OsString)> {
         // Programs keep a registry of the user's own, unless they need the scenario's schemas.
-        let inherited = std::env::var_os("SCHEMA_REGISTRY_URL").filter(|_| !addresses.has_schemas);
+        let inherited =
+            std::env::var_os("SCHEMA_REGISTRY_URL").filter(|_| !addresses.has_schemas && self.container.is_none());
         let variables = [
             ("KAFKA_BOOTSTRAP_SERVERS", addresses.bootstrap(client).into()),
             ("TRIAL_CONTROL", addresses.control.clone().into()),
@@ -189,7 +196,10 @@ impl Command {
             ("TRIAL_STATE", state.into()),
         ];
         let secrets = self.secrets.iter().flat_map(|secrets| secrets.variables.clone());
-        secrets
+        let of_image = self.container.iter().flat_map(|container| &container.variables);
+        of_image
+            .map(|(name, value)| (OsString::from(name), OsString::from(value)))
+            .chain(secrets)
             .chain(variables.map(|(name, value)| (name.into(), value)))
             .collect()
     }

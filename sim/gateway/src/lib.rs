@@ -12,6 +12,7 @@ mod channel;
 mod clock;
 mod command;
 mod connection;
+mod container;
 pub mod control;
 pub mod expand;
 mod lifecycle;
@@ -23,10 +24,11 @@ mod reactor;
 mod recording;
 mod server;
 mod tail;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 pub mod virtual_time;
 
 pub use command::{Addresses, Command, Echo, SEED_VARIABLE, SHORTEST_SECRET_IN_LISTING, Secrets, Watch};
+pub use container::{Container, Mount, MountSource};
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};

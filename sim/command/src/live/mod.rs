@@ -136,6 +136,7 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
             Err(PlanError::NothingToExec)
         }
         scenario => {
+            crate::containers::check_support(scenario, Time::Real).map_err(PlanError::Host)?;
             databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
             drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
             plan(REAL_TIME_JOBS_PER_CORE, loaded)

@@ -28,7 +28,8 @@ pub(super) fn prepare(commands: &[Option<Command>]) {
         return;
     }
     let mut visited = VISITED.lock().unwrap_or_else(PoisonError::into_inner);
-    for environment in commands.iter().flatten().flat_map(environments) {
+    let on_host = commands.iter().flatten().filter(|command| command.container.is_none());
+    for environment in on_host.flat_map(environments) {
         if visited.insert(environment.clone()) {
             // Without bytecode, the programs only start more slowly.
             let _ = compile(&environment);

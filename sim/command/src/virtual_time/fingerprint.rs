@@ -36,22 +36,24 @@ const PACKAGE_FOLDERS: [&str; 3] = ["node_modules", "site-packages", "dist-packa
 const INSTALLATION_MARKERS: [&str; 5] = ["pyvenv.cfg", "bin/python3", "conda-meta", "bin/java", "bin/node"];
 
 /// Only contents count, so that another checkout gives the same digests. The programs ran in `directory`.
-pub(super) fn of(inputs: &BTreeSet<PathBuf>, directory: &Path) -> ProgramFiles {
+pub(super) fn of(inputs: &BTreeSet<PathBuf>, images: Vec<(String, String)>, directory: &Path) -> ProgramFiles {
     let sources = inputs.iter().filter_map(|path| source_of(path).canonicalize().ok());
     let project: BTreeSet<PathBuf> = sources.filter(|path| is_in_project(path, directory)).collect();
     ProgramFiles {
-        digest: digest(inputs),
-        project: digest(&project),
+        digest: digest(inputs, &images),
+        project: digest(&project, &images),
         newest: project
             .into_iter()
             .max_by_key(|path| hash(path).map(|(_, modified)| modified)),
+        images,
     }
 }
 
-fn digest(files: &BTreeSet<PathBuf>) -> String {
+fn digest(files: &BTreeSet<PathBuf>, images: &[(String, String)]) -> String {
     let hashes: BTreeSet<String> = files
         .iter()
         .filter_map(|path| Some(hash(path)?.0.to_string()))
+        .chain(images.iter().map(|(_, digest)| digest.clone()))
         .collect();
     identity::hash(hashes.iter().map(String::as_str))
 }

@@ -4,9 +4,6 @@ use sim_gateway::virtual_time::{Attachment, Host, HostId, Topology};
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{Query, Scenario};
 
-/// Linux allows 64 bytes, and the instance's number follows.
-const MAX_STEM: usize = 60;
-
 fn host_of(instance: usize) -> HostId {
     HostId(1 + instance)
 }
@@ -20,7 +17,7 @@ pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology
     };
     let mut hosts = vec![host(EXTERNAL.to_owned(), Vec::new(), Attachment::Linked)];
     for (group, number) in scenario.instances() {
-        let name = format!("{:.MAX_STEM$}-{number}", group.host_name());
+        let name = group.instance_host_name(number);
         let aliases = [group.host_name()].into_iter().chain(group.aliases.clone());
         hosts.push(host(name, aliases.collect(), Attachment::Linked));
     }

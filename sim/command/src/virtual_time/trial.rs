@@ -23,7 +23,7 @@ use sim_world::world::external::{Gateway, Site};
 use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, images, unused};
 use crate::recording::RECORDING;
 use crate::wall::Stopwatch;
-use crate::{databases, identity, portable, programs, temporary};
+use crate::{containers, databases, identity, portable, programs, temporary};
 
 /// The default of `limits.busy`.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);
@@ -123,11 +123,17 @@ pub(super) fn execute(
         // Trial's own hosts are not among the user's programs.
         inputs.remove(&std::env::current_exe()?);
         let attached = portable::attach(scenario);
+        inputs.extend(containers::init_scripts(&attached));
+        let images = containers::digests(&attached)?;
         let directory = attached
             .command
             .and_then(|command| command.directory)
             .or(attached.directory);
-        outcome.programs = Some(fingerprint::of(&inputs, Path::new(&directory.unwrap_or_default())));
+        outcome.programs = Some(fingerprint::of(
+            &inputs,
+            images,
+            Path::new(&directory.unwrap_or_default()),
+        ));
     }
     if is_whole && let Some(scratch) = &mut finished.scratch {
         let failure = outcome.judgement.failure().filter(|_| is_repeatable);

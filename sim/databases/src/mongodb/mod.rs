@@ -1,10 +1,13 @@
 //! The client's side of MongoDB's wire protocol.
 
 mod bson;
+mod login;
 
 use std::io::{self, Read, Write};
 
 use serde_json::{Value, json};
+
+pub(crate) use login::log_in;
 
 /// Runs a command, whose name is its first field.
 pub(crate) fn call(server: &mut (impl Read + Write), database: &str, command: &[(&str, Value)]) -> io::Result<Value> {

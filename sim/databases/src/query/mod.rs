@@ -45,7 +45,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// `variables` is the `env` of the server's program, and `host` is where it listens.
+    /// `variables` is the `env` of the server's program, and `host` is where it listens. For a server that runs from an
+    /// image, `in_image` tells whether that has an executable.
     ///
     /// # Errors
     /// When the server's client is not installed.
@@ -54,10 +55,20 @@ impl Plan {
         database: &Database,
         variables: &BTreeMap<String, String>,
         host: &str,
+        in_image: Option<&dyn Fn(&str) -> bool>,
     ) -> Result<Plan, Error> {
         let variable = |name: &str| variables.get(name).filter(|value| !value.is_empty()).cloned();
         let server = servers::of(database.kind);
-        let tool = |names: &[&'static str]| Installation::find(server.executables, server.package)?.tool(names);
+        let tool = |names: &[&'static str]| match in_image {
+            Some(has) => names.iter().find(|name| has(name)).map(PathBuf::from).ok_or_else(|| {
+                let hint = "read it with `{ program = …, command = … }`";
+                Error::from(io::Error::other(format!(
+                    "its image has no `{}` on the PATH\n  hint: {hint}",
+                    names[0]
+                )))
+            }),
+            None => Installation::find(server.executables, server.package)?.tool(names),
+        };
         let mut plan = Plan {
             query: query.clone(),
             dialect: Dialect::Mongodb,
@@ -89,7 +100,34 @@ impl Plan {
             }
             _ => {}
         }
+        if in_image.is_some() {
+            plan.use_login_of_image(|names| names.iter().find_map(|name| variable(name)));
+        }
         Ok(plan)
+    }
+
+    /// An image's server, unlike one that Trial has set up, checks passwords. Bitnami's have their own variables.
+    fn use_login_of_image(&mut self, first_of: impl Fn(&[&str]) -> Option<String>) {
+        let mut user = None;
+        match self.dialect {
+            Dialect::Postgresql => {
+                user = first_of(&["POSTGRESQL_USERNAME"]);
+                self.password = first_of(&["POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD"]);
+                self.default_database = first_of(&["POSTGRESQL_DATABASE"]).or(self.default_database.take());
+            }
+            Dialect::Mysql if first_of(&["MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD"]).is_some() => {
+                user = first_of(&["MARIADB_USER", "MYSQL_USER"]);
+                self.password = first_of(&["MARIADB_PASSWORD", "MYSQL_PASSWORD"]);
+            }
+            Dialect::Mongodb => {
+                user = first_of(&["MONGO_INITDB_ROOT_USERNAME", "MONGODB_ROOT_USER"]);
+                self.password = first_of(&["MONGO_INITDB_ROOT_PASSWORD", "MONGODB_ROOT_PASSWORD"]);
+            }
+            Dialect::Mysql | Dialect::Redis => {}
+        }
+        if let Some(user) = user {
+            self.user = user;
+        }
     }
 
     fn select(&self, database: Option<&str>, selection: &Selection, limit: usize) -> io::Result<Vec<Value>> {

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::Plan;
 use crate::contents::Address;
-use crate::mongodb::call;
+use crate::mongodb::{call, log_in};
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
-    let mut server = TcpStream::connect((plan.host.as_str(), plan.port))?;
+    let mut server = connect(plan)?;
     let mut tables = Vec::new();
     for database in databases(&mut server)? {
         let command = [("listCollections", json!(1)), ("filter", json!({"type": "collection"}))];
@@ -27,7 +27,7 @@ pub(super) fn select(
     collections: &[String],
     limit: usize,
 ) -> io::Result<Vec<Value>> {
-    let mut server = TcpStream::connect((plan.host.as_str(), plan.port))?;
+    let mut server = connect(plan)?;
     let databases = match database {
         Some(name) => vec![name.to_owned()],
         None => databases(&mut server)?,
@@ -44,6 +44,14 @@ pub(super) fn select(
         }
     }
     Ok(rows)
+}
+
+fn connect(plan: &Plan) -> io::Result<TcpStream> {
+    let mut server = TcpStream::connect((plan.host.as_str(), plan.port))?;
+    if let Some(password) = &plan.password {
+        log_in(&mut server, &plan.user, password)?;
+    }
+    Ok(server)
 }
 
 /// `admin` is among them, because an application whose URL names it for the login also writes there.

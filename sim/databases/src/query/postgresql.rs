@@ -33,6 +33,7 @@ pub(super) fn select(plan: &Plan, database: Option<&str>, sql: &str) -> io::Resu
     psql.env_remove("PGHOSTADDR").env_remove("PGSERVICE");
     // Unlike `-d`, the variable is never taken for a connection string.
     psql.envs(database.map(|name| ("PGDATABASE", name)))
+        .envs(plan.password.iter().map(|password| ("PGPASSWORD", password)))
         .env("PGOPTIONS", "-c default_transaction_read_only=on")
         .env("PGCLIENTENCODING", "UTF8")
         .env("PGSSLMODE", "disable")

@@ -149,21 +149,29 @@ fn file(document: &Document, outcome: &Outcome, signature: &str, (name, original
         version,
         programs,
         project,
+        images,
         ..
     } = outcome.failure(signature);
     let programs = programs
         .zip(project)
         .map(|(programs, project)| format!("programs = \"{programs}\"\nproject = \"{project}\"\n"));
+    let images = Vec::from_iter(
+        images
+            .iter()
+            .map(|(name, digest)| format!("{} = \"{digest}\"", quoted(name))),
+    );
+    let images = (!images.is_empty()).then(|| format!("images = {{ {} }}\n", images.join(", ")));
     let teaches = quoted(&format!("Shrunk from {name}, seed {original_seed}."));
     // A range cannot end after the largest seed.
     let seeds = seed.checked_add(1).map(|end| format!("seeds = \"{seed}..{end}\"\n"));
     format!(
         "teaches = {teaches}\n{}{}\n[failure]\nseed = {seed}\nsignature = {}\ndigest = \"{digest}\"\n\
-         version = \"{version}\"\n{}",
+         version = \"{version}\"\n{}{}",
         seeds.unwrap_or_default(),
         document.text(),
         quoted(signature),
         programs.unwrap_or_default(),
+        images.unwrap_or_default(),
     )
 }
 

@@ -75,11 +75,13 @@ fn sink_name(sink: &Listed, number: Option<usize>) -> String {
     match sink {
         Listed::Database(query) => place(query),
         Listed::Stub(name) | Listed::Requests { name, .. } => name.clone(),
-        Listed::Command(command) => match (selected_column(&command.argv().join(" ")), number) {
-            (Some(column), _) => column,
-            (None, Some(number)) => format!("the sink of pipeline {number}"),
-            (None, None) => "the sink".to_owned(),
-        },
+        Listed::Command(command) | Listed::InProgram { command, .. } => {
+            match (selected_column(&command.argv().join(" ")), number) {
+                (Some(column), _) => column,
+                (None, Some(number)) => format!("the sink of pipeline {number}"),
+                (None, None) => "the sink".to_owned(),
+            }
+        }
     }
 }
 

@@ -102,6 +102,8 @@ pub struct ProgramFiles {
     pub project: String,
     /// The one of the project's that was modified last.
     pub newest: Option<PathBuf>,
+    /// By program, the digest of its container image.
+    pub images: Vec<(String, String)>,
 }
 
 impl Outcome {
@@ -184,6 +186,7 @@ impl Outcome {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             programs: self.programs.as_ref().map(|files| files.digest.clone()),
             project: self.programs.as_ref().map(|files| files.project.clone()),
+            images: self.programs.iter().flat_map(|files| files.images.clone()).collect(),
         }
     }
 

@@ -46,6 +46,7 @@ fn start(backend: &mut Scripted) -> Lifecycle {
         echo: Echo::No,
         watch: Watch::Failure,
         redacted: Vec::new(),
+        container: None,
         wants_image: false,
         cores: 1,
         plan: None,

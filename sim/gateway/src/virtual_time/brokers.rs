@@ -88,6 +88,7 @@ impl Brokers {
                 echo: Echo::No,
                 watch: Watch::KafkaNode,
                 redacted: Vec::new(),
+                container: None,
                 wants_image: false,
                 cores: 1,
                 plan: None,

@@ -5,10 +5,12 @@
 
 mod brokers;
 mod disks;
+mod first_start;
 mod http2;
 mod labels;
 mod output;
 mod programs;
+mod roots;
 mod streams;
 
 use std::collections::VecDeque;
@@ -26,7 +28,7 @@ use sim_history::history::{Printed, SimTime, ThreadStall};
 use sim_security::Realm;
 pub use sim_supervisor::{Account, on_isolated_thread, survey};
 pub use sim_supervisor::{Attachment, Host, HostId, Images, Refusal, Topology};
-use sim_supervisor::{ConnectionId, Event, Stall, Supervisor};
+use sim_supervisor::{ConnectionId, Event, STATE, Stall, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
 
@@ -36,6 +38,7 @@ use crate::listener::Listener;
 use crate::server::{Schemas, Server, raise_file_limit};
 use brokers::Brokers;
 use disks::Disks;
+pub use first_start::FirstStart;
 use programs::Programs;
 use streams::Streams;
 
@@ -127,7 +130,7 @@ impl Supervised {
             Some(images) => Supervisor::start_warm(&supervision, Arc::clone(images))?,
             None => Supervisor::start(&supervision)?,
         };
-        let folders = [supervisor.folder().join(programs::STATE)];
+        let folders = [supervisor.folder().join(STATE)];
         for client in 0..options.commands.len() {
             supervisor.add_disk(HostId(client), &folders, true);
         }
@@ -177,7 +180,7 @@ impl Supervised {
             );
             server.sockets.realm = Some(realm);
         }
-        let state = supervisor.inner_folder().join(programs::STATE);
+        let state = supervisor.inner_folder().join(STATE);
         let streams = Streams::new(&options.commands, &options.captured)?;
         let mut lifecycle = Lifecycle::new(options.commands, addresses.clone(), options.seed, state);
         lifecycle.renamed = Some((
@@ -226,7 +229,7 @@ impl Supervised {
         account.warnings.extend(self.server.sockets.take_warnings());
         account.warnings.extend(self.is_too_early.then(|| TOO_EARLY.to_owned()));
         // The verdict does not depend on it.
-        let _ = fs::rename(self.programs.supervisor.folder().join(programs::STATE), state);
+        let _ = fs::rename(self.programs.supervisor.folder().join(STATE), state);
         account
     }
 

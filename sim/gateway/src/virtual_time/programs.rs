@@ -13,16 +13,15 @@ use broker_core::random::Random;
 use mio::Registry;
 use sim_history::clocks::{EPOCH, FRACTION_BITS, NodeClocks};
 use sim_history::history::{Printed, SimTime};
-use sim_supervisor::{Clock, Clocks, HostId, Images, Launch, ProgramId, Supervisor, TEMPORARY};
+use sim_supervisor::{Clock, Clocks, HostId, Images, Launch, ProgramId, STATE, Supervisor, TEMPORARY};
 
 use super::output::Stream;
+use super::roots;
 use crate::command::{Command, Invocation, SEED_VARIABLE, Watch};
 use crate::lifecycle::Backend;
 use crate::lines::Lines;
 use crate::tail::Tail;
 
-/// The folder of `TRIAL_STATE`, in the supervisor's.
-pub(super) const STATE: &str = "state";
 /// The JVM's second compiler costs more CPU time than it saves in a trial, where computing takes no virtual time.
 const QUICK_COMPILER: &str = " -XX:TieredStopAtLevel=1";
 /// The options with which a user chooses the JVM's compilers.
@@ -71,9 +70,8 @@ struct Run {
     status: Option<ExitStatus>,
 }
 
-/// Trial's own environment, less what would make two runs differ.
-fn environment(folder: &Path) -> BTreeMap<OsString, OsString> {
-    let mut variables: BTreeMap<OsString, OsString> = env::vars_os().collect();
+/// The inherited `variables`, less what would make two runs differ.
+fn environment(mut variables: BTreeMap<OsString, OsString>, folder: &Path) -> BTreeMap<OsString, OsString> {
     variables.retain(|name, _| !VOLATILE.iter().any(|volatile| name == volatile));
     // Files in /tmp would outlast the trial, and parallel trials of one seed would draw the same names for them.
     variables.insert("TMPDIR".into(), folder.join(TEMPORARY).into());
@@ -117,7 +115,7 @@ impl Programs {
             fs::set_permissions(&folder, PermissionsExt::from_mode(0o1777))?;
         }
         Ok(Programs {
-            environment: environment(supervisor.inner_folder()),
+            environment: environment(env::vars_os().collect(), supervisor.inner_folder()),
             supervisor,
             registry,
             clocks: BTreeMap::new(),
@@ -200,6 +198,8 @@ impl Backend for Programs {
         // Nodes and Trial's own hosts inherit no variables, so that a seed repeats from any shell.
         let mut environment = if command.watch == Watch::KafkaNode || command.plan.is_some() {
             BTreeMap::from([("LC_ALL".into(), "C.UTF-8".into())])
+        } else if command.container.is_some() {
+            environment(BTreeMap::new(), self.supervisor.inner_folder())
         } else {
             self.environment.clone()
         };
@@ -214,6 +214,7 @@ impl Backend for Programs {
             input: invocation.input,
             host: HostId(client),
             cores: command.cores,
+            root: command.container.as_ref().map(roots::root),
         };
         let seed = Random::new(self.seed, &format!("program {} run {run}", command.name)).next_u64();
         let clocks = self.clocks.get(&client).copied().unwrap_or(Clocks {

@@ -1,6 +1,7 @@
 //! `[failure]`: the failure that a shrunk scenario reproduces.
 
-use crate::toml_file::section::section;
+use super::programs::{read_variables, write_variables};
+use crate::toml_file::section::{section, value};
 
 section! {
     /// How a trial of this scenario failed when the file was written.
@@ -22,4 +23,6 @@ section! {
         key("programs", String, Words("none"), "a digest of the files that its real programs executed and read");
     project: Option<String>,
         key("project", String, Words("none"), "a digest of those files without the system's, installed packages and caches");
+    images: Vec<(String, String)> => value(read_variables, |images| write_variables(images)),
+        key("images", Strings, Value("{}"), "by program, the digest of the container image that it ran from");
 }

@@ -28,15 +28,23 @@ const FIELD: Key = key(
     Words("all"),
     "the only field to read: a path in a document, or `key`, `field` or `value` for Redis",
 );
+const PROGRAM: Key = optional(
+    "program",
+    Type::String,
+    "the program in whose first instance's container `command` runs, with its `env`",
+);
+const COMMAND: Key = optional("command", NAMES, "the command that prints the rows there");
 const OF_DATABASES: &[&str] = &["name", "query", "collection", "keys", "field"];
 const SQL_ALONE: Rule = Rule::Excludes("query", &["collection", "keys", "field"]);
 const ONE_STORE: Rule = Rule::Excludes("collection", &["keys"]);
 
 pub(super) const SOURCE: Section = Section {
     name: "pipelines.source",
-    meaning: "a load or a built-in database that has the ids which the service has accepted",
+    meaning: "a load, a database or a container that has the ids which the service has accepted",
     rules: &[
-        Rule::ExactlyOne(&["database", "requests"]),
+        Rule::ExactlyOne(&["database", "requests", "program"]),
+        Rule::Excludes("program", &["id", "name", "query", "collection", "keys", "field"]),
+        Rule::Excludes("command", &["database", "requests"]),
         Rule::Excludes("requests", OF_DATABASES),
         Rule::Excludes("database", &["id"]),
         SQL_ALONE,
@@ -56,14 +64,18 @@ pub(super) const SOURCE: Section = Section {
         COLLECTION,
         KEYS,
         FIELD,
+        PROGRAM,
+        COMMAND,
     ],
 };
 
 pub(super) const SINK: Section = Section {
     name: "pipelines.sink",
-    meaning: "a built-in database, an HTTP stub or a mail server that has the service's results",
+    meaning: "a database, a container, an HTTP stub or a mail server that has the service's results",
     rules: &[
-        Rule::ExactlyOne(&["database", "stub"]),
+        Rule::ExactlyOne(&["database", "stub", "program"]),
+        Rule::Excludes("program", OF_DATABASES),
+        Rule::Excludes("command", &["database", "stub"]),
         Rule::Excludes("stub", OF_DATABASES),
         SQL_ALONE,
         ONE_STORE,
@@ -76,6 +88,8 @@ pub(super) const SINK: Section = Section {
         COLLECTION,
         KEYS,
         FIELD,
+        PROGRAM,
+        COMMAND,
     ],
 };
 
@@ -84,6 +98,13 @@ pub(super) const SINK: Section = Section {
 pub enum Listed {
     /// What a command prints.
     Command(Command),
+    /// What a command prints in a program's container.
+    InProgram {
+        /// The program's name.
+        program: String,
+        /// The command.
+        command: Command,
+    },
     /// What a built-in database has.
     Database(DatabaseQuery),
     /// The requests of a load.
@@ -137,6 +158,10 @@ impl Listed {
         if let Some(name) = text("stub") {
             return Some(Listed::Stub(name));
         }
+        if let Some(program) = text("program") {
+            let command = Command::read(&table.required("command")?)?;
+            return Some(Listed::InProgram { program, command });
+        }
         let selection = if let Some(query) = table.get("query") {
             Selection::Sql(read_text(&query)?)
         } else if let Some(collections) = table.get("collection") {
@@ -164,6 +189,9 @@ impl Listed {
         let entries = match self {
             Listed::Command(command) => return command.write(),
             Listed::Requests { name, id } => vec![("requests", Some(quoted(name))), ("id", id.as_deref().map(quoted))],
+            Listed::InProgram { program, command } => {
+                vec![("program", Some(quoted(program))), ("command", Some(command.write()))]
+            }
             Listed::Stub(name) => vec![("stub", Some(quoted(name)))],
             Listed::Database(query) => vec![
                 ("database", Some(quoted(&query.program))),
@@ -188,7 +216,7 @@ impl Listed {
     pub(super) fn command(&self) -> Option<&Command> {
         static BUILT_IN: Command = Command::Shell(String::new());
         match self {
-            Listed::Command(command) => Some(command),
+            Listed::Command(command) | Listed::InProgram { command, .. } => Some(command),
             Listed::Database(_) | Listed::Stub(_) => Some(&BUILT_IN),
             Listed::Requests { .. } => None,
         }

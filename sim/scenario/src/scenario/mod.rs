@@ -10,6 +10,7 @@ mod authorizer;
 mod clients;
 mod cluster;
 mod consumers;
+mod container;
 pub mod cost;
 mod database;
 mod document;
@@ -92,6 +93,7 @@ pub use aggregate::{Aggregate, Aggregation};
 pub use authorizer::Authorization;
 pub use cluster::Cluster;
 pub use consumers::ConsumerGroup;
+pub use container::{ImageName, Volume, VolumeSource};
 pub use database::{Database, DatabaseKind};
 pub use envelopes::{Envelope, Envelopes};
 pub use evidence::Evidence;
@@ -212,7 +214,7 @@ section! {
             "what wall clocks show at time 0, in milliseconds since the Unix epoch; trials in real time set it to \
              the host's");
     time: Option<Time> => value(|value| Time::read(value).map(Some), |time| time.map(Time::write)),
-        key("time", Word(&["real", "virtual"]), Words("`virtual` on Linux on x86-64, else `real`"),
+        key("time", Word(&["real", "virtual"]), Words("`virtual` on Linux, else `real`"),
             "the clock that real programs run on; in virtual time a trial repeats from its seed");
     origin: Option<String>,
         key("origin", String, Words("none"),

@@ -3,6 +3,7 @@
 use broker_core::protocol::ApiKey;
 
 use super::clients::CLIENTS_NAME;
+use super::container::{self, ImageName, Volume};
 use super::database::{DATABASE, Database, DatabaseKind};
 use super::hosts::{self, HOST_NAME};
 use super::stub::{STUB, Stub, StubKind};
@@ -10,14 +11,17 @@ use crate::faults::api;
 use crate::toml_file::keys::{self, Rule, Section, Type, key};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{derived, section, together, value};
-use crate::toml_file::writer::{inline, quoted, text, texts};
+use crate::toml_file::writer::{inline, list, quoted, text, texts};
 
 section! {
     /// Identical long-running processes that use real Kafka clients.
     pub struct ProgramGroup is PROGRAM {
         name: "programs",
         meaning: "a group of identical long-running processes with real Kafka clients; only `--exec` starts them",
-        rules: &[Rule::ExactlyOne(&["command", "database", "stub"])],
+        rules: &[
+            Rule::AtLeastOne(&["command", "image", "database", "stub"]),
+            Rule::Excludes("stub", &["command", "image", "database"]),
+        ],
     }
 
     name: String,
@@ -25,26 +29,51 @@ section! {
     count: u32,
         key("count", Whole(1, ProgramGroup::MAX_INSTANCES as u64), Value("1"),
             "how many instances; at most 64 in all groups together");
+    image: Option<ImageName> => value(
+        |value| container::read_image(value).map(Some),
+        |image| image.as_ref().map(|image| text(&image.to_string())),
+    ),
+        key("image", String, Words("none: they run on the host"),
+            "in virtual time, the container image that they run from: a name in your docker or podman, \
+             `oci:FOLDER[:TAG]`, `oci-archive:FILE[:TAG]` or `docker-archive:FILE[:NAME]`");
     database: Option<Database>
         => value(|value| Database::from_value(value).map(Some), |database| database.as_ref().map(Database::to_toml)),
         key("database", Either(&[Word(&DatabaseKind::WORDS), Table(&DATABASE)]), Words("none"),
-            "instead of a `command`: an installed server, which starts each trial on fresh state");
+            "instead of a `command`: an installed server, which starts each trial on fresh state. With an `image`: \
+             the server that the image runs");
     stub: Option<Stub> => value(|value| Stub::from_value(value).map(Some), |stub| stub.as_ref().map(Stub::to_toml)),
         key("stub", Either(&[Word(&StubKind::WORDS), Table(&STUB)]), Words("none"),
             "instead of a `command`: a built-in HTTP or mail server, which records what it receives");
-    /// Empty for a database or a stub.
+    /// Empty for an installed database, a stub, or an image that runs its own.
     command: Command => together(read_command, |command, written| {
-        written.put_some("command", (database.is_none() && stub.is_none()).then(|| command.write()));
+        let is_built_in = image.is_none() && (database.is_some() || stub.is_some());
+        let is_given = !is_built_in && *command != Command::default();
+        written.put_some("command", is_given.then(|| command.write()));
     }),
         key("command", Either(&[String, NonEmpty(&String)]), Words("none"),
-            "a command line for `sh -c`, or a list of the executable and its arguments");
+            "a command line for `sh -c`, or a list of the executable and its arguments. It replaces an image's `CMD`");
+    entrypoint: Option<Vec<String>> => value(|value| read_texts(value).map(Some), |words| words.as_deref().map(texts)),
+        key("entrypoint", List(&String), Words("the image's"), "replaces the image's `ENTRYPOINT`, and drops its `CMD`");
+    user: Option<String>,
+        key("user", String, Words("the image's"), "whom they run as in the image: `USER` or `USER:GROUP`, by name or id");
+    working_dir: Option<String>,
+        key("working_dir", String, Words("the image's"), "the folder of the image that they start in");
+    volumes: Vec<Volume> => value(container::read_volumes, |volumes| {
+        (!volumes.is_empty()).then(|| list(volumes.iter().map(|volume| text(&volume.to_string()))))
+    }),
+        key("volumes", List(&String), Value("[]"),
+            "what is mounted in the image, as in Compose: `/data`, `NAME:/data` or `./FILE:/etc/app.conf:ro`");
+    cache_first_start: Option<bool>,
+        key("cache_first_start", Boolean, Words("yes for a `database` other than Redis, unless it has `depends_on`"),
+            "whether the image is run once, alone, until it is `ready`, and every trial begins with the files that \
+             it has written");
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     restart: Option<Restart> => value(|value| Restart::read(value).map(Some), |restart| restart.map(Restart::write)),
         key("restart", Word(&["never", "on-failure", "always"]), Words("`never`, but `on-failure` under derived faults"),
             "whether an instance that exits by itself is started again, after 1 s and up to 16 s if it keeps exiting");
     ready: Option<Ready> => value(|value| Ready::read(value).map(Some), |ready| ready.as_ref().map(Ready::write))
-        .or(default_ready(database.as_ref(), stub.as_ref())),
+        .or(default_ready(image.as_ref(), database.as_ref(), stub.as_ref())),
         key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it, unless it is a `database` or a `stub`"),
             "how Trial tells that an instance is ready: a command that then succeeds, or a table with an event to \
              wait for. Producers, faults, the scenario's `command` and its `duration` begin when all instances are \
@@ -82,17 +111,24 @@ section! {
     is_load: bool => derived(false);
 }
 
-fn default_ready(database: Option<&Database>, stub: Option<&Stub>) -> Option<Ready> {
+fn default_ready(image: Option<&ImageName>, database: Option<&Database>, stub: Option<&Stub>) -> Option<Ready> {
+    if image.is_some() {
+        // The temporary server that runs an image's init scripts prints the same line as the real one.
+        return database.map(|database| Ready::Port(database.port));
+    }
     let line = database.map(|database| database.kind.ready_line());
     Some(Ready::Output(line.or(stub.map(|_| Stub::READY_LINE))?.to_owned()))
 }
 
 fn read_command(table: &Table<'_>) -> Option<Command> {
     if let Some(stub) = table.get("stub") {
-        for (other, _) in table.given(&["command", "database"]) {
+        for (other, _) in table.given(&["command", "image", "database"]) {
             stub.problem(format!("`{other}` and `stub` exclude each other"), "remove one");
         }
         return None;
+    }
+    if table.get("image").is_some() {
+        return Command::read(&table.get("command")?);
     }
     if table.get("database").is_none() {
         return Command::read(&table.required("command")?);
@@ -112,7 +148,7 @@ fn read_texts(value: &Value<'_>) -> Option<Vec<String>> {
         .collect()
 }
 
-fn read_variables(value: &Value<'_>) -> Option<Vec<(String, String)>> {
+pub(super) fn read_variables(value: &Value<'_>) -> Option<Vec<(String, String)>> {
     let mut variables = Vec::new();
     for variable in value.named("{ PORT = \"8080\" }")? {
         if variable.name.is_empty() || variable.name.contains(['=', '\0']) {
@@ -134,7 +170,7 @@ fn read_variables(value: &Value<'_>) -> Option<Vec<(String, String)>> {
     Some(variables)
 }
 
-fn write_variables(variables: &[(String, String)]) -> Option<String> {
+pub(super) fn write_variables(variables: &[(String, String)]) -> Option<String> {
     let entries = variables
         .iter()
         .map(|(name, value)| format!("{} = {}", quoted(name), quoted(value)));
@@ -286,6 +322,48 @@ impl ProgramGroup {
     #[must_use]
     pub fn host_name(&self) -> String {
         self.name.replace(|character| !hosts::is_legal(character), "-")
+    }
+
+    /// The host name of one instance.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn instance_host_name(&self, number: u32) -> String {
+        // Linux allows 64 bytes.
+        format!("{:.60}-{number}", self.host_name())
+    }
+
+    /// Its `command`, if the file has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_command(&self) -> Option<&Command> {
+        (self.command != Command::default()).then_some(&self.command)
+    }
+
+    /// Its `database`, with the arguments that the server of an image gets through `command`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn server(&self) -> Option<Database> {
+        let mut database = self.database.clone()?;
+        database.args.extend(self.entrypoint.iter().flatten().cloned());
+        match &self.command {
+            Command::Argv(words) => database.args.extend_from_slice(words),
+            Command::Shell(line) => database.args.extend(line.split_whitespace().map(str::to_owned)),
+        }
+        Some(database)
+    }
+
+    /// `cache_first_start`, or its default.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn caches_first_start(&self) -> bool {
+        let has_setup = self
+            .database
+            .as_ref()
+            .is_some_and(|database| database.kind != DatabaseKind::Redis);
+        self.image.is_some()
+            && self
+                .cache_first_start
+                .unwrap_or(has_setup && self.depends_on.is_empty())
     }
 
     /// Whether an instance that fails is started again.

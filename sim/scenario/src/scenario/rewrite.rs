@@ -48,7 +48,10 @@ impl Scenario {
             for (name, value) in &mut group.env {
                 visit(Role::Variable(name.clone()), value);
             }
-            match &mut group.database {
+            if let Some(entrypoint) = &mut group.entrypoint {
+                visit_arguments(entrypoint, visit);
+            }
+            match group.database.as_mut().filter(|_| group.image.is_none()) {
                 Some(database) => visit_arguments(&mut database.args, visit),
                 None => commands.push(&mut group.command),
             }
@@ -61,7 +64,7 @@ impl Scenario {
         }
         for pipeline in &mut self.pipelines {
             for listed in pipeline.source.iter_mut().chain(&mut pipeline.sink) {
-                if let Listed::Command(command) = listed {
+                if let Listed::Command(command) | Listed::InProgram { command, .. } = listed {
                     commands.push(command);
                 }
             }

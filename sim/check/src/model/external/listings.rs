@@ -58,7 +58,9 @@ pub(super) fn read(spec: &Pipeline, listing: &Listing) -> Result<Vec<Row>, Strin
     };
     let mut rows = match listed {
         Some(Listed::Requests { .. }) => return Ok(documents::lines(output).iter().map(request).collect()),
-        Some(Listed::Command(command)) if columns.all().all(|column| *column != Match::Contains(None)) => {
+        Some(Listed::Command(command) | Listed::InProgram { command, .. })
+            if columns.all().all(|column| *column != Match::Contains(None)) =>
+        {
             return columns.of_table(&command.argv().join(" "), output);
         }
         Some(Listed::Database(query)) if query.selection == Selection::Everything => contents::rows(output)?,

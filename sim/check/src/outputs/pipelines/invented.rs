@@ -18,7 +18,7 @@ pub(super) fn misread_sink(pipeline: &Pipelined) -> Option<String> {
         ));
     }
     let is_word = !id.iter().any(u8::is_ascii_digit);
-    let may_have_header = matches!(pipeline.spec.sink, Some(Listed::Command(_)));
+    let may_have_header = matches!(pipeline.spec.sink, Some(Listed::Command(_) | Listed::InProgram { .. }));
     (is_word && may_have_header).then(|| format!("{first}; if that is a header, name it in `output_match`"))
 }
 

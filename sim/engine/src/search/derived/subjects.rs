@@ -317,7 +317,11 @@ pub fn unused_databases(scenario: &Scenario, observation: &Observation) -> BTree
         let mut calls = observation.clients.values().flat_map(|client| client.calls.keys());
         let mut listings = scenario.queries().filter_map(|(query, _)| scenario.listed_by(query));
         calls.any(|call| instances(group).contains(&call.server))
-            || listings.any(|listed| matches!(listed, Listed::Database(query) if query.program == group.name))
+            || listings.any(|listed| match listed {
+                Listed::Database(query) => query.program == group.name,
+                Listed::InProgram { program, .. } => *program == group.name,
+                _ => false,
+            })
     };
     let databases = scenario.programs.iter().filter(|group| group.database.is_some());
     databases

@@ -396,3 +396,36 @@ fn disk_faults_need_a_real_program_in_virtual_time() {
         assert!(error("virtual", line).contains("only to the disks of brokers"));
     }
 }
+
+#[test]
+fn the_keys_of_a_container_read_back_or_are_refused() {
+    let program = |keys: &str| format!("[[programs]]\nname = 'db'\n{keys}");
+    let sink = |keys: &str| format!("image = 'a'\n[[pipelines]]\nsource = 'ls'\nsink = {{ {keys} }}\nmatch = 'value'");
+    for keys in [
+        "image = 'postgres:16'\ndatabase = 'postgresql'\ncommand = ['-c', 'fsync=off']",
+        "image = 'docker-archive:all.tar:shop/db:1'\nentrypoint = []",
+        &sink("program = 'db', command = ['cat', '/data/ids']"),
+    ] {
+        reads_back(&read(&program(keys)));
+    }
+    for (keys, expected) in [
+        ("image = '--help'", "not the name of an image"),
+        ("image = 'oci:'", "followed by a path"),
+        ("image = 'a'\nstub = 'http'", "exclude each other"),
+        ("command = 'a'\nuser = 'b'", "needs an `image`"),
+        ("image = 'a'\nvolumes = ['data']", "not an absolute path"),
+        ("image = 'a'\nvolumes = ['/a/../..']", "not an absolute path"),
+        ("image = 'a'\nvolumes = ['a/b:/c']", "neither a name nor a path"),
+        ("image = 'a'\nvolumes = ['a:/b:z']", "neither `ro` nor `rw`"),
+        ("image = 'a'\nvolumes = ['/a', 'b:/a/']", "mounted twice"),
+        ("image = 'a'\ncache_first_start = true", "give it a `ready`"),
+        (
+            "image = 'a'\ndatabase = { kind = 'mysql', init = ['a.sql'] }",
+            "only for an installed server",
+        ),
+        (&sink("program = 'other', command = 'ls'"), "no program `other`"),
+        (&sink("program = 'db'"), "`command`"),
+    ] {
+        assert!(refused(&program(keys)).contains(expected), "{keys}");
+    }
+}

@@ -60,7 +60,11 @@ impl Judge<'_> {
                 let hint = "write the `name` of a program that has a `stub`";
                 self.add(path, format!("`{name}` is not a stub"), hint);
             }
-            Listed::Command(_) | Listed::Requests { .. } | Listed::Stub(_) => {}
+            Listed::InProgram { program: name, .. } if program(name).is_none() => {
+                let hint = "write the `name` of one of the `[[programs]]`";
+                self.add(path, format!("there is no program `{name}`"), hint);
+            }
+            Listed::Command(_) | Listed::InProgram { .. } | Listed::Requests { .. } | Listed::Stub(_) => {}
         }
     }
 

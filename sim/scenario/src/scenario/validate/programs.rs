@@ -6,7 +6,7 @@ use super::Judge;
 use crate::faults::target::EXTERNAL;
 use crate::faults::valid_topic_name;
 use crate::nearest::nearest;
-use crate::scenario::ProgramGroup;
+use crate::scenario::{ProgramGroup, Ready};
 
 /// Each source and sink takes a range of ports.
 const MOST_LISTED: usize = 64;
@@ -42,6 +42,43 @@ impl Judge<'_> {
             }
             instances += group.count;
             self.dependencies(index, group);
+            self.container(&format!("programs.{index}"), group);
+        }
+    }
+
+    fn container(&mut self, path: &str, group: &ProgramGroup) {
+        if group.image.is_none() {
+            let keys = [
+                ("entrypoint", group.entrypoint.is_some()),
+                ("user", group.user.is_some()),
+                ("working_dir", group.working_dir.is_some()),
+                ("volumes", !group.volumes.is_empty()),
+                ("cache_first_start", group.cache_first_start.is_some()),
+            ];
+            for (key, _) in keys.into_iter().filter(|(_, is_given)| *is_given) {
+                self.add(
+                    &format!("{path}.{key}"),
+                    format!("`{key}` needs an `image`"),
+                    "add one, or remove this key",
+                );
+            }
+        } else if let Some(database) = &group.database {
+            if !database.init.is_empty() || !database.args.is_empty() {
+                let hint = "put arguments in `command`, and mount scripts with \
+                            `volumes = [\"./init:/docker-entrypoint-initdb.d\"]`";
+                self.add(
+                    &format!("{path}.database"),
+                    "`init` and `args` are only for an installed server",
+                    hint,
+                );
+            }
+        } else if group.caches_first_start() && matches!(group.ready, None | Some(Ready::Request(_) | Ready::Exit)) {
+            let hint = "give it a `ready` with a command, a `port` or an `output`";
+            self.add(
+                &format!("{path}.cache_first_start"),
+                "nothing tells when its first start is over",
+                hint,
+            );
         }
     }
 

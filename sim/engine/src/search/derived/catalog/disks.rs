@@ -148,7 +148,7 @@ fn reason_to_spare(subject: &Subject, group: &ProgramGroup) -> Option<String> {
         return subject.spared.clone();
     }
     let is_service = subject.uses_kafka() || subject.takes_requests || !subject.client.calls.is_empty();
-    let reason = match &group.database {
+    let reason = match &group.server() {
         Some(database) if syncs_each_commit(database) => return None,
         Some(_) => "it acknowledges writes before it syncs them",
         None if group.stops_with_load => "it is a load",

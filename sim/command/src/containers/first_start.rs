@@ -1,0 +1,103 @@
+//! Caches what a container writes at its first start, so that trials do not pay for `initdb`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use reports::escape::terminal;
+use sim_containers::Entry;
+use sim_gateway::virtual_time::FirstStart;
+use sim_gateway::{Command, Watch, expand};
+use sim_scenario::scenario::{ProgramGroup, Ready, VolumeSource};
+
+use super::{launch, store};
+use crate::identity;
+
+/// The folder in an entry.
+const FILES: &str = "files";
+
+/// By recipe.
+static ENTRIES: Mutex<BTreeMap<String, Entry>> = Mutex::new(BTreeMap::new());
+
+/// The folder with the files that the group's instance `number` begins with.
+pub(super) fn files(
+    instance: &Command,
+    group: &ProgramGroup,
+    number: u32,
+    directory: &Path,
+    wall_clock: u64,
+) -> io::Result<PathBuf> {
+    let variables = expand::variables(&[], &instance.env)?;
+    let process = (&instance.container, &instance.argv, &instance.directory, variables);
+    let recipe = format!("{:?}", (env!("CARGO_PKG_VERSION"), process, &group.ready, wall_clock));
+    let mut entries = ENTRIES.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(entry) = entries.get(&recipe) {
+        return Ok(entry.folder.join(FILES));
+    }
+    let hash = |path: PathBuf| (File::open(&path).and_then(identity::fingerprint).ok(), path);
+    let hashes = Vec::from_iter(mounted_files(group, directory).into_iter().map(hash));
+    let key = format!("{recipe} {:?}", hashes);
+    let entry = store::cache()?.get_or_build(&key, |folder| {
+        let _bar = store::progress(format!("running the first start of {}", terminal(&instance.name)));
+        let server = Command {
+            log: folder.join("output.log"),
+            ..instance.clone()
+        };
+        Ok(plan(server, group, number, wall_clock)
+            .run(&folder.join(FILES))
+            .map_err(explain)?)
+    });
+    let entry = entries.entry(recipe).or_insert(entry.map_err(io::Error::other)?);
+    Ok(entry.folder.join(FILES))
+}
+
+fn plan(mut server: Command, group: &ProgramGroup, number: u32, wall_clock: u64) -> FirstStart {
+    let mut probe = None;
+    if let Some(database) = &group.database {
+        // The usual health checks also succeed against the temporary server that runs the init scripts.
+        server.watch = Watch::Port(database.port);
+    } else if let Some(Ready::Command(ready)) = &group.ready {
+        let probe = probe.insert(server.clone());
+        probe.argv = ready.argv().into_iter().map(Into::into).collect();
+        launch::join(probe, &server);
+    }
+    FirstStart {
+        server,
+        probe,
+        host_name: group.instance_host_name(number),
+        aliases: [group.host_name()].into_iter().chain(group.aliases.clone()).collect(),
+        wall_clock,
+    }
+}
+
+fn explain(cause: io::Error) -> io::Error {
+    let lines = Vec::from_iter(cause.to_string().lines().map(terminal)).join("\n    ");
+    io::Error::other(format!(
+        "at its first start, {lines}\n  hint: if it needs other programs or the brokers, set `cache_first_start = false`"
+    ))
+}
+
+/// The files in a group's bind mounts, which is where init scripts come from.
+pub(super) fn mounted_files(group: &ProgramGroup, directory: &Path) -> BTreeSet<PathBuf> {
+    let mut pending = Vec::from_iter(group.volumes.iter().filter_map(|volume| match &volume.source {
+        VolumeSource::Bind(path) => directory.join(path).canonicalize().ok(),
+        _ => None,
+    }));
+    let mut files = BTreeSet::new();
+    while let Some(path) = pending.pop() {
+        if path.is_file() {
+            files.insert(path);
+        } else if !path.is_symlink() {
+            pending.extend(
+                fs::read_dir(path)
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .map(|item| item.path()),
+            );
+        }
+    }
+    files
+}

@@ -1,0 +1,60 @@
+//! Runs Trial's own executable in an image, where it can call a database's client.
+//!
+//! The image may have another C library, so the host's libraries and their loader are mounted too.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+use sim_gateway::{Command, Container, Mount, MountSource};
+
+const FOLDER: &str = "/.trial";
+
+/// Moves one of Trial's own hosts into a new container of the server's image.
+pub(super) fn enter(command: &mut Command, server: &Container) -> io::Result<()> {
+    let mut mounts = Vec::new();
+    let mut mount = |path: &Path| {
+        let target = Path::new(FOLDER).join(mounts.len().to_string());
+        mounts.push(Mount {
+            source: MountSource::Host(path.to_owned()),
+            target: target.clone(),
+            is_read_only: true,
+        });
+        target
+    };
+    let libraries = libraries()?;
+    let mut start: Vec<OsString> = Vec::new();
+    if let Some(loader) = libraries.iter().find(|path| file_name(path).starts_with("ld-")) {
+        // A library is found by the name of a link beside it, so whole folders are mounted.
+        let folders = BTreeSet::from_iter(libraries.iter().filter_map(|path| path.parent()));
+        let search_path = env::join_paths(folders.into_iter().map(&mut mount)).map_err(io::Error::other)?;
+        start = vec![mount(loader).into(), "--library-path".into(), search_path];
+    }
+    start.push(mount(&env::current_exe()?).into());
+    command.argv.splice(..1, start);
+    command.directory = None;
+    let mut container = Container {
+        name: format!("client of {}", server.name),
+        first_start: None,
+        mounts,
+        words_of_image: 0,
+        ..server.clone()
+    };
+    container.variables.retain(|(name, _)| name != "LD_PRELOAD");
+    command.container = Some(container);
+    Ok(())
+}
+
+/// Those that this process has loaded. A static executable has none.
+fn libraries() -> io::Result<BTreeSet<PathBuf>> {
+    let maps = fs::read_to_string("/proc/self/maps")?;
+    let files = maps
+        .lines()
+        .filter_map(|line| Some(PathBuf::from(&line[line.find('/')?..])));
+    Ok(files.filter(|path| file_name(path).contains(".so")).collect())
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}

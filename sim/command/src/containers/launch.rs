@@ -1,0 +1,101 @@
+//! Combines an image's configuration with a program's keys, by Docker's rules.
+
+use std::io;
+use std::path::{self, Path};
+
+use reports::escape;
+use sim_containers::Image;
+use sim_gateway::{Command, Container, Mount, MountSource};
+use sim_scenario::scenario::{ProgramGroup, VolumeSource};
+
+/// Makes the command of one of the group's instances run from the image. Bind mounts are relative to `directory`.
+pub(super) fn configure(
+    command: &mut Command,
+    group: &ProgramGroup,
+    image: &Image,
+    directory: &Path,
+) -> io::Result<()> {
+    let config = &image.config;
+    let arguments = group.own_command().map(|own| own.argv());
+    let (of_image, of_scenario) = match (&group.entrypoint, arguments) {
+        (Some(entrypoint), arguments) => (Vec::new(), [entrypoint.clone(), arguments.unwrap_or_default()].concat()),
+        (None, Some(arguments)) => (config.entrypoint.clone(), arguments),
+        (None, None) => ([&config.entrypoint[..], &config.cmd[..]].concat(), Vec::new()),
+    };
+    command.argv = of_image.iter().chain(&of_scenario).map(Into::into).collect();
+    if command.argv.is_empty() {
+        return Err(io::Error::other(
+            "it has neither an entrypoint nor a command\n  hint: give it a `command`",
+        ));
+    }
+    let working_dir = group.working_dir.as_ref().or(config.working_dir.as_ref());
+    command.directory = working_dir.map(|folder| Path::new("/").join(folder));
+    let user = group.user.as_deref().or(config.user.as_deref());
+    let user = image.user(user.unwrap_or_default()).map_err(io::Error::other)?;
+    let defaults = [
+        ("PATH".to_owned(), config.search_path().to_owned()),
+        ("HOME".to_owned(), user.home),
+    ];
+    command.container = Some(Container {
+        name: command.name.clone(),
+        image: image.root.clone(),
+        first_start: None,
+        uid: user.uid,
+        gid: user.gid,
+        groups: user.groups,
+        mounts: mounts(&command.name, group, image, directory)?,
+        variables: defaults.into_iter().chain(config.env.clone()).collect(),
+        words_of_image: of_image.len(),
+        stop_signal: config.stop_signal,
+    });
+    Ok(())
+}
+
+/// Makes a command run in an instance's container, as `docker exec` does.
+pub(super) fn join(command: &mut Command, instance: &Command) {
+    command.env.clone_from(&instance.env);
+    command.directory.clone_from(&instance.directory);
+    command.container = instance.container.clone().map(|container| Container {
+        words_of_image: 0,
+        ..container
+    });
+}
+
+fn mounts(instance: &str, group: &ProgramGroup, image: &Image, directory: &Path) -> io::Result<Vec<Mount>> {
+    let resolve = |target: &str| image.resolve(Path::new(target)).map(|path| Path::new("/").join(path));
+    let flat = |path: &str| escape::file_name(&path.trim_start_matches('/').replace('/', "-"));
+    let anonymous = |target: &str| MountSource::Volume(format!("{}/{}", flat(instance), flat(target)));
+    let mut mounts = Vec::new();
+    for volume in &group.volumes {
+        let source = match &volume.source {
+            VolumeSource::Named(name) => MountSource::Volume(name.clone()),
+            VolumeSource::Bind(given) => {
+                let path = path::absolute(directory.join(given))?;
+                if path.exists() && !path.is_dir() && !path.is_file() {
+                    return Err(io::Error::other(format!(
+                        "{given:?} is neither a file nor a folder\n  hint: remove it from `volumes`; a trial cannot \
+                         use the host's sockets and devices"
+                    )));
+                }
+                MountSource::Host(path.canonicalize().unwrap_or(path))
+            }
+            _ => anonymous(&volume.target),
+        };
+        mounts.push(Mount {
+            source,
+            target: resolve(&volume.target)?,
+            is_read_only: volume.is_read_only,
+        });
+    }
+    for declared in &image.config.volumes {
+        let target = resolve(declared)?;
+        if target.parent().is_some() && mounts.iter().all(|mount| mount.target != target) {
+            mounts.push(Mount {
+                source: anonymous(&target.to_string_lossy()),
+                target,
+                is_read_only: false,
+            });
+        }
+    }
+    Ok(mounts)
+}

@@ -1,0 +1,112 @@
+//! The programs that run from container images. Every `scenario` here has its secrets and its absolute folders.
+
+#[cfg(target_os = "linux")]
+mod first_start;
+mod guest;
+mod launch;
+mod store;
+
+use std::io;
+use std::path::Path;
+
+use reports::escape::terminal;
+use sim_gateway::Command;
+use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Scenario, Time};
+
+pub use store::image;
+
+/// Refuses images where they cannot run.
+pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
+    let Some(group) = scenario.programs.iter().find(|group| group.image.is_some()) else {
+        return Ok(());
+    };
+    if time == Time::Real {
+        let hint = "set `time = \"virtual\"` and leave out `--real-time`, or run your containers against `trial serve`";
+        return Err(failure(group, format!("an `image` needs virtual time\n  hint: {hint}")));
+    }
+    #[cfg(target_os = "linux")]
+    {
+        static REFUSAL: std::sync::LazyLock<Option<String>> = std::sync::LazyLock::new(|| {
+            let mut features = sim_gateway::virtual_time::survey().into_iter();
+            let (.., result) = features.find(|(name, ..)| *name == "user namespaces")?;
+            Some(result.err()?.to_string())
+        });
+        if let Some(refusal) = &*REFUSAL {
+            return Err(failure(group, format!("an `image` needs user namespaces: {refusal}")));
+        }
+    }
+    Ok(())
+}
+
+/// Moves those programs into their containers. A query that belongs to an instance gets its `env` and its container.
+#[cfg_attr(
+    not(target_os = "linux"),
+    expect(unused_variables, reason = "no first start runs here")
+)]
+pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Command>]) -> io::Result<()> {
+    let directory = directory(scenario);
+    let (instances, queries) = commands[1..].split_at_mut(scenario.instances().count());
+    for ((group, number), command) in scenario.instances().zip(instances.iter_mut().flatten()) {
+        let Some(name) = &group.image else { continue };
+        let image = image(name, directory)?;
+        launch::configure(command, group, &image, directory).map_err(|cause| failure(group, cause))?;
+        #[cfg(target_os = "linux")]
+        if group.caches_first_start() {
+            let files = first_start::files(command, group, number, directory, wall_clock);
+            let container = command.container.as_mut().expect("it has just been configured");
+            container.first_start = Some(files.map_err(|cause| failure(group, cause))?);
+        }
+    }
+    let first_instance = |name: &str| {
+        let mut all = scenario
+            .instances()
+            .map(|(group, _)| group)
+            .zip(instances.iter().flatten());
+        all.find(|(group, _)| group.name == name)
+            .expect("a valid query names a program")
+    };
+    for ((query, _), command) in scenario.queries().zip(queries.iter_mut().flatten()) {
+        match (query, scenario.listed_by(query)) {
+            (Query::Ready(index), _) => launch::join(command, instances[index].as_ref().expect("it has a command")),
+            (_, Some(Listed::InProgram { program, .. })) => launch::join(command, first_instance(program).1),
+            (_, Some(Listed::Database(wanted))) => {
+                let (group, server) = first_instance(&wanted.program);
+                let kind = group.database.as_ref().map(|database| database.kind);
+                if let (Some(DatabaseKind::Postgresql | DatabaseKind::Mysql), Some(server)) = (kind, &server.container)
+                {
+                    guest::enter(command, server)?;
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// The name of each such program, and the digest of its image.
+#[cfg(target_os = "linux")]
+pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
+    let mut digests = Vec::new();
+    for group in &scenario.programs {
+        if let Some(name) = &group.image {
+            digests.push((group.name.clone(), image(name, directory(scenario))?.digest.clone()));
+        }
+    }
+    Ok(digests)
+}
+
+/// The user's files that cached first starts may have read. No trial reads them again.
+#[cfg(target_os = "linux")]
+pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = std::path::PathBuf> {
+    let groups = scenario.programs.iter().filter(|group| group.caches_first_start());
+    groups.flat_map(|group| first_start::mounted_files(group, directory(scenario)))
+}
+
+/// The folder that the paths of images and bind mounts start from.
+pub fn directory(scenario: &Scenario) -> &Path {
+    Path::new(scenario.directory.as_deref().unwrap_or("."))
+}
+
+fn failure(group: &ProgramGroup, cause: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("cannot start the program `{}`: {cause}", terminal(&group.name)))
+}
