@@ -45,7 +45,9 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
-pub use deployment::{Deployment, Port, Program, TopicSettings, deployment, is_docker_host, is_host_name, publisher};
+pub use deployment::{
+    Deployment, Image, Origin, Port, Program, TopicSettings, deployment, is_docker_host, is_host_name, publisher,
+};
 pub use message::Message;
 pub use request::{SampleRequest, requests};
 pub use source::{Options, Source};

@@ -68,7 +68,7 @@ pub struct InitArgs {
     /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties, or
     /// Strimzi's resources; may be repeated.
     /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell.
-    /// With `--exec`: take names, ports, variables, databases and start order from a Compose file
+    /// With `--exec`: take the services of a Compose file, which run from their images unless you give a command
     #[arg(long, value_name = "[KIND=]FILE")]
     pub from: Vec<PathBuf>,
     /// The active profiles of Spring and Compose [default: those that the files activate]
@@ -224,7 +224,7 @@ pub struct RunArgs {
     /// (`check:lost-write`). A leading `!` excludes. If repeated, a scenario must match one filter and no exclusion
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
-    /// Run the scenarios' real programs, or the command after `--`, in virtual time on Linux on x86-64 and in real
+    /// Run the scenarios' real programs, or the command after `--`, in virtual time on Linux and in real
     /// time elsewhere. Without this flag, commands in a file are never run
     #[arg(long, conflicts_with_all = ["no_keep", "keep_at_most", "verify_every"])]
     pub exec: bool,

@@ -15,10 +15,22 @@ pub(super) enum Error {
     #[error("{0}")]
     Import(Message),
     #[error(
-        "no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`, or \
-         give each program with `--program 'NAME=COMMAND'`"
+        "no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`, \
+         give each program with `--program 'NAME=COMMAND'`, or run images with `--from compose.yml`"
     )]
     NoCommand,
+    #[error(
+        "no command is given, and the Compose files have no application\n  hint: put its command after `--`, or \
+         select its profile with `--active-profile`"
+    )]
+    NoApplication,
+    #[error("cannot run the service `{0}`: {1}")]
+    Image(String, io::Error),
+    #[error(
+        "neither docker nor podman has these images: {0}\n  hint: run `{1}`, or start the programs on this \
+         machine with `--program 'NAME=COMMAND'`"
+    )]
+    MissingImages(String, String),
     #[error("`{0}` is not the name of a topic\n  hint: use letters, digits, `.`, `_` and `-`")]
     Topic(String),
     #[error("`{0}` is not a host name and a command\n  hint: write `--program 'api=python3 api.py'`")]

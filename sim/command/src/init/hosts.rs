@@ -1,9 +1,10 @@
 //! The programs of a draft, and the addresses at which they find each other and the brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use broker_core::protocol::ApiKey;
-use sim_import::{Program, is_docker_host, is_host_name};
+use sim_import::{Image, Program, is_docker_host, is_host_name};
 use sim_scenario::scenario::{Command, Database, DatabaseKind, Ready, Restart, Stub, StubKind};
 use sim_scenario::toml_file::writer::{inline, list, quoted};
 
@@ -15,7 +16,7 @@ const USUAL_BROKERS: [&str; 2] = ["localhost:9092", "kafka:9092"];
 pub(super) struct Hosts {
     /// The applications that run come first.
     pub programs: Vec<Program>,
-    /// The command of each application. One without a command is written as a comment.
+    /// The command of each application. One without a command or an image is written as a comment.
     pub commands: BTreeMap<String, Command>,
     /// The databases that are written as a comment, because their server is missing and nothing has asked for it.
     pub uninstalled: BTreeSet<String>,
@@ -31,6 +32,7 @@ pub(super) struct Hosts {
 impl Hosts {
     pub fn runs(&self, program: &Program) -> bool {
         self.commands.contains_key(&program.name)
+            || program.image.as_ref().is_some_and(|image| !image.is_dashboard)
             || program.stub.is_some()
             || program.database.is_some() && !self.uninstalled.contains(&program.name)
     }
@@ -86,6 +88,7 @@ impl Hosts {
         let server = program.name.clone();
         let port = publisher.and_then(|_| program.target_of(port)).unwrap_or(port);
         match (&mut program.database, &program.stub) {
+            _ if program.image.is_some() => return,
             (Some(database), _) => database.port = port,
             (None, Some(_)) => {}
             (None, None) => return,
@@ -155,7 +158,7 @@ impl Hosts {
         let service_output: String = self.commands.keys().map(|name| output(name)).collect();
         for Program {
             name, database, env, ..
-        } in &mut self.programs
+        } in self.programs.iter_mut().filter(|program| program.image.is_none())
         {
             let Some(database) = database else { continue };
             let mut learn = |variable: &str, printed: &str, prefix: &str| {
@@ -192,9 +195,14 @@ impl Hosts {
         let mut lines = vec!["[[programs]]".to_owned(), format!("name = {}", quoted(&program.name))];
         lines.extend(program.count.map(|count| format!("count = {count}")));
         let mut env = program.env.clone();
+        let scripts: &[String] = match program.database.as_ref().map(|database| database.kind) {
+            Some(DatabaseKind::Postgresql | DatabaseKind::Mysql) => &self.sql,
+            _ => &[],
+        };
+        lines.extend(program.image.iter().flat_map(|image| image_lines(image, scripts)));
         if let Some(mut database) = program.database.clone() {
-            if matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql) {
-                database.init.extend_from_slice(&self.sql);
+            if program.image.is_none() {
+                database.init.extend_from_slice(scripts);
             }
             // The scripts need a database to run in before the service has named its own.
             let is_named = env.keys().any(|name| name.ends_with("_DATABASE"));
@@ -203,6 +211,7 @@ impl Hosts {
             }
             lines.push(format!("database = {}", database.to_toml()));
             lines.extend(program.restart.map(restart_line));
+            lines.extend(program.health_check.is_some().then(|| ready_line(program, None)));
         } else if let Some(stub) = program
             .stub
             .as_ref()
@@ -210,24 +219,17 @@ impl Hosts {
         {
             lines.push(format!("stub = {}", stub.to_toml()));
         } else {
-            lines.push(match self.commands.get(&program.name) {
-                Some(Command::Argv(argv)) => format!("command = {}", strings(argv)),
-                Some(Command::Shell(line)) => format!("command = {}", quoted(line)),
-                None => "command = \"COMMAND\"".to_owned(),
+            lines.extend(match self.commands.get(&program.name) {
+                Some(Command::Argv(argv)) => Some(format!("command = {}", strings(argv))),
+                Some(Command::Shell(line)) => Some(format!("command = {}", quoted(line))),
+                None => program.image.is_none().then(|| "command = \"COMMAND\"".to_owned()),
             });
             lines.push(
                 program
                     .restart
                     .map_or(restart_line(Restart::OnFailure) + " # assumed", restart_line),
             );
-            lines.push(match (&program.health_check, fetch, program.port) {
-                (Some(_), Some(api), _) => format!("ready = {{ request = \"{api:?}\" }} # replaces its health check"),
-                (None, Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
-                _ if program.is_job => "ready = { exit = 0 }".to_owned(),
-                (Some(Ready::Command(probe)), ..) => format!("ready = {}", strings(&probe.argv())),
-                (&Some(Ready::Port(port)), ..) | (.., Some(port)) => format!("ready = {{ port = {port} }}"),
-                (.., None) => "# ready = { output = \"Started\" }".to_owned(),
-            });
+            lines.push(ready_line(program, fetch));
         }
         let published = program
             .ports
@@ -271,6 +273,44 @@ impl Hosts {
 /// Whether a client of Trial's own, or one of the draft's producers, may have this name.
 pub(super) fn is_reserved(name: &str) -> bool {
     ["external", "admin", "probe", "requests"].contains(&name) || name.starts_with("input-")
+}
+
+/// The user's `scripts` run after the image's other init scripts.
+fn image_lines(image: &Image, scripts: &[String]) -> Vec<String> {
+    let mut volumes = image.volumes.clone();
+    for (index, script) in scripts.iter().enumerate() {
+        let source = Path::new(".").join(script);
+        volumes.push(format!(
+            "{}:/docker-entrypoint-initdb.d/zz-{index:02}.sql:ro",
+            source.display()
+        ));
+    }
+    let values = [
+        ("image", Some(quoted(&image.name))),
+        ("entrypoint", image.entrypoint.as_ref().map(strings)),
+        ("command", (!image.command.is_empty()).then(|| strings(&image.command))),
+        ("user", image.user.as_deref().map(quoted)),
+        ("working_dir", image.working_dir.as_deref().map(quoted)),
+        ("volumes", (!volumes.is_empty()).then(|| strings(&volumes))),
+    ];
+    values
+        .into_iter()
+        .filter_map(|(key, value)| Some(format!("{key} = {}", value?)))
+        .collect()
+}
+
+fn ready_line(program: &Program, fetch: Option<ApiKey>) -> String {
+    // Others wait for more than a fetch: Kafka Connect, for one, fetches long before its API answers.
+    let is_awaited = program.image.is_some() && (program.health_check.is_some() || program.is_job);
+    let fetch = fetch.filter(|_| !is_awaited);
+    match (&program.health_check, fetch, program.port) {
+        (Some(_), Some(api), _) => format!("ready = {{ request = \"{api:?}\" }} # replaces its health check"),
+        (None, Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
+        _ if program.is_job => "ready = { exit = 0 }".to_owned(),
+        (Some(Ready::Command(probe)), ..) => format!("ready = {}", strings(&probe.argv())),
+        (&Some(Ready::Port(port)), ..) | (.., Some(port)) => format!("ready = {{ port = {port} }}"),
+        (.., None) => "# ready = { output = \"Started\" }".to_owned(),
+    }
 }
 
 fn restart_line(policy: Restart) -> String {

@@ -8,6 +8,7 @@ mod fields;
 mod flow;
 mod hosts;
 mod ids;
+mod images;
 mod inference;
 mod load;
 mod names;

@@ -33,7 +33,7 @@ pub(super) fn check_databases(hosts: &mut Hosts, voice: &mut Voice) {
 pub(super) fn check_keys(hosts: &mut Hosts, voice: &mut Voice) {
     let path = env::var_os("PATH").unwrap_or_default();
     if !env::split_paths(&path).any(|folder| folder.join("curl").is_file()) {
-        for program in &mut hosts.programs {
+        for program in hosts.programs.iter_mut().filter(|program| program.image.is_none()) {
             if let Some(Ready::Command(_)) = program.health_check {
                 program.health_check = program.port.map(Ready::Port);
                 program.left_out.insert("healthcheck, which needs curl".to_owned());
@@ -49,9 +49,13 @@ pub(super) fn check_keys(hosts: &mut Hosts, voice: &mut Voice) {
         format!("{} ({})", program.name, keys.join(", "))
     }));
     if !lists.is_empty() {
+        let hint = if hosts.commands.is_empty() {
+            "a scenario has no such keys, so check that the services work without them"
+        } else {
+            "programs run on this machine and see its files, so check the paths in their `env`"
+        };
         voice.report(format!(
-            "warning: left out these parts of the Compose file: {}\n  \
-             hint: programs run on this machine and see its files, so check the paths in their `env`",
+            "warning: left out these parts of the Compose file: {}\n  hint: {hint}",
             terminal(&lists.join(", "))
         ));
     }

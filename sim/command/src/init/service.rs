@@ -23,7 +23,7 @@ use crate::exit::Exit;
 use crate::voice::Voice;
 use crate::{portable, virtual_time};
 
-/// Writes the scenario of the programs that `command` and `--program` start.
+/// Writes the scenario of the programs that `command` and `--program` start, or else of the services' images.
 pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
     let mut voice = Voice::new(false, false);
     let file = scenario_path(&args.path);

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use reports::escape::{file_name, terminal};
-use sim_import::{Options, Program, deployment, is_host_name};
+use sim_import::{Options, Origin, Program, deployment, is_host_name};
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::Command;
 use sim_scenario::scenario::request_text::Url;
@@ -12,12 +12,13 @@ use super::draft::Draft;
 use super::error::Error;
 use super::hosts::{Hosts, is_reserved};
 use super::load::Load;
-use super::{omissions, sources};
+use super::{images, omissions, sources};
 use crate::args::InitArgs;
 use crate::voice::Voice;
 
 pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) -> Result<Draft, Error> {
-    if command.is_empty() && (args.program.is_empty() || args.service.is_some()) {
+    let uses_images = command.is_empty() && args.program.is_empty();
+    if uses_images && args.from.is_empty() || command.is_empty() && args.service.is_some() {
         return Err(Error::NoCommand);
     }
     let load = load(&args.request)?;
@@ -29,8 +30,9 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
         profiles: &args.profile,
         read: &sources::read_file,
     };
+    let origin = if uses_images { Origin::Images } else { Origin::Host };
     let deployment = sources::read_all(&args.from)
-        .and_then(|sources| deployment(&sources, options))
+        .and_then(|sources| deployment(&sources, options, origin))
         .map_err(Error::Import)?;
     for note in &deployment.notes {
         voice.report(terminal(note));
@@ -47,7 +49,11 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
     for argument in &args.program {
         add_program(&mut hosts, argument)?;
     }
-    omissions::check_databases(&mut hosts, voice);
+    if uses_images {
+        images::prepare(&mut hosts, &args.from, voice)?;
+    } else {
+        omissions::check_databases(&mut hosts, voice);
+    }
     if let Some(name) = program_name(&command) {
         let service = match chosen(&hosts, args.service.as_deref(), &name, &command)? {
             Some(index) => hosts.programs.remove(index),
@@ -57,15 +63,16 @@ pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) ->
         // Its port may be a debugger's, and the runs will show when it is ready.
         hosts.programs.insert(0, Program { port: None, ..service });
     }
-    hosts
-        .programs
-        .sort_by_key(|program| !hosts.commands.contains_key(&program.name));
+    hosts.programs.sort_by_key(|program| match &program.image {
+        Some(image) => image.is_dashboard || program.database.is_some(),
+        None => !hosts.commands.contains_key(&program.name),
+    });
     omissions::check_keys(&mut hosts, voice);
     let idle = applications(&hosts).map(|(_, program)| terminal(&program.name));
     let idle = Vec::from_iter(idle).join(", ");
     if !idle.is_empty() {
         voice.report(format!(
-            "warning: images are not run, so these services are left as comments: {idle}\n  \
+            "warning: these services have no command, so they are left as comments: {idle}\n  \
              hint: start one with `--program 'NAME=COMMAND'`, or say with `--service NAME` that the command does"
         ));
     }
@@ -131,7 +138,7 @@ fn add_program(hosts: &mut Hosts, argument: &str) -> Result<(), Error> {
 /// The Compose services that have no command yet, with their indices.
 fn applications(hosts: &Hosts) -> impl Iterator<Item = (usize, &Program)> {
     let programs = hosts.programs.iter().enumerate();
-    programs.filter(|(_, program)| program.database.is_none() && !hosts.runs(program))
+    programs.filter(|(_, program)| program.database.is_none() && program.image.is_none() && !hosts.runs(program))
 }
 
 /// The index of the Compose service that the command starts, if it is one.

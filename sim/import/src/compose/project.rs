@@ -42,6 +42,9 @@ pub(crate) struct Project<'a> {
     scopes: Vec<Scope>,
     /// The entries of the top-level `configs`.
     pub configs: BTreeMap<String, Node>,
+    pub secrets: BTreeMap<String, Node>,
+    /// The top-level `name`.
+    name: Option<Node>,
     /// The shell's variables, which override those of files.
     shell: BTreeMap<String, String>,
     /// Those that a placeholder has named.
@@ -57,6 +60,8 @@ impl<'a> Project<'a> {
         Project {
             scopes: Vec::new(),
             configs: BTreeMap::new(),
+            secrets: BTreeMap::new(),
+            name: None,
             shell,
             from_shell: RefCell::default(),
             substitutes: RefCell::default(),
@@ -139,6 +144,11 @@ impl<'a> Project<'a> {
             }
             let configs = document.get("configs").map_or(&[][..], Node::entries);
             self.configs.extend(configs.iter().cloned());
+            let secrets = document.get("secrets").map_or(&[][..], Node::entries);
+            self.secrets.extend(secrets.iter().cloned());
+            if let Some(name) = document.get("name").filter(|_| depth == 0) {
+                self.name = Some(name.clone());
+            }
             for (name, node) in document.get("services").map_or(&[][..], Node::entries) {
                 if node.replaces {
                     services.remove(name);
@@ -218,6 +228,25 @@ impl<'a> Project<'a> {
             active.extend(listed.unwrap_or_default().split(',').map(str::trim));
         }
         profiles.is_empty() || active.contains("*") || profiles.iter().any(|name| active.contains(name.as_str()))
+    }
+
+    /// The name with which those of its built images start.
+    pub fn name(&self) -> String {
+        let Scope { folder, variables } = &self.scopes[MAIN];
+        let of_folder = || {
+            let folder = match folder.file_name() {
+                Some(_) => folder.clone(),
+                None => folder.join(".").canonicalize().ok()?,
+            };
+            Some(folder.file_name()?.to_string_lossy().into_owned())
+        };
+        let given = self
+            .lookup("COMPOSE_PROJECT_NAME", variables)
+            .filter(|name| !name.is_empty());
+        let stated = given.map(str::to_owned).or_else(|| self.text(self.name.as_ref()?));
+        let mut name = stated.or_else(of_folder).unwrap_or_default().to_lowercase();
+        name.retain(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+        name.trim_start_matches(['-', '_']).to_owned()
     }
 
     pub fn replicas(&self, service: &Service) -> Result<u32, Message> {

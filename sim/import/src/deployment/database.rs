@@ -1,4 +1,4 @@
-//! The server that stands in for a database's image.
+//! The server that a database's image has, or that stands in for it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,6 +85,17 @@ pub(super) fn read(
         _ => commands.iter().find_map(|command| server_arguments(command)),
     };
     let Some(arguments) = arguments else { return };
+    let is_known = |name: &str, value: &str| reads(name) && (program.image.is_none() || !value.contains('$'));
+    for (name, value) in dockerfile.env.iter().filter(|(name, value)| is_known(name, value)) {
+        program.env.entry(name.clone()).or_insert_with(|| value.clone());
+    }
+    if program.image.is_some() {
+        // The image applies the options and the scripts. Queries only need the port and the login.
+        let mut database = with_options(kind, arguments, program, &title, &mut Found::default());
+        database.args.clear();
+        program.database = Some(database);
+        return;
+    }
 
     let copies_more = dockerfile
         .copies
@@ -103,9 +114,6 @@ pub(super) fn read(
             "what its command does besides starting the server",
             "if it matters, make it a program",
         );
-    }
-    for (name, value) in dockerfile.env.iter().filter(|(name, _)| reads(name)) {
-        program.env.entry(name.clone()).or_insert_with(|| value.clone());
     }
     let mut database = with_options(kind, arguments, program, &title, found);
     database.init = scripts(&dockerfile, service, project, found);

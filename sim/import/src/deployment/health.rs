@@ -2,11 +2,11 @@
 
 use sim_scenario::scenario::{Command, Ready};
 
-use super::Program;
+use super::{Program, script};
 use crate::compose::{Project, Service};
 use crate::yaml::Node;
 
-/// The text of a service's health check. It is written for the container, so Trial does not run it.
+/// The text of a service's health check. It is written for the container, so it only runs in the image.
 pub(super) struct HealthCheck(pub String);
 
 impl HealthCheck {
@@ -20,6 +20,20 @@ impl HealthCheck {
         );
         let is_disabled = service.get("healthcheck.disable").and_then(Node::text) == Some("true");
         (!is_disabled && words.first()? != "NONE").then(|| HealthCheck(words.join(" ")))
+    }
+
+    /// The command that the container runs.
+    pub fn command(service: &Service, project: &Project<'_>) -> Option<Ready> {
+        let items = service.get("healthcheck.test")?.items();
+        let words = Vec::from_iter(items.iter().map(|node| script::text(node, project)));
+        let in_shell = |line: String| vec!["/bin/sh".to_owned(), "-c".to_owned(), line];
+        let argv = match words.split_first()? {
+            (line, []) => in_shell(line.clone()),
+            (form, rest) if form == "CMD-SHELL" => in_shell(rest.join(" ")),
+            (form, rest) if form == "CMD" => rest.to_vec(),
+            _ => return None,
+        };
+        Some(Ready::Command(Command::Argv(argv)))
     }
 
     /// The port that it probes, as in a URL, `nc -z localhost 80`, `/dev/tcp/localhost/80` or `-addr=:80`.

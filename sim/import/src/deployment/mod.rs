@@ -1,9 +1,10 @@
-//! The services of Compose files as programs, for `trial init --exec --from`. No image or command of theirs is run.
+//! The services of Compose files as programs, for `trial init --exec --from`.
 
 mod broker;
 mod database;
 mod dockerfile;
 mod health;
+mod image;
 mod ports;
 mod program;
 mod script;
@@ -11,6 +12,7 @@ mod secrets;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -25,13 +27,24 @@ use crate::source::{Found, Options, Source};
 use crate::variables::{self, Variables};
 use crate::{distinct, formats};
 use health::HealthCheck;
+pub use image::Image;
 pub use ports::{Port, is_docker_host};
 pub use program::{Program, publisher};
 pub use topics::TopicSettings;
 
-const SET_BY_TRIAL: [&str; 3] = ["KAFKA_BOOTSTRAP_SERVERS", "SCHEMA_REGISTRY_URL", "PGDATA"];
+const SET_BY_TRIAL: [&str; 2] = ["KAFKA_BOOTSTRAP_SERVERS", "SCHEMA_REGISTRY_URL"];
 /// Variables that name folders of the container.
 const CONTAINER_PATHS: [&str; 5] = ["PATH", "HOME", "JAVA_HOME", "PYTHONPATH", "TMPDIR"];
+
+/// Where the programs of a deployment come from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Origin {
+    /// The user's commands, and the installed databases.
+    Host,
+    /// The services' images.
+    Images,
+}
 
 /// What Compose files say about the surroundings of a service.
 #[derive(Debug, Default)]
@@ -64,18 +77,24 @@ pub fn is_host_name(name: &str) -> bool {
 ///
 /// # Errors
 /// When a file cannot be read, or has another format.
-pub fn deployment(sources: &[Source], options: Options<'_>) -> Result<Deployment, Message> {
+pub fn deployment(sources: &[Source], options: Options<'_>, origin: Origin) -> Result<Deployment, Message> {
     let shell = env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    read_with(shell.collect(), sources, options)
+    read_with(shell.collect(), sources, options, origin)
 }
 
-fn read_with(shell: BTreeMap<String, String>, sources: &[Source], options: Options<'_>) -> Result<Deployment, Message> {
+fn read_with(
+    shell: BTreeMap<String, String>,
+    sources: &[Source],
+    options: Options<'_>,
+    origin: Origin,
+) -> Result<Deployment, Message> {
     let (files, given) = formats::compose_files(sources)?;
     let Some((first, _)) = files.first() else {
         return Ok(Deployment::default());
     };
     let mut reader = Reader {
         path: &first.path,
+        origin,
         project: Project::new(Syntax::ComposeWithStandIns, shell, options),
         found: Found::default(),
         deployment: Deployment::default(),
@@ -94,12 +113,13 @@ fn read_with(shell: BTreeMap<String, String>, sources: &[Source], options: Optio
 struct Reader<'a> {
     /// The first file.
     path: &'a str,
+    origin: Origin,
     project: Project<'a>,
     found: Found,
     deployment: Deployment,
     /// How the URLs of schema registries start.
     registries: Vec<String>,
-    /// The values that the Compose files themselves give to databases.
+    /// The values that the Compose files themselves give to servers.
     public_passwords: BTreeSet<String>,
 }
 
@@ -125,6 +145,9 @@ impl Reader<'_> {
         let mut program = Program::describe(name, service, project);
         deployment.topic_settings.read(&title, &commands, &variables, found);
 
+        let uses_image = self.origin == Origin::Images;
+        let is_connect = |word: &String| word.contains("connect-distributed") || word.contains("connect-standalone");
+        let runs_connect = uses_image && commands.iter().flatten().any(is_connect);
         if service.is_node(repository.as_deref(), &variables) || product == "redpanda" {
             let variables = variables::trimmed(variables);
             let container = Container::new(
@@ -141,12 +164,23 @@ impl Reader<'_> {
         } else if product.ends_with("schema-registry") {
             let names = program.aliases.iter().chain([&program.name]);
             self.registries.extend(names.map(|name| format!("http://{name}:")));
-        } else if PRODUCTS.contains(&product) {
+            found
+                .notes
+                .push(format!("{title}: Trial's schema registry stands in for it"));
+        } else if PRODUCTS.contains(&product) && !runs_connect {
             if named_topics.is_empty() {
                 let why = "if it creates topics, name them with `--topic`";
                 found.leave_out(&title, "this service, which runs Kafka's tools", why);
+            } else if uses_image {
+                found
+                    .notes
+                    .push(format!("{title}: not run; the scenario declares its topics"));
             }
-        } else if !product.ends_with("zookeeper") {
+        } else if product.ends_with("zookeeper") {
+            found
+                .notes
+                .push(format!("{title}: not run; Trial's brokers need no ZooKeeper"));
+        } else {
             program.count = (replicas > 1).then_some(replicas);
             if StubKind::of_product(product) == Some(StubKind::Smtp) {
                 found
@@ -154,18 +188,15 @@ impl Reader<'_> {
                     .push(format!("{title}: Trial's mail server stands in for it"));
                 program.stub = Some(mail_server(&program, &variables));
             } else {
+                if uses_image {
+                    program.image = Image::of(name, service, project, found);
+                    program.left_out.retain(|key| !image::KEYS.contains(&key.as_str()));
+                }
                 copy_variables(&variables, &mut program, project, found);
                 database::read(&mut program, product, &commands, service, project, found);
             }
-            if program.database.is_some() {
-                let is_inline = |name: &String| {
-                    variables
-                        .get(name)
-                        .is_none_or(|variable| service.paths().any(|path| path == variable.path))
-                };
-                let inline = program.env.iter().filter(|(name, _)| is_inline(name));
-                self.public_passwords.extend(inline.map(|(_, value)| value.clone()));
-            }
+            self.public_passwords
+                .extend(secrets::public(&program, product, service, &variables));
             deployment.programs.push(program);
         }
         deployment.topics.extend(named_topics);
@@ -238,15 +269,22 @@ fn mail_server(program: &Program, variables: &Variables) -> Stub {
 
 fn copy_variables(variables: &Variables, program: &mut Program, project: &Project<'_>, found: &mut Found) {
     for (name, variable) in variables {
-        // A program inherits the shell's variables, so one that may be a secret need not be written down.
+        // The shell will have the value at run time too, so what may be a secret need not be written down.
         let is_inherited = project.from_shell.borrow().get(name) == Some(&variable.value) && !database::reads(name);
-        if SET_BY_TRIAL.contains(&name.as_str()) || is_inherited {
+        let is_on_host = program.image.is_none();
+        if SET_BY_TRIAL.contains(&name.as_str()) || is_on_host && (is_inherited || name == "PGDATA") {
             continue;
         }
-        if CONTAINER_PATHS.contains(&name.as_str()) {
+        if is_inherited {
+            program.env.insert(name.clone(), format!("${{{name}}}"));
+        } else if is_on_host && CONTAINER_PATHS.contains(&name.as_str()) {
             program.left_out.insert(name.clone());
         } else if variable.value.contains(UNRESOLVED) {
-            let why = "a placeholder has no value; export the variable, and the program inherits it";
+            let why = if is_on_host {
+                "a placeholder has no value; export the variable, and the program inherits it"
+            } else {
+                "a placeholder has no value; export it, or add the variable to `env`"
+            };
             found.leave_out(&variable.location(), &format!("`{name}`"), why);
         } else {
             program.env.insert(name.clone(), variable.value.clone());
@@ -281,7 +319,17 @@ fn relate(programs: &mut [Program], services: &Services, project: &Project<'_>) 
     let ports = Vec::from_iter(programs.iter().map(|program| program.port));
     for (program, check) in programs.iter_mut().zip(checks) {
         let is_built_in = program.database.is_some() || program.stub.is_some();
-        if is_built_in || !conditions.contains(&(&program.name, Some("service_healthy"))) {
+        let is_awaited = !is_built_in && conditions.contains(&(&program.name, Some("service_healthy")));
+        if let Some(image) = &mut program.image {
+            // MongoDB's replica set is often created by its health check.
+            let is_setup = check.as_ref().is_some_and(|check| check.0.contains("rs.initiate"));
+            image.needs_health_check = is_awaited && check.is_none();
+            if check.is_some() && (is_awaited || is_setup) {
+                program.health_check = HealthCheck::command(&services[&program.name], project);
+            }
+            continue;
+        }
+        if !is_awaited {
             continue;
         }
         let is_port_shared = ports.iter().filter(|port| **port == program.port).count() > 1;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim_scenario::scenario::{Database, Ready, Restart, Stub};
 
+use super::image::Image;
 use super::ports::{self, Port};
 use super::{is_host_name, script};
 use crate::compose::{Project, Service};
@@ -27,7 +28,9 @@ pub struct Program {
     pub env: BTreeMap<String, String>,
     /// The services that start before it.
     pub depends_on: BTreeSet<String>,
-    /// The database that stands in for its image.
+    /// Its image, if it runs from that.
+    pub image: Option<Image>,
+    /// The database that its image serves, or that stands in for the image.
     pub database: Option<Database>,
     /// The built-in server that stands in for its image.
     pub stub: Option<Stub>,

@@ -20,17 +20,22 @@ const MAX_WORDS: usize = 20_000;
 
 /// The arguments of a service's `entrypoint` and `command`.
 pub(super) fn argv(service: &Service, project: &Project<'_>) -> Vec<String> {
-    // A whole script may exceed the limits of one value.
-    let text = |node: &Node| -> String {
-        let lines = node.text().unwrap_or_default().split_inclusive('\n');
-        lines.map(|line| project.interpolate(node, line)).collect()
-    };
-    let arguments = |node: &Node| match node.text() {
-        Some(_) => words(&text(node)),
-        None => node.items().iter().map(text).collect(),
-    };
-    let keys = ["entrypoint", "command"].into_iter();
-    keys.filter_map(|key| service.get(key)).flat_map(arguments).collect()
+    let nodes = ["entrypoint", "command"].into_iter().filter_map(|key| service.get(key));
+    nodes.flat_map(|node| arguments(node, project)).collect()
+}
+
+/// The items of a list, or the words of a string.
+pub(super) fn arguments(node: &Node, project: &Project<'_>) -> Vec<String> {
+    match node.text() {
+        Some(_) => words(&text(node, project)),
+        None => node.items().iter().map(|item| text(item, project)).collect(),
+    }
+}
+
+/// Replaces placeholders line by line, since a whole script may exceed the limits of one value.
+pub(super) fn text(node: &Node, project: &Project<'_>) -> String {
+    let lines = node.text().unwrap_or_default().split_inclusive('\n');
+    lines.map(|line| project.interpolate(node, line)).collect()
 }
 
 pub(super) fn commands(service: &Service, project: &Project<'_>, variables: &Variables) -> Vec<Vec<String>> {

@@ -6,13 +6,37 @@ use sim_scenario::scenario::Role;
 use sim_security::named;
 
 use super::Program;
+use crate::compose::Service;
 use crate::message::Message;
 use crate::placeholders::STAND_IN;
+use crate::variables::Variables;
 
-pub(super) const HINT: &str = "if the program needs a real value, remove the variable from `env` and export it";
+pub(super) const HINT: &str = "if the program needs a real value, export it, and write `${NAME}` in `env`";
 
-/// Replaces the secrets in a program's variables, and says which. `public` has the passwords that the Compose file
-/// itself gives to its databases. They stay, because applications and init scripts often have them built in.
+/// The values that the Compose file itself gives to a server. They stay, because applications and init scripts often
+/// have them built in. So do the words of a command that is copied.
+pub(super) fn public(program: &Program, product: &str, service: &Service, variables: &Variables) -> Vec<String> {
+    let is_inline = |name: &String| {
+        variables
+            .get(name)
+            .is_none_or(|variable| service.paths().any(|path| path == variable.path))
+    };
+    // As `MINIO_ROOT_PASSWORD` is for `minio`.
+    let is_server_login = |name: &str| {
+        let (prefix, rest) = name.split_once('_').unwrap_or_default();
+        let is_pulled = program.image.is_some() && !program.is_built;
+        is_pulled && rest.contains("PASS") && product.starts_with(&prefix.to_lowercase())
+    };
+    let logins = program
+        .env
+        .iter()
+        .filter(|(name, _)| program.database.is_some() || is_server_login(name));
+    let values = logins.filter(|(name, _)| is_inline(name)).map(|(_, value)| value);
+    let words = program.command.iter().filter(|_| program.image.is_some());
+    values.chain(words).cloned().collect()
+}
+
+/// Replaces the secrets in a program's variables that are not `public`, and says which.
 pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &str) -> Option<Message> {
     let mut replaced = Vec::new();
     for (name, value) in &mut program.env {

@@ -53,6 +53,10 @@ fn read(path: &str, text: &str) -> Result<Deployment, Message> {
 
 /// Reads the first file of a folder.
 fn read_folder(files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
+    read_for(Origin::Host, files, shell)
+}
+
+fn read_for(origin: Origin, files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
     let source = Source {
         path: files[0].0.to_owned(),
         kind: None,
@@ -67,7 +71,7 @@ fn read_folder(files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deploym
         },
     };
     let shell = shell.iter().map(|&(name, value)| (name.into(), value.into()));
-    read_with(shell.collect(), &[source], options)
+    read_with(shell.collect(), &[source], options, origin)
 }
 
 /// The program of a file with one service, and the warnings.
@@ -302,4 +306,119 @@ fn a_mail_catcher_becomes_the_mail_server() {
 fn keys_without_a_counterpart_are_listed() {
     let (program, _) = service("build: ., labels: [a], stop_signal: SIGINT, secrets: [key], environment: [PATH=/a]");
     assert_eq!(Vec::from_iter(program.left_out), ["PATH", "secrets", "stop_signal"]);
+}
+
+fn with_images(text: &str, shell: &[(&str, &str)]) -> Deployment {
+    read_for(Origin::Images, &[("My Shop/compose.yml", text)], shell).unwrap()
+}
+
+fn image_of(keys: &str) -> Image {
+    let mut deployment = with_images(&format!("services:\n  a: {{ {keys} }}"), &[]);
+    deployment.programs.remove(0).image.unwrap()
+}
+
+#[test]
+fn a_built_image_has_the_name_that_compose_gives_it() {
+    assert_eq!(image_of("build: .").name, "myshop-a");
+    assert_eq!(image_of("build: .").other_name.unwrap(), "myshop_a");
+    assert_eq!(image_of("build: ., image: 'api:${TAG:-1}'").name, "api:1");
+    for (shell, expected) in [(&[][..], "sales-a"), (&[("COMPOSE_PROJECT_NAME", "ci")], "ci-a")] {
+        let deployment = with_images("name: sales\nservices: { a: { build: . } }", shell);
+        assert_eq!(deployment.programs[0].image.as_ref().unwrap().name, expected);
+    }
+}
+
+#[test]
+fn a_service_keeps_the_settings_of_its_container() {
+    let text = r#"
+services:
+  a:
+    image: api
+    entrypoint: ""
+    command: sh -c 'echo $$HOME'
+    user: 1000
+    working_dir: /app
+    environment: [PATH=/app/bin, REGION]
+    healthcheck: { test: test -e /up }
+    secrets: [key]
+    volumes:
+      - .:/app/:cached
+      - /app/node_modules
+      - data:/data:z,ro
+      - { type: bind, source: conf, target: /etc/api, read_only: true }
+      - /var/run/docker.sock:/var/run/docker.sock
+  b: { image: web, depends_on: { a: { condition: service_healthy }, c: { condition: service_healthy } } }
+  c: { image: web }
+secrets: { key: { file: ./key.txt } }
+"#;
+    let deployment = with_images(text, &[("REGION", "north")]);
+    let program = &deployment.programs[0];
+    let image = program.image.as_ref().unwrap();
+    assert_eq!(image.entrypoint, Some(Vec::new()));
+    assert_eq!(image.command, ["sh", "-c", "echo $HOME"]);
+    assert_eq!(image.user.as_deref(), Some("1000"));
+    assert_eq!(image.working_dir.as_deref(), Some("/app"));
+    assert_eq!(
+        image.volumes,
+        [
+            "./My Shop:/app",
+            "/app/node_modules",
+            "data:/data:ro",
+            "./My Shop/conf:/etc/api:ro",
+            "./My Shop/key.txt:/run/secrets/key:ro"
+        ]
+    );
+    assert!(deployment.warnings[0].to_string().contains("this entry of `volumes`"));
+    assert_eq!(Vec::from_iter(program.env.values()), ["/app/bin", "${REGION}"]);
+    let probe = ["/bin/sh", "-c", "test -e /up"].map(str::to_owned);
+    assert_eq!(program.health_check, Some(Ready::Command(Command::Argv(probe.into()))));
+    assert!(program.left_out.is_empty());
+    let images = deployment.programs.iter().flat_map(|program| &program.image);
+    assert_eq!(
+        Vec::from_iter(images.map(|image| image.needs_health_check)),
+        [false, false, true]
+    );
+}
+
+#[test]
+fn a_database_leaves_its_options_and_scripts_to_its_image() {
+    let deployment = with_images(COMPOSE, &[]);
+    let program = deployment.programs.iter().find(|program| program.name == "db").unwrap();
+    assert_eq!(program.database, Some(Database::new(DatabaseKind::Postgresql)));
+    let image = program.image.as_ref().unwrap();
+    assert_eq!(
+        image.command.join(" "),
+        "postgres -c wal_level=logical -c listen_addresses=*"
+    );
+    assert_eq!(image.volumes[0], "./My Shop/b.sql:/docker-entrypoint-initdb.d/1.sql");
+}
+
+#[test]
+fn dashboards_are_told_from_applications() {
+    for (keys, expected) in [
+        ("image: 'provectuslabs/kafka-ui:latest'", true),
+        ("image: mirror.example/redpandadata/console", true),
+        ("build: { dockerfile_inline: FROM grafana/grafana }", true),
+        ("image: shop/console", false),
+        ("image: shop/invoice-exporter", false),
+        (
+            "image: apache/kafka, command: bin/connect-distributed.sh worker.properties",
+            false,
+        ),
+    ] {
+        assert_eq!(image_of(keys).is_dashboard, expected, "{keys}");
+    }
+}
+
+#[test]
+fn a_server_keeps_its_own_password_and_no_other() {
+    let variables = "{ MINIO_ROOT_PASSWORD: long-enough, SMTP_PASSWORD: hunter2 }";
+    let deployment = with_images(
+        &format!("services:\n  s3: {{ image: minio/minio, environment: {variables} }}"),
+        &[],
+    );
+    assert_eq!(
+        Vec::from_iter(deployment.programs[0].env.values()),
+        ["long-enough", STAND_IN]
+    );
 }
