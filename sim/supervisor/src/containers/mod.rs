@@ -3,6 +3,7 @@
 //! A container is created once in a trial, as an overlay of its image in the mount namespace of the launcher's parent.
 //! Each program that enters it gets a copy of that namespace, binds the mounts, and makes the overlay its root.
 
+mod kept;
 mod storage;
 pub mod tree;
 
@@ -32,10 +33,8 @@ const DEVICES: [&str; 6] = [
 ];
 /// The links in `/dev`, each with its target in `/proc/self`.
 pub const DEVICE_LINKS: [(&str, &str); 4] = [("fd", "fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
-/// The supervisor supplies their contents, but programs first check that they exist.
-const NETWORK_FILES: [&str; 3] = ["/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
-/// The folder of [`Root::kept`] that has the changes to the image.
-const KEPT_LAYER: &str = "layer";
+/// Docker adds these. The supervisor supplies their contents, but programs first check that they exist.
+const ADDED_FILES: [&str; 4] = ["/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/.dockerenv"];
 
 /// Its paths are relative to the trial's folder.
 pub struct Container {
@@ -43,6 +42,8 @@ pub struct Container {
     /// The kernel's id, in the programs' namespace, of the process that appears as process 1.
     pub first_process: Option<i32>,
     pub temporary: PathBuf,
+    /// A path of the host.
+    image: PathBuf,
     overlay: PathBuf,
     devices: PathBuf,
     /// A mount comes before those below it.
@@ -59,13 +60,16 @@ struct Mounted {
 
 impl Container {
     pub fn create(root: &Root, storage: &mut Storage, parent: &mut Setup<'_>) -> io::Result<Container> {
-        let kept_layer = root.kept.iter().map(|kept| kept.join(KEPT_LAYER));
+        let kept_layer = root.kept.as_deref().map(kept::layer).into_iter();
         let layers: Vec<PathBuf> = kept_layer.chain([root.image.clone()]).collect();
         let overlay = storage
             .overlay(parent, &layers)
             .map_err(failed_to("mount", &root.image))?;
         let top = parent.outside(&inner(&overlay));
-        for file in NETWORK_FILES {
+        if let Some(kept) = &root.kept {
+            kept::repeat_removals(kept, &top).map_err(failed_to("restore", kept))?;
+        }
+        for file in ADDED_FILES {
             tree::ensure_file(&top.join(tree::resolve(&top, file.as_ref())?))?;
         }
         tree::ensure_folder(&top.join(tree::resolve(&top, "/tmp".as_ref())?), 0o1777)?;
@@ -87,7 +91,7 @@ impl Container {
         targets.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut mounts = Vec::new();
         for (index, (target, mount)) in targets.into_iter().enumerate() {
-            let kept = root.kept.as_ref().map(|kept| kept_volume(kept, index));
+            let kept = root.kept.as_ref().map(|kept| kept::volume(kept, index));
             let stored = match &mount.source {
                 _ if target.as_os_str().is_empty() => Err(io::Error::other("it would cover the whole image")),
                 Source::Volume(name) => storage.volume(name, Some(&kept.unwrap_or_else(|| top.join(&target)))),
@@ -105,6 +109,7 @@ impl Container {
             name: root.name.clone(),
             first_process: None,
             temporary: storage.new_folder(0o1777)?,
+            image: root.image.clone(),
             overlay,
             devices,
             mounts,
@@ -156,13 +161,13 @@ impl Container {
             .iter()
             .enumerate()
             .filter(|(_, mount)| mount.storage.starts_with(STATE));
-        let volumes = volumes.map(|(index, mount)| (mount.storage.clone(), kept_volume(to, index)));
-        for (from, to) in volumes.chain([(upper_layer(&self.overlay), to.join(KEPT_LAYER))]) {
+        let volumes = volumes.map(|(index, mount)| (mount.storage.clone(), kept::volume(to, index)));
+        for (from, to) in volumes.chain([(upper_layer(&self.overlay), kept::layer(to))]) {
             let from = folder.join(tree::resolve(folder, &from)?);
             tree::unlock(&from);
             tree::copy(&from, &to, time)?;
         }
-        Ok(())
+        kept::save_removals(to, &self.image, &folder.join(&self.overlay))
     }
 
     /// Whether its files can only be those of its image.
@@ -202,10 +207,6 @@ impl Container {
             Some((mount, rest.ok()?))
         })
     }
-}
-
-fn kept_volume(kept: &Path, index: usize) -> PathBuf {
-    kept.join(format!("volume-{index}"))
 }
 
 /// Mounts `source` at a path below the future `root`, and returns where that path leads.

@@ -5,15 +5,11 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr, mknodat, utimensat,
-};
+use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, mknodat, utimensat};
 use rustix::io::Errno;
 
 /// As in the kernel.
 const MAX_LINKS: usize = 40;
-/// Marks a folder of an overlay's layer that hides those below it.
-const OPAQUE: &str = "user.overlay.opaque";
 
 /// Where `path` leads for a program whose root is `root`, relative to that. It need not exist.
 pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
@@ -78,11 +74,10 @@ pub fn modified(file: &Metadata) -> Timespec {
     }
 }
 
-/// Copies a file or folder, with an overlay's marks and without sockets. `time` says when each copy was modified.
+/// Copies a file or folder, without sockets and devices. `time` says when each copy was modified.
 pub fn copy(from: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io::Result<()> {
     let metadata = fs::symlink_metadata(from)?;
     let kind = metadata.file_type();
-    let is_whiteout = kind.is_char_device() && metadata.rdev() == 0;
     if kind.is_dir() {
         ensure_folder(to, 0o700)?;
         let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name()));
@@ -92,24 +87,14 @@ pub fn copy(from: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io:
         for name in names {
             copy(&from.join(&name), &to.join(&name), time)?;
         }
-        let mut mark = [0_u8];
-        if lgetxattr(from, OPAQUE, &mut mark[..]).is_ok() {
-            lsetxattr(to, OPAQUE, &mark, XattrFlags::empty())?;
-        }
         // The copy must be removable.
         fs::set_permissions(to, Permissions::from_mode(metadata.mode() | 0o700))?;
     } else if kind.is_file() {
         fs::copy(from, to)?;
     } else if kind.is_symlink() {
         symlink(fs::read_link(from)?, to)?;
-    } else if kind.is_fifo() || is_whiteout {
-        mknodat(
-            CWD,
-            to,
-            FileType::from_raw_mode(metadata.mode()),
-            Mode::from_raw_mode(metadata.mode()),
-            0,
-        )?;
+    } else if kind.is_fifo() {
+        mknodat(CWD, to, FileType::Fifo, Mode::from_raw_mode(metadata.mode()), 0)?;
     } else {
         return Ok(());
     }
