@@ -87,14 +87,20 @@ pub fn for_containers() -> Vec<u8> {
     build(Traps::Ids, true)
 }
 
-fn build(traps: Traps, fakes_users: bool) -> Vec<u8> {
+fn build(traps: Traps, is_container: bool) -> Vec<u8> {
     use SeccompCmpOp::{Eq, MaskedEq, Ne};
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
     let without = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), 0);
     let mut trapped_options = vec![PR_SET_DUMPABLE, PR_SET_TSC];
-    if fakes_users {
+    if is_container {
         trapped_options.extend([PR_SET_KEEPCAPS, PR_SET_SECUREBITS, PR_CAPBSET_DROP, PR_CAP_AMBIENT]);
     }
+    // Only glibc's dynamic linker marks the code that it maps, and an image may have musl's.
+    let no_library = if is_container {
+        without(2, PROT_EXEC)
+    } else {
+        without(3, MAP_DENYWRITE)
+    };
     // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
     let conditional = [
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
@@ -107,8 +113,11 @@ fn build(traps: Traps, fakes_users: bool) -> Vec<u8> {
         (SYS_mmap, vec![flag(3, MAP_ANONYMOUS)]),
         (SYS_mmap, vec![without(2, PROT_EXEC | PROT_WRITE)]),
         (SYS_mmap, vec![without(2, PROT_EXEC), without(3, MAP_SHARED)]),
-        (SYS_mmap, vec![without(2, PROT_WRITE), without(3, MAP_DENYWRITE)]),
-        (SYS_mmap, vec![without(3, MAP_DENYWRITE | MAP_SHARED)]),
+        (
+            SYS_mmap,
+            vec![without(2, PROT_WRITE), flag(3, MAP_SHARED), without(3, MAP_DENYWRITE)],
+        ),
+        (SYS_mmap, vec![without(3, MAP_SHARED), no_library]),
         (SYS_msync, vec![without(2, MS_SYNC)]),
         (
             SYS_prctl,
@@ -125,7 +134,7 @@ fn build(traps: Traps, fakes_users: bool) -> Vec<u8> {
         let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
         rules.retain(|number, _| traps < Traps::Ids || !WITH_IDS.contains(number));
         rules.retain(|number, _| traps < Traps::Contacts || !REHEARSED.contains(number));
-        rules.retain(|number, _| !fakes_users || !WITH_USERS.contains(number));
+        rules.retain(|number, _| !is_container || !WITH_USERS.contains(number));
         for (number, conditions) in conditional {
             rules.entry(number).or_default().push(rule(conditions)?);
         }

@@ -18,7 +18,7 @@ use crate::supervisor::call::{Call, Step};
 /// `std::random_device::_M_getval()`
 const FUNCTION: &core::ffi::CStr = c"_ZNSt13random_device9_M_getvalEv";
 
-/// `mmap` of code that glibc's dynamic linker maps.
+/// `mmap` of code that a dynamic linker maps.
 pub(super) fn map_code(
     supervisor: &mut Supervisor,
     call: &mut Call,

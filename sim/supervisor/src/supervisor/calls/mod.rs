@@ -227,6 +227,8 @@ table! {
     SYS_capget (header, sets) => users::capabilities(header, sets),
     SYS_capset (header) => users::set_capabilities(header),
     SYS_prctl (option, value) => users::control(option, value),
+    SYS_chroot (path) => change_root(path),
+    SYS_keyctl () => keyring(),
     SYS_chown (path, user, group) => owners::change(At::path(path), [user, group], 0),
     SYS_lchown (path, user, group) => owners::change(At::path(path), [user, group], libc::AT_SYMLINK_NOFOLLOW),
     SYS_fchown (fd, user, group) => owners::change(At::descriptor(fd), [user, group], 0),
@@ -248,8 +250,8 @@ table! {
 
     SYS_semget | SYS_semop | SYS_semtimedop | SYS_semctl | SYS_msgget | SYS_msgsnd | SYS_msgrcv | SYS_msgctl
     | SYS_mq_open | SYS_io_setup | SYS_ptrace | SYS_perf_event_open | SYS_userfaultfd | SYS_vmsplice | SYS_seccomp
-    | SYS_unshare | SYS_setns | SYS_mount | SYS_chroot | SYS_personality | SYS_adjtimex | SYS_clock_adjtime
-    | SYS_clock_settime | SYS_settimeofday | SYS_bpf | SYS_keyctl | SYS_process_vm_readv () => unsupported(),
+    | SYS_unshare | SYS_setns | SYS_mount | SYS_personality | SYS_adjtimex | SYS_clock_adjtime
+    | SYS_clock_settime | SYS_settimeofday | SYS_bpf | SYS_process_vm_readv () => unsupported(),
 }
 
 /// How many bytes a call asks to transfer, for the journal.
@@ -261,12 +263,28 @@ pub(super) fn size(call: &Call) -> Option<u32> {
     }
 }
 
-/// The filter traps `mmap` only for code that glibc's dynamic linker maps, and for writable shared files.
+/// The filter traps `mmap` only for code that a dynamic linker maps, and for writable shared files.
 fn map(supervisor: &mut Supervisor, call: &mut Call, length: u64, flags: i32, fd: i32, offset: u64) -> Result<Step> {
     if flags & libc::MAP_SHARED == 0 {
         libraries::map_code(supervisor, call, length, fd, offset)
     } else {
         edits::map(supervisor, call, fd)
+    }
+}
+
+/// Entrypoints change their user with `chroot --userspec=USER /`.
+fn change_root(supervisor: &mut Supervisor, call: &mut Call, path: Ptr<u8>) -> Result<Step> {
+    if supervisor.credentials(call).is_some() && call.tracee().read_path(path)?.as_os_str() == "/" {
+        return Ok(Step::Return(0));
+    }
+    unsupported(supervisor, call)
+}
+
+/// `su` and `runuser` try this. Docker refuses it too, so a container needs no warning.
+fn keyring(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    match supervisor.credentials(call) {
+        Some(_) => Err(Errno::PERM),
+        None => unsupported(supervisor, call),
     }
 }
 

@@ -201,6 +201,7 @@ fn users_change_by_the_kernels_rules(engine: Engine) {
                 "setuid 7; setuid 0; setgroups 9",
                 "setuid 0: errno 1; setgroups 9: errno 1",
             ),
+            ("chroot /; chroot /srv", "chroot /srv: errno 38"),
             ("seteuid 7; id; seteuid 0; id", "0/7:0 []; 0/0:0 []"),
             (
                 "keepcaps; setuid 7; setgid 8; id; child setgid 9",

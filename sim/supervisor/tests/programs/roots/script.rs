@@ -47,6 +47,7 @@ fn take(words: &[&str]) -> io::Result<()> {
         ["setgid", id] => check(unsafe { libc::setgid(number(id)) })?,
         ["setgroups", id] => check(unsafe { libc::setgroups(1, &number(id)) })?,
         ["keepcaps"] => check(unsafe { libc::prctl(libc::PR_SET_KEEPCAPS, 1_u64) })?,
+        ["chroot", path] => std::os::unix::fs::chroot(path)?,
         ["thread"] => drop(thread::spawn(thread::park)),
         ["child", ref step @ ..] => _ = Command::new("app").args(["--root", &step.join(" ")]).status()?,
         ["is-first"] => println!("{}", process::id() == 1),
