@@ -17,6 +17,7 @@ mod confirm;
 mod containers;
 mod databases;
 mod diagnose;
+mod docker;
 mod doctor;
 mod exit;
 mod explain;

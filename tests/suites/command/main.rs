@@ -83,41 +83,41 @@ fn main() -> ExitCode {
         judging::TESTS,
         released::TESTS,
         releases::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         releases::SERVICE_TESTS,
         output::TESTS,
         names::TESTS,
         operations::TESTS,
         live::admin::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::checked::TESTS,
         live::matching::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,
         live::findings::TESTS,
         live::limits::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::portable::TESTS,
         live::recorded::TESTS,
         live::routes::TESTS,
         live::rskafka::TESTS,
         live::serving::TESTS,
         live::sweeps::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::run_exec::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::progress::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::races::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::values::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::virtual_time::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::sequences::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::services::TESTS,
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(target_os = "linux")]
         live::hunts::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {

@@ -60,7 +60,7 @@ pub struct ExecArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     /// Run the programs on the simulated clock, which skips ahead whenever they all wait. The same seed then repeats
-    /// the trial. Needs Linux on x86-64
+    /// the trial. Needs Linux
     #[arg(long, conflicts_with_all = ["real_time", "bind", "advertise"])]
     pub virtual_time: bool,
     /// Run the programs in real time, even if the file has `time = "virtual"`

@@ -20,6 +20,9 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     let Some(group) = scenario.programs.iter().find(|group| group.image.is_some()) else {
         return Ok(());
     };
+    if !cfg!(target_os = "linux") {
+        return Err(crate::docker::refusal());
+    }
     if time == Time::Real {
         let hint = "set `time = \"virtual\"` and leave out `--real-time`, or run your containers against `trial serve`";
         return Err(failure(group, format!("an `image` needs virtual time\n  hint: {hint}")));

@@ -1,32 +1,30 @@
 //! The executor of real programs in virtual time.
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod bytecode;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod escapes;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod fingerprint;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod hosts;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod images;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod trial;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(target_os = "linux")]
 mod unused;
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(target_os = "linux"))]
 mod trial {
     use super::{Cluster, Finished, Scenario, VirtualTime, Wanted, io};
 
     pub(super) fn probe() -> io::Result<()> {
-        Err(io::Error::other(
-            "virtual time needs Linux on x86-64\n  hint: use `trial run FILE --exec --real-time`, or a Linux virtual machine",
-        ))
+        Err(crate::docker::refusal())
     }
 
     pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
-        vec![("Linux on x86-64", true, probe())]
+        vec![("Linux", true, probe())]
     }
 
     pub(super) fn execute_on_kafka(
@@ -59,14 +57,11 @@ use super::plan::PlanError;
 pub use trial::survey;
 
 /// Whether this build has virtual time.
-pub const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+pub const IS_SUPPORTED: bool = cfg!(target_os = "linux");
 
 /// Runs scenarios from [`super::programs::load_virtual`].
 #[derive(Clone)]
-#[cfg_attr(
-    not(all(target_os = "linux", target_arch = "x86_64")),
-    expect(dead_code, reason = "no trial runs here")
-)]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "no trial runs here"))]
 pub struct VirtualTime {
     /// Where the command's output is shown.
     pub echo: Echo,
