@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use broker_core::types::PartitionIndex;
+use broker_core::types::{Offset, PartitionIndex};
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Trial};
 use sim::verdict::Word;
@@ -38,6 +38,12 @@ enum Habit {
     /// From each of these offsets on, it writes to the next partition.
     Moves(i64),
     Drops(i64),
+    ResetsToLatest,
+    /// It commits an offset that is so far below the next one.
+    CommitsShort(i64),
+    /// It commits its position before it acts on the habits that follow.
+    CommitsFirst,
+    StopsPolling(i64),
 }
 use Habit::*;
 
@@ -51,7 +57,11 @@ async fn billing(env: Env, habits: &[Habit]) {
     let subscribe = || {
         let mut consumer = env.consumer(ConsumerConfig {
             group_id: Some("billing".to_owned()),
-            auto_offset_reset: AutoOffsetReset::Earliest,
+            auto_offset_reset: if has(ResetsToLatest) {
+                AutoOffsetReset::Latest
+            } else {
+                AutoOffsetReset::Earliest
+            },
             enable_auto_commit: false,
             max_poll_records: 1,
             session_timeout_ms: 10_000,
@@ -64,7 +74,7 @@ async fn billing(env: Env, habits: &[Habit]) {
     let mut highest = -1;
     while !env.is_stopping() {
         let Some(record) = consumer.poll(Duration::from_millis(200)).await.unwrap().pop() else {
-            if env.is_past_duration() {
+            if env.is_past_duration() && !matches!(habits, [CommitsShort(_)]) {
                 _ = consumer.commit().await;
             }
             continue;
@@ -93,6 +103,17 @@ async fn billing(env: Env, habits: &[Habit]) {
                 }
                 Audits => _ = producer.send(output("audit")).await.unwrap(),
                 CommitsEvery(every) => commits = (offset + 1) % every == 0,
+                CommitsFirst => _ = consumer.commit().await,
+                CommitsShort(by) => {
+                    let short = Offset((offset + 1 - by).max(0));
+                    _ = consumer.commit_offsets(&[(record.partition.clone(), short)]).await;
+                    commits = false;
+                }
+                StopsPolling(at) if at == offset => {
+                    while !env.is_stopping() {
+                        env.clock.sleep(Duration::from_secs(1)).await;
+                    }
+                }
                 Rewinds(at) if at == offset && is_new => consumer.seek(&record.partition, record.offset()),
                 Rejoins(at) if at == offset && is_new => {
                     consumer.close().await;
@@ -117,15 +138,16 @@ async fn billing(env: Env, habits: &[Habit]) {
 
 /// Runs the service for `seconds`, and expects this word and this text in the account of the trial.
 #[track_caller]
-fn check(seconds: u32, faults: &str, habits: &'static [Habit], word: Word, says: &str) {
+fn check(seconds: u32, faults: &str, habits: &'static [Habit], word: Word, says: &str) -> String {
     let text = format!("duration = '{seconds}s'\nfaults = [{faults}]{SCENARIO}");
     let trial = Trial::from_toml(&text).keep(Keep::Nothing);
     let run = trial.program("billing", move |env| billing(env, habits)).run(0);
-    let story = run.story();
+    let story = run.story() + &run.judgement.evidence;
     assert!(
         run.judgement.word == word && story.contains(says),
         "expected {word} and {says:?}:\n{story}"
     );
+    story
 }
 
 #[track_caller]
@@ -225,6 +247,7 @@ fn a_service_owes_the_records_that_retention_has_left() {
     check(25, faults, &[], Word::Allowed, "an input was passed over");
     fails(faults, &[Drops(20)], "offset 20 of orders/0");
     fails(faults, &[Drops(2)], "offset 2 of orders/0");
+    fails(faults, &[ResetsToLatest], "offset 20 of orders/0");
 }
 
 #[test]
@@ -242,4 +265,28 @@ fn a_running_consumer_owes_a_recreated_topic_from_its_old_position_on() {
         "{ at = '3s', for = '7s', pause = 'client billing/1' }, { at = '4s', for = '1ms', delete_topic = 'orders' }";
     check(25, faults, &[CommitsEvery(50)], Word::Allowed, "recreated topic");
     fails(faults, &[CommitsEvery(50), Drops(20)], "offset 20 of orders/0");
+}
+
+#[test]
+fn a_commit_of_the_records_own_offset_is_named() {
+    let hint = "one record short";
+    check(10, "", &[CommitsShort(1)], Word::Inconclusive, hint);
+    let story = check(10, "", &[CommitsShort(2)], Word::Inconclusive, "work to commit");
+    assert!(!story.contains(hint), "{story}");
+}
+
+#[test]
+fn a_stall_says_whether_the_member_failed_to_rejoin() {
+    let hint = "has sent no JoinGroup since";
+    let pause = "{ at = '8s', for = '12s', pause = 'client billing/1' }";
+    check(90, pause, &[StopsPolling(5)], Word::Violation, hint);
+    let story = check(90, "", &[StopsPolling(5)], Word::Violation, "stalled-consumer");
+    assert!(!story.contains(hint), "{story}");
+}
+
+#[test]
+fn a_repeat_names_a_commit_that_went_backwards() {
+    let stop = "{ at = '5s', for = '1s', stop = 'client billing/1' }";
+    fails(stop, &[CommitsFirst, CommitsShort(1)], "moved the group back");
+    fails(stop, &[CommitsShort(1)], "without committing");
 }

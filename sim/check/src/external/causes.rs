@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use crate::history::{At, Uid};
+use crate::history::{At, Environment, Uid};
 use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;
 use crate::model::witness::{Line, Subject};
@@ -105,6 +105,34 @@ pub(super) fn last_request(
         _ => "",
     };
     Some(format!("{subject} was {}{awaited}", Wording(model).call(call)))
+}
+
+/// Says so if a member of a classic group has lost its partitions, and its process has not tried to join again.
+pub(super) fn missing_join(scene: &Scene<'_>, model: &Model, node: NodeId) -> Option<String> {
+    let handling = &model.external.handling;
+    let change = handling.assignments.iter().rfind(|change| change.node == node)?;
+    let mut calls = handling.calls.all().iter();
+    let join = calls.rfind(|call| call.client == node && call.operation == Operation::Kafka(ApiKey::JoinGroup))?;
+    let is_running = handling
+        .incidents_of(node, join.sent)
+        .all(|incident| incident.began.1 == Environment::Paused);
+    (!change.is_gain && join.sent.time < change.at.time && is_running).then(|| {
+        format!(
+            "{} lost its partitions at {} and has sent no JoinGroup since, as when a rebalance callback blocks or \
+             polling has ended",
+            scene.nodes.named(node),
+            change.at.time
+        )
+    })
+}
+
+/// Whether some groups have records left to commit, and in each partition that is only the last one.
+pub(super) fn are_commits_one_short(model: &Model) -> bool {
+    let claims = model.external.claims.all().filter(|claim| claim.is_committing(model));
+    let mut lags = claims
+        .filter_map(|claim| Some(claim.uncommitted(model)?.ledger.end().0 - claim.committed(model)?.0))
+        .peekable();
+    lags.peek().is_some() && lags.all(|lag| lag == 1)
 }
 
 /// The record that some clients received first and have not committed.

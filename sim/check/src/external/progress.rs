@@ -136,7 +136,13 @@ impl Rule for Programs {
             let text = self.explain(scene, model, task).text;
             self.undecided = Some(format!("`settle` ended before the programs had caught up: {text}"));
         } else if let Some(task) = backlog::uncommitted(model, nodes, is_service).first() {
-            let text = self.explain(scene, model, task).text;
+            let mut text = self.explain(scene, model, task).text;
+            if causes::are_commits_one_short(model) {
+                text = format!(
+                    "the commits are one record short, as when a program commits a record's own offset instead of the \
+                     next: {text}"
+                );
+            }
             self.undecided.get_or_insert(format!(
                 "a group still had work to commit: {text}; if it delays retries or commits on purpose, raise `settle`"
             ));
@@ -174,6 +180,7 @@ impl Programs {
         let failure = self.last_failure.clone().filter(|failure| failure.at >= since);
         let causes = Vec::from_iter(failure.into_iter().chain(self.causes.of_stall(scene, is_meant, since)));
         let mut clauses = vec![task.text.clone()];
+        clauses.extend(task.node.and_then(|node| causes::missing_join(scene, model, node)));
         clauses.extend(causes::last_request(scene, model, is_meant, until));
         clauses.extend(causes.first().map(|cause| cause.text.clone()));
         let subject = Subject {

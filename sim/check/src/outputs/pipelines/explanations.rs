@@ -87,6 +87,10 @@ impl Pipeline<'_> {
             Passed::SkippedToEnd(_) => {
                 "it had no committed offset, and began at the end (auto.offset.reset=latest)".to_owned()
             }
+            Passed::ExpiredToEnd(_) => {
+                "its offset was out of range, and it skipped the remaining records (auto.offset.reset=latest)"
+                    .to_owned()
+            }
             Passed::Reset(offset, _) => format!("it had no valid offset, and began at offset {offset}"),
             Passed::Commit(_, offset) => format!("it committed offset {offset} without fetching that record"),
             Passed::Finished(..) | Passed::LaterOutput => return None,
@@ -145,7 +149,7 @@ impl Pipeline<'_> {
                      auto.offset.reset=latest skipped to offset {end}"
                 ));
             }
-            Passed::LaterOutput | Passed::Reset(..) => return None,
+            Passed::LaterOutput | Passed::Reset(..) | Passed::ExpiredToEnd(_) => return None,
         };
         let wording = Wording(self.model);
         let partition = self.partition(input);

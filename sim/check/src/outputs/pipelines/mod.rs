@@ -259,6 +259,8 @@ enum Passed<'a> {
     Reset(Offset, Clause),
     /// It was already subscribed when the input arrived, but had committed nothing, and went on at this end offset.
     SkippedToEnd(Offset),
+    /// The same after its position was deleted, although the input was not.
+    ExpiredToEnd(Offset),
 }
 
 struct Output {
@@ -459,12 +461,11 @@ impl<'a> Pipeline<'a> {
         let subscribed = self
             .model
             .subscribed_since(&self.groups, &self.model.partitions[input.partition]);
-        let is_owed = reset.clause == Clause::ResetToLatest
-            && !reset.was_out_of_range
-            && subscribed.is_some_and(|since| since < input.at.time);
-        let passed = match is_owed {
-            true => Passed::SkippedToEnd(reset.skipped.end),
-            false => Passed::Reset(reset.skipped.end, reset.clause),
+        let is_owed = reset.clause == Clause::ResetToLatest && subscribed.is_some_and(|since| since < input.at.time);
+        let passed = match (is_owed, reset.was_out_of_range) {
+            (true, false) => Passed::SkippedToEnd(reset.skipped.end),
+            (true, true) => Passed::ExpiredToEnd(reset.skipped.end),
+            (false, _) => Passed::Reset(reset.skipped.end, reset.clause),
         };
         Some((reset.at, passed))
     }
@@ -545,7 +546,7 @@ impl<'a> Service for Pipeline<'a> {
                     share.describe(record.offset, ending)
                 ),
                 Passed::LaterOutput => "a later input of the partition had its output".to_owned(),
-                Passed::Reset(offset, _) | Passed::SkippedToEnd(offset) => {
+                Passed::Reset(offset, _) | Passed::SkippedToEnd(offset) | Passed::ExpiredToEnd(offset) => {
                     format!("the service had no valid offset, and started at offset {offset}")
                 }
             };

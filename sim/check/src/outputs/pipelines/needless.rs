@@ -108,6 +108,22 @@ impl<'a> Repeat<'a> {
         })
     }
 
+    /// Says so if a commit past the input was followed by a lower one before the last delivery.
+    fn backward_commit(&self, service: &Pipeline<'_>) -> Option<String> {
+        let model = service.model;
+        let period = self.deliveries[0].at..self.deliveries.last()?.at;
+        let peers = model.peers_of(self.deliveries[0].node);
+        let commits = model.external.handling.commits(service.partition(self.input));
+        let mut commits = commits.filter(|(_, call)| period.contains(&call.sent) && peers.contains(&call.client));
+        let (lower, call) = commits.next_back().filter(|(offset, _)| *offset <= self.input.offset)?;
+        let (higher, _) = commits.rfind(|(offset, _)| *offset > self.input.offset)?;
+        Some(format!(
+            "{} committed offset {lower} at {} after a commit of offset {higher}",
+            Wording(model).node(call.client),
+            call.sent.time
+        ))
+    }
+
     fn report(&self, scene: &mut Scene<'_>, service: &Pipeline<'_>, total: usize) {
         let wording = Wording(service.model);
         let first = self.deliveries[0];
@@ -126,8 +142,9 @@ impl<'a> Repeat<'a> {
             let name = wording.node(first.node);
             let input = format!("{} (id {})", service.location(self.input), words::key(self.id));
             let committed = service.passed(self.input).map(|(at, _)| at);
-            let mut text = match stop {
-                Some(stop) if committed.is_none_or(|at| at > stop) => format!(
+            let mut text = match (self.backward_commit(service), stop) {
+                (Some(commits), _) => format!("{commits}, which moved the group back to before {input}"),
+                (None, Some(stop)) if committed.is_none_or(|at| at > stop) => format!(
                     "{name} shut down cleanly at {} without committing {input}, which it had received at {}",
                     stop.time, first.at.time
                 ),
