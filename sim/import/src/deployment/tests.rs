@@ -1,7 +1,7 @@
 use std::io;
 use std::path::Path;
 
-use sim_scenario::scenario::{Command, DatabaseKind, Restart};
+use sim_scenario::scenario::{Command, Database, DatabaseKind, Restart};
 
 use super::*;
 
