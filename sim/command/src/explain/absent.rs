@@ -59,7 +59,7 @@ pub const ABSENT: &[Absent] = &[
             "geo-replication",
             "multi-cluster",
         ],
-        consequence: "a trial has one cluster and no connectors",
+        consequence: "a trial has one cluster and no simulated connectors; Connect runs as a real program",
     },
     Absent {
         names: &["SCRAM credential management", "AlterUserScramCredentials"],

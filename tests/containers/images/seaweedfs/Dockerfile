@@ -1,5 +1,5 @@
-FROM localhost/musl
-COPY weed /bin/
+FROM localhost/debian
+COPY weed /usr/local/bin/
 VOLUME /data
 WORKDIR /data
 ENTRYPOINT ["weed"]

@@ -1,0 +1,6 @@
+FROM python:3.12-slim
+WORKDIR /app
+COPY requirements.txt uploader.py ./
+RUN pip install --no-cache-dir --requirement requirements.txt
+USER nobody
+ENTRYPOINT ["python3", "uploader.py"]
