@@ -49,7 +49,8 @@ def test_the_gate_runs_the_readmes_tests_and_no_long_ones(tmp_path: Path) -> Non
 
 def test_full_is_all_stages(tmp_path: Path) -> None:
     full = run(tmp_path / "full", "full")
-    stages = [run(tmp_path / stage, stage) for stage in ("lint", "test", "interop", "packages", "kafka")]
+    names = ("lint", "test", "interop", "containers", "packages", "kafka")
+    stages = [run(tmp_path / stage, stage) for stage in names]
     assert {outcome.exit_code for outcome in [full, *stages]} == {0}
     assert set(full.results) == {step for outcome in stages for step in outcome.results}
     assert {suite for suite in SUITES if f"called {suite}" not in full.output} == {"tests/interop/sample"}
