@@ -49,11 +49,18 @@ impl Catalog<'_> {
             let crashes: [Fault; 2] = [Kill(subject.target()).into(), PowerLoss(subject.target()).into()];
             for crash in crashes {
                 let variant = format!("{} #{number}", crash.entry().key.name);
+                // This one always leaves part of an update. A power loss may undo all of it.
+                let importance = if number == 1 && crash.of_kind::<Kill>().is_some() {
+                    Importance::Primary
+                } else {
+                    Importance::Secondary
+                };
                 let fault = after_changes(subject, None, number, NOW, crash);
                 self.add(
                     attempt(Kind::CrashInWrite, subject, fault)
                         .variant(variant)
-                        .waiting(wait),
+                        .waiting(wait)
+                        .at_most(importance),
                 );
             }
         }
