@@ -14,12 +14,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, io, thread};
 
+use rustix::fs::OFlags;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
 
 use super::arch::{self, Requirement};
 use super::filter::{self, Traps};
-use super::procfs::Status;
+use super::procfs::{self, Status};
 use super::setup::{Arguments, Setup};
 use super::sys::{self, Request};
 use super::tracee::{Injector, Tracee, Tracer};
@@ -376,6 +377,19 @@ impl Launcher {
                 Ok(_) => return Ok(pipes),
                 Err(Errno::NOENT | Errno::NOTDIR) => {}
                 Err(other) => error = other,
+            }
+        }
+        if error == Errno::NOENT && launch.root.is_some() {
+            let root = procfs::root(child)?;
+            let mut paths = candidates(launch)
+                .into_iter()
+                .filter_map(|path| procfs::absolute(child, libc::AT_FDCWD, &path));
+            if let Some(path) = paths.find(|path| procfs::open_in(&root, path, OFlags::empty()).is_ok()) {
+                return Err(io::Error::other(format!(
+                    "the image lacks the interpreter of {}\n  hint: check its `#!` line, or build it for the image's \
+                     C library",
+                    path.display()
+                )));
             }
         }
         Err(error.into())

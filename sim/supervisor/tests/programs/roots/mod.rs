@@ -325,6 +325,15 @@ fn a_refusal_names_its_cause(mut engine: Engine) {
             assert!(error.to_string().starts_with(expected), "{error}");
         });
     }
+    let executable = engine.path("image/bin/app");
+    fs::write(&executable, "#!/bin/sh\n").unwrap();
+    engine.trial(|trial| {
+        let error = trial.start(&engine.root("one", &[]), "id").unwrap_err().to_string();
+        assert!(error.contains("lacks the interpreter of /bin/app"), "{error}");
+        fs::remove_file(&executable).unwrap();
+        let error = trial.start(&engine.root("other", &[]), "id").unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::NotFound);
+    });
     engine.namespaces = false;
     engine.trial(|trial| {
         let error = trial.start(&engine.root("one", &[]), "id").unwrap_err();
