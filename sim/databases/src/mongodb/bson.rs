@@ -10,7 +10,7 @@ use crate::binary::{hex, text_of, uuid};
 /// MongoDB's own limit is lower.
 const MOST_DEPTH: usize = 256;
 
-/// A document with these fields in order. Numbers become 64-bit integers.
+/// A document with these fields in order. Numbers become 64-bit integers, unless the server demands 32 bits.
 pub(super) fn encode(fields: Vec<(String, &Value)>) -> Vec<u8> {
     let mut body = Vec::new();
     for (name, value) in fields {
@@ -26,6 +26,10 @@ pub(super) fn encode(fields: Vec<(String, &Value)>) -> Vec<u8> {
             ),
             Value::Bool(flag) => (0x08, vec![u8::from(*flag)]),
             Value::Null => (0x0a, Vec::new()),
+            Value::Number(number) if name == "conversationId" => {
+                let id = number.as_i64().unwrap_or_default() as i32;
+                (0x10, id.to_le_bytes().to_vec())
+            }
             Value::Number(number) => (0x12, number.as_i64().unwrap_or_default().to_le_bytes().to_vec()),
         };
         body.extend([&[kind], name.as_bytes(), &[0], &bytes].concat());
