@@ -80,12 +80,24 @@ def test_only_failed_tests_keep_their_files(python: Project) -> None:
 
 
 @WHEEL
-@pytest.mark.skipif((sys.platform, os.uname().machine) != ("linux", "x86_64"), reason="there is no virtual time")
+@pytest.mark.skipif(sys.platform != "linux", reason="there is no virtual time")
 def test_pytest_in_virtual_time(python):
     command = "trial exec cluster.toml --virtual-time --no-plots --json --out virtual -- pytest"
     result = json.loads(python.run(command, "test_orders.py", "test_faults.py"))
     assert (result["verdict"], result["records_acked"]) == ("pass", 2)
     assert result["faults_fired"] > 1
+
+
+@WHEEL
+@pytest.mark.skipif(sys.platform != "linux", reason="the script needs a newer Bash than that of macOS")
+def test_the_ci_script_hunts(python: Project) -> None:
+    scenario = 'include = "cluster.toml"\n[[programs]]\nname = "job"\ncommand = ["false"]\n'
+    (python.folder / "crash.toml").write_text(scenario)
+    python.run("trial-ci", code=64)
+    settings = "HUNT_SCENARIOS=crash.toml HUNT_OUT=hunted HUNT_CORPUS=corpus HUNT_TIME=20s"
+    python.run(f"env {settings}", "HUNT_ARGUMENTS=--fail-fast --no-plots", "trial-ci", code=1)
+    assert ElementTree.parse(python.folder / "hunted/junit.xml").find(".//failure") is not None
+    assert (python.folder / "corpus/hunt.json").exists()
 
 
 @WHEEL
