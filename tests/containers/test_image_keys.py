@@ -4,8 +4,10 @@ import json
 import os
 import shutil
 import subprocess
+import tarfile
 import tomllib
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -16,6 +18,27 @@ LAYOUT = ROOT / "target/containers/layout"
 
 def program(tag: str, keys: str, name: str = "app") -> str:
     return f'[[programs]]\nname = "{name}"\nimage = {json.dumps(f"oci:{LAYOUT}:{tag}")}\n{keys}\n'
+
+
+def blob(descriptor: Any) -> str:
+    return f"blobs/{descriptor['digest'].replace(':', '/')}"
+
+
+def manifest(tag: str) -> Any:
+    listed = json.loads((LAYOUT / "index.json").read_text())["manifests"]
+    (tagged,) = (item for item in listed if tag in item.get("annotations", {}).values())
+    return json.loads((LAYOUT / blob(tagged)).read_text())
+
+
+def save(tag: str, file: str) -> None:
+    """Writes an archive in the format of `docker save`."""
+    config = blob(manifest(tag)["config"])
+    layers = [blob(layer) for layer in manifest(tag)["layers"]]
+    Path("manifest.json").write_text(json.dumps([{"Config": config, "RepoTags": None, "Layers": layers}]))
+    with tarfile.open(file, "w") as archive:
+        for name in [config, *layers]:
+            archive.add(LAYOUT / name, name)
+        archive.add("manifest.json")
 
 
 def trial(*arguments: str) -> str:
@@ -108,15 +131,14 @@ def test_another_servers_first_start_is_cached_on_request() -> None:
 def test_a_finding_has_its_images_digest_and_a_replay_notices_another() -> None:
     assert run(program("musl", 'command = "sleep 1; test -e /bin/bash"')).endswith("exit 1")
     finding = next(Path("out").rglob("scenario.toml"))
-    manifest = json.loads(subprocess.check_output(["skopeo", "inspect", "--raw", f"oci:{LAYOUT}:musl"]))
-    assert tomllib.loads(finding.read_text())["failure"]["images"] == {"app": manifest["config"]["digest"]}
+    assert tomllib.loads(finding.read_text())["failure"]["images"] == {"app": manifest("musl")["config"]["digest"]}
     Path("rebuilt.toml").write_text(finding.read_text().replace(":musl", ":debian"))
     assert "the image of `app` has changed" in trial("replay", "rebuilt.toml", "--exec", "--nearby", "1")
 
 
 @pytest.mark.parametrize("engine", ["docker", "podman"])
 def test_an_engines_image_is_exported_once(engine: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    subprocess.run(["skopeo", "copy", "--quiet", f"oci:{LAYOUT}:musl", "docker-archive:saved.tar"], check=True)
+    save("musl", "saved.tar")
     stand_in = f"""#!/bin/sh
         case "$*" in
             "image inspect "*" shop") echo sha256:{"a" * 64} ;;
