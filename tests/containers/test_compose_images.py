@@ -1,0 +1,151 @@
+"""`trial init` with the images of a Compose file, for a user who has no privileges and no database."""
+
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+import tempfile
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from harness import ROOT, TRIAL
+
+LAYOUT = ROOT / "target/containers/layout"
+NOBODY = 65534
+REQUEST = "curl localhost:8080/orders --json @order.json"
+DOCKER = """#!/bin/sh
+# Each image is an archive that is named after its id, and each of its names is a link to that.
+for image; do :; done
+[ -e "$HOME/images/$image" ] || { echo "No such image: $image" >&2; exit 1; }
+case $2 in
+inspect) readlink "$HOME/images/$image" ;;
+save) cat "$HOME/images/$image" ;;
+esac
+"""
+TOOLING = """
+services:
+  zookeeper: { image: confluentinc/cp-zookeeper }
+  registry: { image: confluentinc/cp-schema-registry }
+  ui: { image: provectuslabs/kafka-ui, ports: ["8090:8080"] }
+"""
+CONTAINER_SETTINGS = """
+services:
+  setup:
+    image: busybox
+    user: "1234:99"
+    working_dir: /shared
+    entrypoint: [sh, -c]
+    command: ["echo $$(id -u) $$(id -g) $$(cat /run/secrets/word) >made"]
+    secrets: [word]
+    volumes: ["shared:/shared"]
+  admin:
+    image: busybox
+    command: sh -c 'sleep 3; cp /shared/made /shared/copied; touch /up; exec sleep 1000'
+    healthcheck: { test: [CMD, test, -e, /up] }
+    volumes: ["shared:/shared"]
+    depends_on: { setup: { condition: service_completed_successfully } }
+  reader:
+    image: busybox
+    command: sh -c 'cat /data/copied; exec sleep 1000'
+    volumes: ["shared:/data:ro"]
+    depends_on: { admin: { condition: service_healthy } }
+secrets: { word: { file: word.txt } }
+"""
+
+
+class User:
+    """A home folder with the order system, and a PATH with little more than Trial and a stand-in for docker."""
+
+    def __init__(self, home: Path) -> None:
+        self.home = home
+        self.project = home / "orders"
+        shutil.copytree(ROOT / "scenarios/programs/orders", self.project)
+        (home / "images").mkdir()
+        (home / "bin").mkdir()
+        shutil.copy(TRIAL, home / "bin/trial")
+        (home / "bin/docker").write_text(DOCKER)
+        (home / "bin/docker").chmod(0o755)
+        for tool in ["sh", "cat", "readlink", "true"]:
+            (home / "bin" / tool).symlink_to(f"/bin/{tool}")
+        self.id = NOBODY if os.getuid() == 0 else None
+        if self.id:
+            for folder in [home, self.project]:
+                os.chown(folder, self.id, self.id)
+
+    def add_image(self, tag: str, *names: str) -> None:
+        path = self.home / "images" / tag
+        subprocess.run(["skopeo", "copy", "--quiet", f"oci:{LAYOUT}:{tag}", f"docker-archive:{path}"], check=True)
+        with tarfile.open(path) as archive:
+            manifest = archive.extractfile("manifest.json")
+            assert manifest is not None
+            image_id = "sha256:" + json.load(manifest)[0]["Config"].removesuffix(".json")
+        path.rename(path.with_name(image_id))
+        for name in names:
+            path.with_name(name).symlink_to(image_id)
+
+    def trial(self, *arguments: str, exit_code: int = 0) -> str:
+        result = subprocess.run(
+            ["trial", *arguments],
+            cwd=self.project,
+            env={"HOME": str(self.home), "PATH": str(self.home / "bin")},
+            user=self.id,
+            group=self.id,
+            extra_groups=[] if self.id else None,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        print(result.stdout)
+        assert result.returncode == exit_code
+        return result.stdout
+
+
+@pytest.fixture
+def user() -> Iterator[User]:
+    # Another user cannot enter pytest's own folders.
+    with tempfile.TemporaryDirectory() as home:
+        yield User(Path(home))
+
+
+@pytest.mark.timeout(1800)
+def test_the_order_system_goes_from_its_compose_file_to_its_shrunk_bug(user: User) -> None:
+    user.add_image("postgres", "postgres:17")
+    user.add_image("redis", "redis:7")
+    user.add_image("orders", "orders-api", "orders-payments", "orders_shipping")
+    output = user.trial("init", "--exec", "--from", "compose.yml", "--request", REQUEST)
+    assert "topic orders -> payments -> payments in postgres: 40 of 40, exactly-once" in output
+    assert "warning" not in output
+
+    output = user.trial("hunt", "scenario.toml", "--exec", "--trials=20", "--fail-fast", "--out=run", exit_code=1)
+    assert "missing-output" in output
+    [finding] = user.project.glob("run/findings/*.toml")
+    assert len(tomllib.loads(finding.read_text())["faults"]) == 1
+    assert "there is no transaction in progress" in user.trial("replay", str(finding), "--exec", exit_code=1)
+
+
+def test_init_names_what_it_replaces_and_the_images_that_it_needs(user: User) -> None:
+    (user.project / "compose.override.yml").write_text(TOOLING)
+    output = user.trial("init", "--exec", "--from", "compose.yml", "--request", REQUEST, exit_code=64)
+    for text in [
+        "three brokers stand in for its Kafka",
+        "service zookeeper: not run",
+        "service registry: Trial's schema registry stands in",
+        "dashboards and monitoring are left as comments: ui",
+        "docker compose -f compose.yml pull postgres redis &&",
+        "docker compose -f compose.yml build api payments shipping",
+    ]:
+        assert text in output
+
+
+def test_services_keep_their_users_volumes_and_health_checks(user: User) -> None:
+    user.add_image("musl", "busybox")
+    (user.project / "compose.yml").write_text(CONTAINER_SETTINGS)
+    (user.project / "word.txt").write_text("hello")
+    user.trial("init", "--exec", "--from", "compose.yml")
+    user.trial("exec", "scenario.toml", "--out=run")
+    [log] = user.project.glob("run/**/reader-1.log")
+    assert "1234 99 hello" in log.read_text()
