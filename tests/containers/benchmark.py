@@ -1,6 +1,6 @@
 """Checks that trials from unpacked images cost at most 1.25 times the CPU of the same programs on the host.
 
-On a Debian 12 host, both sides run the same builds of Python, PostgreSQL and the JVM.
+On an up-to-date Debian 12 host, both sides run the same builds of Python, PostgreSQL and the JVM.
 """
 
 import json
