@@ -11,15 +11,16 @@ type Module = Vec<String>;
 #[test]
 fn modules_import_each_other_in_one_direction() {
     let workspace: toml::Table = include_str!("../../Cargo.toml").parse().expect("a manifest");
+    let mut found = Vec::new();
     for member in workspace["workspace"]["members"].as_array().expect("a list of crates") {
         let root = format!("{}/src", member.as_str().expect("a path"));
         let mut files = Vec::new();
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(&root);
         read(&folder, "", &mut files);
         assert!(!files.is_empty(), "{root} has no modules");
-        let found = circles(&files);
-        assert!(found.is_empty(), "circles of imports in {root}:\n{}", found.join("\n"));
+        found.extend(circles(&files).iter().map(|circle| format!("{root}: {circle}")));
     }
+    assert!(found.is_empty(), "circles of imports:\n{}", found.join("\n"));
 }
 
 #[test]
