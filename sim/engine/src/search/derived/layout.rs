@@ -6,6 +6,7 @@ use broker_core::random::Random;
 use sim_scenario::faults::PlannedFault;
 use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::trigger::Counted;
+use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{RateChange, Scenario, Time};
 
 use super::attempt::{Attempt, Sender};
@@ -84,7 +85,7 @@ impl Search {
         };
         let catch_up = match self.subjects.slowness {
             // At worst it has done nothing by the end of the faults, and does each record twice.
-            Some(slowness) => seconds((duration + extra_settle).mul_f64(2.0 * slowness).as_secs()).min(LONGEST_SETTLE),
+            Some(slowness) => seconds(scaled(duration + extra_settle, 2.0 * slowness).as_secs()).min(LONGEST_SETTLE),
             None => extra_settle,
         };
         resize(scenario, duration, self.subjects.patience() + SETTLE + catch_up);
