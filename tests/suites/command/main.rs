@@ -83,41 +83,41 @@ fn main() -> ExitCode {
         judging::TESTS,
         released::TESTS,
         releases::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         releases::SERVICE_TESTS,
         output::TESTS,
         names::TESTS,
         operations::TESTS,
         live::admin::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::checked::TESTS,
         live::matching::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,
         live::findings::TESTS,
         live::limits::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::portable::TESTS,
         live::recorded::TESTS,
         live::routes::TESTS,
         live::rskafka::TESTS,
         live::serving::TESTS,
         live::sweeps::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::run_exec::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::progress::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::races::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::values::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::virtual_time::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::sequences::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::services::TESTS,
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::hunts::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {

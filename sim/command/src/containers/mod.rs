@@ -1,6 +1,6 @@
 //! The programs that run from container images. Every `scenario` here has its secrets and its absolute folders.
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod first_start;
 mod guest;
 mod launch;
@@ -20,14 +20,17 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     let Some(group) = scenario.programs.iter().find(|group| group.image.is_some()) else {
         return Ok(());
     };
-    if !cfg!(target_os = "linux") {
+    if !cfg!(all(
+        target_os = "linux",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )) {
         return Err(crate::docker::refusal());
     }
     if time == Time::Real {
         let hint = "set `time = \"virtual\"` and leave out `--real-time`, or run your containers against `trial serve`";
         return Err(failure(group, format!("an `image` needs virtual time\n  hint: {hint}")));
     }
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
     {
         static REFUSAL: std::sync::LazyLock<Option<String>> = std::sync::LazyLock::new(|| {
             let mut features = sim_gateway::virtual_time::survey().into_iter();
@@ -43,7 +46,7 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
 
 /// Moves those programs into their containers. A query that belongs to an instance gets its `env` and its container.
 #[cfg_attr(
-    not(target_os = "linux"),
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
     expect(unused_variables, reason = "no first start runs here")
 )]
 pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Command>]) -> io::Result<()> {
@@ -53,7 +56,7 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
         let Some(name) = &group.image else { continue };
         let image = image(name, directory)?;
         launch::configure(command, group, &image, directory).map_err(|cause| failure(group, cause))?;
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         if group.caches_first_start() {
             let files = first_start::files(command, group, number, directory, wall_clock);
             let container = command.container.as_mut().expect("it has just been configured");
@@ -87,7 +90,7 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
 }
 
 /// The name of each such program, and the digest of its image.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
     let mut digests = Vec::new();
     for group in &scenario.programs {
@@ -99,7 +102,7 @@ pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
 }
 
 /// The user's files that cached first starts may have read. No trial reads them again.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = std::path::PathBuf> {
     let groups = scenario.programs.iter().filter(|group| group.caches_first_start());
     groups.flat_map(|group| first_start::mounted_files(group, directory(scenario)))

@@ -8,8 +8,6 @@
 mod aarch64;
 #[cfg(target_arch = "x86_64")]
 mod x86_64;
-#[cfg(not(any(target_arch = "aarch64", target_arch = "x86_64")))]
-compile_error!("on Linux, Trial supports x86-64 and ARM64");
 
 #[cfg(target_arch = "aarch64")]
 pub use aarch64::*;
