@@ -139,8 +139,8 @@ fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
         .map(|name| load(name).faults)
         .concat();
     let kinds = faults.iter().map(|planned| planned.fault.entry().key.name);
-    // `revoke` acts only on real clients. Their tests repeat it in virtual time.
-    let kinds = kinds.chain(["revoke"]);
+    // `revoke` and `stall` act only on real clients. Their tests repeat them in virtual time.
+    let kinds = kinds.chain(["revoke", "stall"]);
     assert_eq!(kinds.collect::<BTreeSet<_>>(), BTreeSet::from(registry::NAMES));
     // Panics if a fault has no effect.
     digest((EVERY_FAULT, SEEDS[0]));
