@@ -28,7 +28,7 @@ use super::baseline::BaselineArgs;
 use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
-use super::plan::{Mode, PlanError, RunPlan, plan};
+use super::plan::{Mode, PlanError, RunPlan, needs_exec, plan};
 use super::progress::Progress;
 use super::publish::Publish;
 use super::resume::SweepFile;
@@ -80,7 +80,10 @@ pub fn open(plan: &RunPlan, is_resumable: bool) -> Result<(Store, Option<SweepFi
     };
     let sweep_file = match progress_folder {
         Some(path) => {
-            store.mark();
+            // A simulated sweep that passes leaves nothing behind.
+            if plan.scenarios.iter().any(|(loaded, _)| needs_exec(&loaded.scenario)) {
+                store.mark();
+            }
             Some(SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause })?)
         }
         None => store.prepare().map(|()| None)?,
