@@ -115,6 +115,11 @@ impl Room {
 }
 
 fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
+    // There is one spare broker, and a drained broker has no move left to cancel.
+    let replaces_broker = |attempt: &Attempt| matches!(attempt.kind, Kind::BrokerReplaced | Kind::MoveCancelled);
+    if replaces_broker(earlier) && replaces_broker(later) {
+        return false;
+    }
     // Odd records, a failed start and a backlog would hide whatever follows them.
     let is_alone = |attempt: &Attempt| {
         let is_backlog = matches!(
