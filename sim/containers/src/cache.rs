@@ -14,7 +14,7 @@ use crate::error::Error;
 
 /// Part of every entry's name. Raise it when their contents change; the old ones are then evicted in time.
 const FORMAT: u32 = 1;
-/// Whoever builds or evicts an entry locks this file.
+/// This file is locked while an entry is built or evicted.
 const LOCK: &str = "lock";
 const PARTIAL: &str = "partial";
 /// A file in each entry. Its users hold a shared lock on it, and it was modified when the last one came.

@@ -111,7 +111,7 @@ impl Setup<'_> {
         self.call(libc::SYS_umask, &[mask])
     }
 
-    /// Leaves programs one capability, whoever runs them: to ignore the permissions of files, as root expects.
+    /// Leaves programs one capability, under any user: to ignore the permissions of files, as root expects.
     pub fn limit_capabilities(&mut self) -> Result<()> {
         let bits = (libc::SECBIT_NOROOT | libc::SECBIT_NO_SETUID_FIXUP) as u64;
         self.call(libc::SYS_prctl, &[libc::PR_SET_SECUREBITS as u64, bits])?;
