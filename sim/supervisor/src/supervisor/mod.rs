@@ -33,7 +33,7 @@ use crate::containers::{Container, Storage};
 use crate::disk::Disks;
 use crate::futexes::Futexes;
 use crate::journal::Journal;
-use crate::kernel::arch::Emulator;
+use crate::kernel::arch::{self, Emulator};
 use crate::kernel::cpu::Pinned;
 use crate::kernel::filter::Traps;
 use crate::kernel::launcher::{Launch, Launcher};
@@ -185,6 +185,7 @@ impl Supervisor {
         let files = Files::new(&folder)?;
         let mut tracer = Tracer::default();
         let launcher = Launcher::start(&mut tracer, &folder, options.namespaces, traps)?;
+        arch::prepare_tracer_thread();
         Ok(Supervisor {
             now: 0,
             scheduler: Scheduler::new(options.seed),

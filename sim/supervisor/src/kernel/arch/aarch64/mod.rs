@@ -71,6 +71,8 @@ pub fn optional_controls() -> Vec<(&'static str, io::Result<()>)> {
     ]
 }
 
+pub fn prepare_tracer_thread() {}
+
 pub fn epoll_event(events: u64, data: u64) -> [u64; 2] {
     [events, data]
 }

@@ -1,6 +1,7 @@
 //! x86-64.
 
-use core::arch::x86_64::__cpuid_count;
+mod cpuid;
+
 use core::mem::MaybeUninit;
 use std::collections::BTreeMap;
 use std::io;
@@ -12,6 +13,8 @@ use seccompiler::TargetArch;
 
 use super::{Instruction, NO_CALL, Requirement, Vdso};
 use crate::kernel::sys;
+pub use cpuid::prepare_tracer_thread;
+use cpuid::{ARCH_SET_CPUID, identify};
 
 pub const NAME: &str = "x86-64";
 pub const FILTER_TARGET: TargetArch = TargetArch::x86_64;
@@ -48,7 +51,6 @@ pub const REQUIREMENTS: &[Requirement] = &[Requirement {
     remedy: "run on an x86-64 Linux kernel, without emulation",
 }];
 
-const ARCH_SET_CPUID: u64 = 0x1012;
 /// Calls whose effect `execve` resets, and which may fail. Without support in the processor, `cpuid` stays real.
 pub const AFTER_EXECVE: &[(i64, &[u64])] = &[(nr::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])];
 /// The features that are taken out of `AT_HWCAP2`.
@@ -199,26 +201,5 @@ impl Emulator {
         };
         registers.rip += length;
         true
-    }
-}
-
-/// `eax`, `ebx`, `ecx` and `edx`, without the number of the core and without the features that are not repeatable.
-fn identify((leaf, subleaf): (u32, u32)) -> [u32; 4] {
-    const RDRAND: u32 = 1 << 30;
-    const RDSEED_AND_TSX: u32 = 1 << 18 | 1 << 11 | 1 << 4;
-    const RDPID: u32 = 1 << 22;
-    #[allow(
-        unused_unsafe,
-        reason = "the intrinsic is unsafe in Rust 1.91, and safe in later releases"
-    )]
-    // SAFETY: every x86-64 processor has the instruction.
-    let result = unsafe { __cpuid_count(leaf, subleaf) };
-    let [eax, ebx, ecx, edx] = [result.eax, result.ebx, result.ecx, result.edx];
-    match (leaf, subleaf) {
-        (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !RDRAND, edx],
-        (7, 0) => [eax, ebx & !RDSEED_AND_TSX, ecx & !RDPID, edx],
-        (0xb | 0x1f, _) => [eax, ebx, ecx, 0],
-        (0x8000_001e, _) => [0, ebx & !0xff, ecx & !0xff, edx],
-        _ => [eax, ebx, ecx, edx],
     }
 }
