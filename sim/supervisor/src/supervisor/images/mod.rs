@@ -90,12 +90,18 @@ impl Supervisor {
         if let Some(seed) = launch.environment.get_mut(OsStr::new(images.seed_variable)) {
             *seed = "0".into();
         }
+        // A rehearsal ends before it connects, so its image also serves a trial with more brokers.
+        let mut topology = self.network.hosts.topology().clone();
+        topology.redirected.clear();
+        for host in &mut topology.hosts {
+            host.forwards_to.clear();
+        }
         // The wall clock must not jump back.
         (stagger <= wall % WALL_PERIOD).then(|| Recipe {
             number: launch.host.0 * MAX_LIVES + life,
             launch,
             wall: wall - wall % WALL_PERIOD + stagger,
-            topology: self.network.hosts.topology().clone(),
+            topology,
             has_namespaces: self.launcher.has_namespaces,
             busy_limit: self.busy_limit,
             max_size: images.max_image_size(),
