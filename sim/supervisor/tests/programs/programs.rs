@@ -879,7 +879,7 @@ fn uses_ids() {
     );
     File::open(format!("/proc/{own}/task/{own}/comm")).unwrap();
     unsafe {
-        assert_eq!(libc::gettid(), own);
+        assert_eq!(rustix::thread::gettid().as_raw_pid(), own);
         assert_eq!(libc::setpgid(child, child), 0);
         assert_eq!(libc::getpgid(child), child);
         assert_eq!(libc::kill(-child, libc::SIGTERM), 0);
@@ -891,7 +891,7 @@ fn uses_ids() {
     let thread = thread::spawn(|| unsafe {
         // glibc signals the other thread, and waits for it.
         assert_eq!(libc::setuid(libc::getuid()), 0);
-        libc::gettid()
+        rustix::thread::gettid().as_raw_pid()
     });
     println!("process {own}, child {child}, thread {}", thread.join().unwrap());
 }

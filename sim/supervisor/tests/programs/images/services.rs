@@ -121,9 +121,9 @@ fn threads() {
         let mut mutex = std::mem::zeroed();
         libc::pthread_mutex_init(&raw mut mutex, &raw const attributes);
         libc::pthread_mutex_lock(&raw mut mutex);
-        let id = libc::gettid();
+        let id = rustix::thread::gettid().as_raw_pid();
         receiver.recv().unwrap();
-        id == libc::gettid() && libc::pthread_mutex_unlock(&raw mut mutex) == 0
+        id == rustix::thread::gettid().as_raw_pid() && libc::pthread_mutex_unlock(&raw mut mutex) == 0
     });
     thread::sleep(Duration::from_millis(100));
     contact();
