@@ -102,9 +102,8 @@ fn absolute(path: &Path) -> Option<PathBuf> {
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "threads are guarded too")]
 mod tests {
-    use std::fs::File;
-    use std::net::TcpListener;
-    use std::process::Command;
+    #[cfg(target_os = "linux")]
+    use std::{fs::File, net::TcpListener, process::Command};
 
     use super::*;
 

@@ -26,6 +26,7 @@ use wire::{Action, Catalog, Context, Session};
 use crate::authorizer::{MECHANISM, PASSWORD};
 use crate::cluster::{Cluster, Placement};
 use convert::{Topics, Translate, text};
+#[cfg(target_os = "linux")]
 pub(crate) use records::whole_batches;
 
 /// The length of the size that precedes a frame.
