@@ -21,6 +21,11 @@ pub fn volume(kept: &Path, index: usize) -> PathBuf {
     kept.join(format!("volume-{index}"))
 }
 
+/// For a bind mount that is no volume: the file, or a folder with a [`layer`] and removals of its own.
+pub fn bind_mount(kept: &Path, index: usize) -> PathBuf {
+    kept.join(format!("bind-{index}"))
+}
+
 /// Notes what `image` has and the container's `root` lacks. The [`layer`] has every folder in which they differ.
 pub fn save_removals(kept: &Path, image: &Path, root: &Path) -> io::Result<()> {
     let mut removed = Vec::new();
@@ -48,7 +53,7 @@ pub fn repeat_removals(kept: &Path, root: &Path) -> io::Result<()> {
         let path = root.join(tree::resolve(root, folder)?).join(name);
         if is_folder(&path) {
             fs::remove_dir_all(path)?;
-        } else {
+        } else if fs::symlink_metadata(&path).is_ok() {
             fs::remove_file(path)?;
         }
     }

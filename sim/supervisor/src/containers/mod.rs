@@ -60,15 +60,10 @@ struct Mounted {
 
 impl Container {
     pub fn create(root: &Root, storage: &mut Storage, parent: &mut Setup<'_>) -> io::Result<Container> {
-        let kept_layer = root.kept.as_deref().map(kept::layer).into_iter();
-        let layers: Vec<PathBuf> = kept_layer.chain([root.image.clone()]).collect();
         let overlay = storage
-            .overlay(parent, &layers)
+            .overlay(parent, &root.image, root.kept.as_deref())
             .map_err(failed_to("mount", &root.image))?;
         let top = parent.outside(&inner(&overlay));
-        if let Some(kept) = &root.kept {
-            kept::repeat_removals(kept, &top).map_err(failed_to("restore", kept))?;
-        }
         for file in ADDED_FILES {
             tree::ensure_file(&top.join(tree::resolve(&top, file.as_ref())?))?;
         }
@@ -96,7 +91,11 @@ impl Container {
                 _ if target.as_os_str().is_empty() => Err(io::Error::other("it would cover the whole image")),
                 Source::Volume(name) => storage.volume(name, Some(&kept.unwrap_or_else(|| top.join(&target)))),
                 Source::Host(source) if mount.is_read_only && source.is_file() => source.canonicalize(),
-                Source::Host(source) => storage.stand_in(parent, source, kept.as_deref()),
+                Source::Host(source) => {
+                    let changes = root.kept.as_ref().map(|kept| kept::bind_mount(kept, index));
+                    let changes = changes.filter(|changes| changes.exists());
+                    storage.stand_in(parent, source, kept.as_deref(), changes.as_deref())
+                }
                 Source::Temporary => storage.new_folder(0o1777),
             };
             mounts.push(Mounted {
@@ -154,20 +153,28 @@ impl Container {
         Ok(child.add_filter(&filter::for_containers())?)
     }
 
-    /// Copies its changes to the image, and its volumes. `folder` is the trial's, with the parent's mounts.
+    /// Copies its changes to the image and to its mounts. `folder` is the trial's, with the parent's mounts.
     pub fn keep(&self, folder: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io::Result<()> {
-        let volumes = self
-            .mounts
-            .iter()
-            .enumerate()
-            .filter(|(_, mount)| mount.storage.starts_with(STATE));
-        let volumes = volumes.map(|(index, mount)| (mount.storage.clone(), kept::volume(to, index)));
-        for (from, to) in volumes.chain([(upper_layer(&self.overlay), kept::layer(to))]) {
-            let from = folder.join(tree::resolve(folder, &from)?);
+        let copy = |from: &Path, to: &Path| {
+            let from = folder.join(tree::resolve(folder, from)?);
             tree::unlock(&from);
-            tree::copy(&from, &to, time)?;
+            tree::copy(&from, to, time)
+        };
+        let copy_changes = |overlay: &Path, source: &Path, to: &Path| {
+            copy(&upper_layer(overlay), &kept::layer(to))?;
+            kept::save_removals(to, source, &folder.join(overlay))
+        };
+        copy_changes(&self.overlay, &self.image, to)?;
+        for (index, Mounted { given, storage, .. }) in self.mounts.iter().enumerate() {
+            match &given.source {
+                _ if storage.starts_with(STATE) => copy(storage, &kept::volume(to, index))?,
+                _ if given.is_read_only => {}
+                Source::Host(source) if source.is_dir() => copy_changes(storage, source, &kept::bind_mount(to, index))?,
+                Source::Host(_) => copy(storage, &kept::bind_mount(to, index))?,
+                Source::Volume(_) | Source::Temporary => {}
+            }
         }
-        kept::save_removals(to, &self.image, &folder.join(&self.overlay))
+        Ok(())
     }
 
     /// Whether its files can only be those of its image.

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::tree;
+use super::{kept, tree};
 use crate::kernel::launcher::MOUNT_POINT;
 use crate::kernel::setup::Setup;
 
@@ -54,9 +54,10 @@ impl Storage {
         Ok(path)
     }
 
-    /// A writable view of folders of the host, the topmost first.
-    pub fn overlay(&mut self, parent: &mut Setup<'_>, layers: &[PathBuf]) -> io::Result<PathBuf> {
-        let layers = layers.iter().map(fs::canonicalize).collect::<io::Result<Vec<_>>>()?;
+    /// A writable view of a folder of the host, with the changes that were `kept`.
+    pub fn overlay(&mut self, parent: &mut Setup<'_>, source: &Path, kept: Option<&Path>) -> io::Result<PathBuf> {
+        let layers = kept.map(kept::layer).into_iter().chain([source.to_owned()]);
+        let layers = layers.map(fs::canonicalize).collect::<io::Result<Vec<_>>>()?;
         let folder = self.new_folder(0o755)?;
         let overlay = folder.join("merged");
         if mount_overlay(parent, &inner(&overlay), &layers).is_err() {
@@ -69,6 +70,9 @@ impl Storage {
                      {MOUNT_POINT} that has no mounts below it"
                 ))
             })?;
+        }
+        if let Some(kept) = kept {
+            kept::repeat_removals(kept, &parent.outside(&inner(&overlay)))?;
         }
         Ok(overlay)
     }
@@ -90,20 +94,26 @@ impl Storage {
         Ok(path)
     }
 
-    /// `kept` is what it holds if it becomes a volume.
-    pub fn stand_in(&mut self, parent: &mut Setup<'_>, source: &Path, kept: Option<&Path>) -> io::Result<PathBuf> {
+    /// `contents` is what it holds if it becomes a volume, and `kept` has the changes to any other.
+    pub fn stand_in(
+        &mut self,
+        parent: &mut Setup<'_>,
+        source: &Path,
+        contents: Option<&Path>,
+        kept: Option<&Path>,
+    ) -> io::Result<PathBuf> {
         let source = source.canonicalize().unwrap_or_else(|_| source.to_owned());
         if let Some(known) = self.stand_ins.get(&source) {
             return Ok(known.clone());
         }
         let path = if tree::is_vacant(&source) {
             let name = source.file_name().unwrap_or_default().display();
-            self.volume(&format!("{name}@{}", self.stand_ins.len() + 1), kept)?
+            self.volume(&format!("{name}@{}", self.stand_ins.len() + 1), contents)?
         } else if fs::metadata(&source)?.is_dir() {
-            self.overlay(parent, std::slice::from_ref(&source))?
+            self.overlay(parent, &source, kept)?
         } else if source.is_file() {
             let copy = self.new_folder(0o755)?.join("file");
-            tree::copy(&source, &self.folder.join(&copy), &tree::modified)?;
+            tree::copy(kept.unwrap_or(&source), &self.folder.join(&copy), &tree::modified)?;
             copy
         } else {
             return Err(io::Error::other(format!(
