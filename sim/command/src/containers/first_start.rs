@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -17,6 +18,7 @@ use crate::identity;
 
 /// The folder in an entry.
 const FILES: &str = "files";
+const SHOWN_LINES: usize = 10;
 
 /// By recipe.
 static ENTRIES: Mutex<BTreeMap<String, Entry>> = Mutex::new(BTreeMap::new());
@@ -36,18 +38,27 @@ pub(super) fn files(
     if let Some(entry) = entries.get(&recipe) {
         return Ok(entry.folder.join(FILES));
     }
-    let hash = |path: PathBuf| (File::open(&path).and_then(identity::fingerprint).ok(), path);
+    // Entrypoints run an executable script, and source or skip any other.
+    let mode = |path: &Path| path.metadata().map(|file| file.mode()).ok();
+    let hash = |path: PathBuf| {
+        (
+            File::open(&path).and_then(identity::fingerprint).ok(),
+            mode(&path),
+            path,
+        )
+    };
     let hashes = Vec::from_iter(mounted_files(group, directory).into_iter().map(hash));
     let key = format!("{recipe} {:?}", hashes);
     let entry = store::cache()?.get_or_build(&key, |folder| {
         let _bar = store::progress(format!("running the first start of {}", terminal(&instance.name)));
+        let log = folder.join("output.log");
         let server = Command {
-            log: folder.join("output.log"),
+            log: log.clone(),
             ..instance.clone()
         };
         Ok(plan(server, group, number, wall_clock)
             .run(&folder.join(FILES))
-            .map_err(explain)?)
+            .map_err(|cause| explain(&cause, &log))?)
     });
     let entry = entries.entry(recipe).or_insert(entry.map_err(io::Error::other)?);
     Ok(entry.folder.join(FILES))
@@ -72,8 +83,19 @@ fn plan(mut server: Command, group: &ProgramGroup, number: u32, wall_clock: u64)
     }
 }
 
-fn explain(cause: io::Error) -> io::Error {
-    let lines = Vec::from_iter(cause.to_string().lines().map(terminal)).join("\n    ");
+fn explain(cause: &io::Error, log: &Path) -> io::Error {
+    let mut text = cause.to_string();
+    // The log is deleted with the unfinished entry, and only an exit comes with its last lines.
+    if cause.kind() == io::ErrorKind::TimedOut {
+        let output = fs::read(log).unwrap_or_default();
+        let output = String::from_utf8_lossy(&output);
+        let mut lines: Vec<&str> = output.lines().collect();
+        lines.dedup();
+        for line in &lines[lines.len().saturating_sub(SHOWN_LINES)..] {
+            text.extend(["\n", line]);
+        }
+    }
+    let lines = Vec::from_iter(text.lines().map(terminal)).join("\n    ");
     io::Error::other(format!(
         "at its first start, {lines}\n  hint: if it needs other programs or the brokers, set `cache_first_start = false`"
     ))

@@ -1,7 +1,10 @@
 //! Combines an image's configuration with a program's keys, by Docker's rules.
 
-use std::io;
+use std::collections::BTreeSet;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Write as _};
 use std::path::{self, Path};
+use std::sync::{Mutex, PoisonError};
 
 use reports::escape;
 use sim_containers::Image;
@@ -17,10 +20,18 @@ pub(super) fn configure(
 ) -> io::Result<()> {
     let config = &image.config;
     let arguments = group.own_command().map(|own| own.argv());
+    // Docker takes `[""]` for no entrypoint.
+    let words = |entrypoint: &[String]| {
+        if entrypoint == [""] {
+            Vec::new()
+        } else {
+            entrypoint.to_vec()
+        }
+    };
     let (of_image, of_scenario) = match (&group.entrypoint, arguments) {
-        (Some(entrypoint), arguments) => (Vec::new(), [entrypoint.clone(), arguments.unwrap_or_default()].concat()),
-        (None, Some(arguments)) => (config.entrypoint.clone(), arguments),
-        (None, None) => ([&config.entrypoint[..], &config.cmd[..]].concat(), Vec::new()),
+        (Some(entrypoint), arguments) => (Vec::new(), [words(entrypoint), arguments.unwrap_or_default()].concat()),
+        (None, Some(arguments)) => (words(&config.entrypoint), arguments),
+        (None, None) => ([words(&config.entrypoint), config.cmd.clone()].concat(), Vec::new()),
     };
     command.argv = of_image.iter().chain(&of_scenario).map(Into::into).collect();
     if command.argv.is_empty() {
@@ -71,11 +82,20 @@ fn mounts(instance: &str, group: &ProgramGroup, image: &Image, directory: &Path)
             VolumeSource::Named(name) => MountSource::Volume(name.clone()),
             VolumeSource::Bind(given) => {
                 let path = path::absolute(directory.join(given))?;
-                if path.exists() && !path.is_dir() && !path.is_file() {
-                    return Err(io::Error::other(format!(
-                        "{given:?} is neither a file nor a folder\n  hint: remove it from `volumes`; a trial cannot \
-                         use the host's sockets and devices"
-                    )));
+                let target = Path::new(&volume.target);
+                let mut others = group.volumes.iter().map(|other| Path::new(&other.target));
+                let is_nested = others.any(|other| other != target && target.starts_with(other));
+                let covered = image
+                    .root
+                    .join(image.resolve(target)?)
+                    .metadata()
+                    .ok()
+                    .filter(|_| !is_nested);
+                check_bind_mount(&path, covered.as_ref()).map_err(|problem| {
+                    io::Error::other(format!("cannot mount {given:?} at {:?}: {problem}", volume.target))
+                })?;
+                if !path.exists() {
+                    note_missing(given);
                 }
                 MountSource::Host(path.canonicalize().unwrap_or(path))
             }
@@ -98,4 +118,43 @@ fn mounts(instance: &str, group: &ProgramGroup, image: &Image, directory: &Path)
         }
     }
     Ok(mounts)
+}
+
+/// `covered` is what the image has at the mount's target.
+fn check_bind_mount(source: &Path, covered: Option<&Metadata>) -> Result<(), String> {
+    // A database that has run in Docker leaves a folder that belongs to another user.
+    let unreadable = |cause| format!("{cause}\n  hint: make it readable, or give only the target for an empty volume");
+    let mismatch = |problem: &str| Err(format!("{problem}\n  hint: correct that item of `volumes`"));
+    let covers_file = covered.is_some_and(Metadata::is_file);
+    if !source.try_exists().map_err(unreadable)? {
+        return if covers_file {
+            mismatch("it does not exist")
+        } else {
+            Ok(())
+        };
+    }
+    match fs::metadata(source).map_err(unreadable)? {
+        file if file.is_dir() && covers_file => mismatch("it is a folder, and the image has a file there"),
+        file if file.is_file() && covered.is_some_and(Metadata::is_dir) => {
+            mismatch("it is a file, and the image has a folder there")
+        }
+        file if file.is_dir() || file.is_file() => File::open(source).map(drop).map_err(unreadable),
+        _ => Err(
+            "it is neither a file nor a folder\n  hint: remove it from `volumes`; a trial cannot use the host's \
+                  sockets and devices"
+                .to_owned(),
+        ),
+    }
+}
+
+/// That is usual for a folder of data, but the path may also be mistyped.
+fn note_missing(source: &str) {
+    static NOTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut noted = NOTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if noted.insert(source.to_owned()) {
+        let _ = writeln!(
+            io::stderr(),
+            "note: {source:?} does not exist, so an empty folder is mounted instead"
+        );
+    }
 }

@@ -40,7 +40,7 @@ impl FirstStart {
     /// Starts the server, stops it once it is ready, and copies its files to the new folder `to`.
     ///
     /// # Errors
-    /// When it exits, or does not become ready.
+    /// When it exits, or with the kind `TimedOut` when it does not become ready.
     pub fn run(self, to: &Path) -> io::Result<()> {
         let root = self
             .server
@@ -103,6 +103,7 @@ impl FirstStart {
 
 fn wait_until_ready(session: &mut Supervised, has_probe: bool) -> io::Result<()> {
     let mut is_probe_due = has_probe;
+    let mut last_probe = String::new();
     while session.now() < SimTime::after(READY_WITHIN) {
         if std::mem::take(&mut is_probe_due) {
             order(session, PROBE, Order::Start);
@@ -111,15 +112,18 @@ fn wait_until_ready(session: &mut Supervised, has_probe: bool) -> io::Result<()>
         while let Some(arrival) = next(session, until)? {
             match arrival {
                 Arrival::Announced { .. } | Arrival::Exited { failure: None, .. } => return Ok(()),
-                Arrival::Exited { .. } => is_probe_due = true,
+                Arrival::Exited {
+                    failure: Some(failure), ..
+                } => {
+                    is_probe_due = true;
+                    last_probe = format!(": its `ready` command {}", failure.lines().next().unwrap_or_default());
+                }
                 _ => {}
             }
         }
     }
-    Err(io::Error::other(format!(
-        "it was not ready after {} s",
-        READY_WITHIN.as_secs()
-    )))
+    let message = format!("it was not ready after {} s{last_probe}", READY_WITHIN.as_secs());
+    Err(io::Error::new(io::ErrorKind::TimedOut, message))
 }
 
 /// The next arrival, while the server has to keep running.

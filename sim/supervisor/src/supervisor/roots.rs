@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Timespec, lstat};
+use rustix::io::Errno;
 
 use super::{ProgramId, Supervisor};
 use crate::clock::SECOND;
@@ -51,7 +52,7 @@ impl Supervisor {
             return Ok(Some(index));
         }
         let container = self.launcher.mount(&mut self.tracer, |parent| {
-            Container::create(root, &mut self.storage, parent)
+            Container::create(root, &mut self.storage, parent).map_err(|cause| in_one_line(&cause))
         })?;
         self.containers.push(container);
         Ok(Some(self.containers.len() - 1))
@@ -73,11 +74,17 @@ impl Supervisor {
         if is_start && first_program.is_some() {
             container.empty_temporary_mounts(&mut self.storage)?;
         }
-        let (tracee, pipes) = self.launcher.launch(&mut self.tracer, launch, |child| {
+        let launched = self.launcher.launch(&mut self.tracer, launch, |child| {
             container.enter(child, launch.directory.as_deref())
+        });
+        let (tracee, pipes) = launched.map_err(|cause| explain(&cause, launch)).inspect_err(|cause| {
+            // A health check that cannot start would only seem to fail.
+            if !is_start {
+                self.warn(format!("{} could not start: {cause}", launch.name));
+            }
         })?;
         if is_start {
-            container.first_process = Some(Status::of(tracee).inner_id("NSpid"));
+            self.containers[index].first_process = Some(Status::of(tracee).inner_id("NSpid"));
         }
         for created in std::mem::take(&mut self.storage.created) {
             tree::walk(&created, &mut |path, _| self.forget_inode(path));
@@ -125,4 +132,30 @@ impl Supervisor {
             self.files.note_output(path);
         }
     }
+}
+
+/// Says what an error of `execve` means in an image.
+fn explain(cause: &io::Error, launch: &Launch) -> io::Error {
+    let name = launch
+        .argv
+        .first()
+        .map(|name| name.to_string_lossy())
+        .unwrap_or_default();
+    let shown = name.escape_debug();
+    let message = match Errno::from_io_error(cause) {
+        Some(Errno::NOENT) if matches!(&*name, "sh" | "/bin/sh") => {
+            "the image has no shell; write the command as a list of its executable and its arguments".to_owned()
+        }
+        Some(Errno::NOENT) if name.contains('/') => format!("the image has no `{shown}`"),
+        Some(Errno::NOENT) => format!("the image has no `{shown}` on its PATH"),
+        Some(Errno::ACCESS) => format!("`{shown}` is not an executable file; check its mode"),
+        Some(Errno::NOEXEC) => format!("`{shown}` lacks a `#!` line, or is built for another processor"),
+        _ => return in_one_line(cause),
+    };
+    io::Error::new(cause.kind(), message)
+}
+
+/// The further lines of a program's failure count as its output.
+fn in_one_line(cause: &io::Error) -> io::Error {
+    io::Error::new(cause.kind(), cause.to_string().replace("\n  hint: ", "; "))
 }
