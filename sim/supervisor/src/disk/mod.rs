@@ -53,6 +53,7 @@ struct Disk {
     is_reported: bool,
     settings: DiskSettings,
     names: Log<Inverse>,
+    has_had_fault: bool,
 }
 
 /// A write or a resize that is about to be made.
@@ -135,7 +136,14 @@ impl Disks {
     }
 
     pub fn set(&mut self, host: HostId, settings: DiskSettings) {
-        self.disks.entry(host).or_default().settings = settings;
+        let disk = self.disks.entry(host).or_default();
+        let is_slowed = (1..settings.sync_time).contains(&disk.settings.sync_time);
+        disk.has_had_fault |= is_slowed || settings.is_stuck || settings.is_full || settings.is_failing;
+        disk.settings = settings;
+    }
+
+    pub fn has_had_fault(&self, host: HostId) -> bool {
+        self.disks.get(&host).is_some_and(|disk| disk.has_had_fault)
     }
 
     pub fn settings(&self, host: HostId) -> DiskSettings {

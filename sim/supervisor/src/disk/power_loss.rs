@@ -34,6 +34,7 @@ impl Disks {
         let Some(disk) = self.disks.get_mut(&host).filter(|disk| disk.settings.may_lose_power) else {
             return (loss, created);
         };
+        disk.has_had_fault = true;
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let loses_all = draw(random, 1) == 0;
 

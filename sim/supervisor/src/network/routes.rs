@@ -178,6 +178,24 @@ impl Network {
         }
     }
 
+    /// The program behind a refused name or published port, and the port on which it has never listened.
+    pub fn intended_server(&self, Refusal { host, port, .. }: &Refusal) -> Option<(String, u16)> {
+        let name = if host.parse() == Ok(Ipv4Addr::LOCALHOST) {
+            LOCALHOST
+        } else {
+            host
+        };
+        let (address, (from, _)) = self.refused.get_key_value(&(name.to_owned(), *port))?;
+        let (server, port) = if matches!(name, LOCALHOST | DOCKER_HOST) {
+            let mut mappings = self.hosts.topology().published.iter();
+            mappings.find_map(|(published, server)| (published == port).then_some(server))?
+        } else {
+            address
+        };
+        let is_program = !self.hosts.named(server, *from).is_empty();
+        (is_program && self.servers(*from, server, *port).is_empty()).then(|| (server.clone(), *port))
+    }
+
     /// A server that only started late is no reason for a refusal.
     pub fn refusals(&self) -> Vec<Refusal> {
         let unserved = self.refused.iter().filter(|((name, port), (from, _))| {

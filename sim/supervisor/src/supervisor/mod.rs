@@ -350,9 +350,10 @@ impl Supervisor {
     #[must_use]
     pub fn finish(&mut self) -> Account {
         self.kill_where(|_| true);
+        self.warn_of_files_outside_volumes();
         let refused = self.network.refusals();
         for refusal in &refused {
-            self.warn(calls::describe_refusal(refusal));
+            self.warn(calls::describe_refusal(refusal, self.network.intended_server(refusal)));
         }
         let [read, written] = self.files.used_outside(&self.launcher.folder);
         Account {

@@ -1,7 +1,8 @@
 //! Which programs keep data in files. A store that does can be killed without losing what it has acknowledged.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{FileType, Stat};
 
@@ -11,6 +12,9 @@ use crate::supervisor::Supervisor;
 use crate::supervisor::call::Call;
 
 const VOLATILE_FOLDERS: [&str; 4] = ["/proc", "/sys", "/run", "/var/run"];
+/// Every JVM keeps its counters there, whatever `TMPDIR` is.
+const JVM_COUNTERS: &str = "/tmp/hsperfdata_";
+const MOST_NAMED_FOLDERS: usize = 3;
 
 /// What the runs of a program did with lasting files, before each was asked to stop. Files in its `TMPDIR`, in `/run`
 /// and in shared memory do not last.
@@ -31,6 +35,31 @@ pub(super) struct Writer {
     pub summary: FileUse,
     /// The lasting files that it has opened for writing.
     files: BTreeSet<FileId>,
+    /// In a container, those of them that disk faults do not reach.
+    outside_volumes: BTreeSet<PathBuf>,
+}
+
+impl Writer {
+    /// It names folders, because the names of files often differ between trials, and each warning is printed once.
+    fn warning(&self, program: &str) -> Option<String> {
+        let folders = self.outside_volumes.iter().filter_map(|path| path.parent());
+        let folders: BTreeSet<_> = folders
+            .map(|path| format!("`{}`", path.to_string_lossy().escape_debug()))
+            .collect();
+        let rest = if folders.len() > MOST_NAMED_FOLDERS {
+            " and elsewhere"
+        } else {
+            ""
+        };
+        let named: Vec<_> = folders.into_iter().take(MOST_NAMED_FOLDERS).collect();
+        (!named.is_empty()).then(|| {
+            format!(
+                "disk faults did not reach what {program} wrote in {}{rest}, so that was not checked; if it is data, \
+                 put it in a volume, as with `volumes = [\"/data\"]`",
+                named.join(", ")
+            )
+        })
+    }
 }
 
 impl Supervisor {
@@ -41,7 +70,10 @@ impl Supervisor {
         (!program.is_stopping && writer.files.contains(&FileId::of(file))).then_some(&mut writer.summary)
     }
 
-    pub(super) fn note_open_for_writing(&mut self, call: &Call, path: &Path, file: &Stat, flags: i32) {
+    pub(super) fn note_open_for_writing(&mut self, call: &Call, path: &Path, copy: &OwnedFd, file: &Stat, flags: i32) {
+        let outside_volumes = self
+            .path_outside_volumes(call, copy)
+            .filter(|path| !path.to_string_lossy().starts_with(JVM_COUNTERS));
         let program = &self.programs[call.caller.program.0];
         let is_volatile = FileType::from_raw_mode(file.st_mode) != FileType::RegularFile
             || file.st_nlink == 0
@@ -60,8 +92,23 @@ impl Supervisor {
             writer.files.remove(&FileId::of(file));
         } else {
             writer.files.insert(FileId::of(file));
+            writer.outside_volumes.extend(outside_volumes);
             writer.summary.wrote = true;
             writer.summary.synced |= flags & libc::O_DSYNC != 0;
+        }
+    }
+
+    /// A pass under disk faults says nothing about these files.
+    pub(in crate::supervisor) fn warn_of_files_outside_volumes(&mut self) {
+        let faulted = self
+            .programs
+            .iter()
+            .filter(|program| self.disks.has_had_fault(program.host));
+        let warnings: Vec<String> = faulted
+            .filter_map(|program| self.files.writers.get(&program.name)?.warning(&program.name))
+            .collect();
+        for warning in warnings {
+            self.warn(warning);
         }
     }
 

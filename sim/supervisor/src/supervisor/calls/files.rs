@@ -115,6 +115,12 @@ pub(super) fn open(
         return Ok(Step::Pass);
     }
     let existing = supervisor.status(call, directory, &path, OFlags::empty());
+    if existing.is_err_and(|error| error != Errno::NOENT)
+        && flags & libc::O_NOFOLLOW == 0
+        && let Some(target) = supervisor.target_in_proc(call, &path)
+    {
+        return make_with_path(supervisor, call, path_slot, &target);
+    }
     let kind = existing.map(|file| FileType::from_raw_mode(file.st_mode));
     if let Ok(file) = &existing
         && flags & (libc::O_WRONLY | libc::O_TRUNC) == 0
@@ -158,7 +164,7 @@ pub(super) fn open(
     } else if is_new || is_unnamed {
         supervisor.note_creation(call, &copy, &file);
     }
-    supervisor.note_open_for_writing(call, &path, &file, flags);
+    supervisor.note_open_for_writing(call, &path, &copy, &file, flags);
     if is_unnamed {
         supervisor.stamp(call, &file, Change::Created);
     } else if is_new {

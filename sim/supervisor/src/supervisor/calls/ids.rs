@@ -5,13 +5,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use libc::pid_t;
+use rustix::fs::{OFlags, readlinkat};
 use rustix::io::Result;
 
 use crate::kernel::arch::Registers;
 use crate::kernel::pointer::Ptr;
-use crate::kernel::sys;
 use crate::kernel::tracee::Tracee;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
+use crate::kernel::{procfs, sys};
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
 use crate::supervisor::call::{Call, Caller, Step};
@@ -88,6 +89,14 @@ impl Supervisor {
             .write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())
             .ok()?;
         Some(self.make(call, slot.replace(call.args, scratch)).map(Step::Return))
+    }
+
+    /// Where a container's link leads, if its target has shown ids. Images link their logs to `/proc/1/fd/1`.
+    pub(super) fn target_in_proc(&self, call: &Call, link: &Path) -> Option<PathBuf> {
+        self.container(call.caller.program)?;
+        let link = procfs::open_in(&procfs::root(call.tracee()).ok()?, link, OFlags::NOFOLLOW).ok()?;
+        let target = readlinkat(link, "", Vec::new()).ok()?;
+        self.real_path(Path::new(target.to_str().ok()?))
     }
 
     fn real_path(&self, path: &Path) -> Option<PathBuf> {

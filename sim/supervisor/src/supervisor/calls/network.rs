@@ -36,10 +36,18 @@ enum Address {
     Other,
 }
 
-pub(in crate::supervisor) fn describe_refusal(Refusal { program, host, port }: &Refusal) -> String {
+pub(in crate::supervisor) fn describe_refusal(
+    Refusal { program, host, port }: &Refusal,
+    server: Option<(String, u16)>,
+) -> String {
     let way_out = "add it to the `aliases` of a program or of the cluster";
     if *port == 0 {
         format!("{program} looked up the host name `{host}`, which nothing in the trial has; {way_out}, {WAY_OUT}")
+    } else if let Some((server, server_port)) = server {
+        format!(
+            "{program} was refused a connection to {host}:{port}, because `{server}` never listened on port \
+             {server_port}; check its output and the port"
+        )
     } else {
         format!("{}; {way_out}, {WAY_OUT}", refusal(program, &format!("{host}:{port}")))
     }

@@ -49,6 +49,13 @@ impl Supervisor {
         })
     }
 
+    /// The caller's path for an open file in its container's writable layer, or in a bind mount.
+    pub(super) fn path_outside_volumes(&self, call: &Call, copy: &OwnedFd) -> Option<PathBuf> {
+        self.container(call.caller.program)?;
+        let inner = fs::read_link(link_to(copy)).ok()?;
+        self.outer_path(call, &inner).is_none().then_some(inner)
+    }
+
     /// The place of an open file or folder, whose status is `file`.
     pub(super) fn place_of(&self, call: &Call, copy: &OwnedFd, file: &Stat) -> Option<Place> {
         let inner = fs::read_link(link_to(copy)).ok()?;

@@ -28,21 +28,29 @@ const MOST_CHANGES: u32 = 8;
 const MOST_FILES: usize = 4;
 /// Makes the default sync take 0.2 s.
 const SLOWDOWN: f64 = 100.0;
+const OUTSIDE_VOLUMES: &str =
+    "the files that it writes are in no volume; if they hold data, add their folder to `volumes`";
 
 impl Catalog<'_> {
     pub(super) fn add_disk(&mut self, subject: &Subject) {
         let group = self.scenario.programs.iter().find(|group| group.name == subject.name);
-        let Some((group, state)) = group.filter(|group| group.stub.is_none()).zip(subject.client.state) else {
+        let Some(group) = group.filter(|group| group.stub.is_none()) else {
             return;
         };
-        let Some(wait) = self.wait_for(subject, &state) else {
+        let faults = format!("faults of the disk of {}", subject.name);
+        let state = subject.client.state;
+        let Some((state, wait)) = state.and_then(|state| Some((state, self.wait_for(subject, &state)?))) else {
+            let mut writes = subject.client.file_writes.iter();
+            if group.image.is_some() && writes.any(|time| subject.time_until(*time).is_some()) {
+                self.omit(&faults, OUTSIDE_VOLUMES);
+            }
             return;
         };
         if subject.database.is_none() && subject.spared.is_none() {
             self.add_rewrites(subject);
         }
         if let Some(reason) = reason_to_spare(subject, group) {
-            return self.omit(&format!("faults of the disk of {}", subject.name), &reason);
+            return self.omit(&faults, &reason);
         }
         self.add_power_losses(subject, wait);
         for number in 1..=state.changes.min(MOST_CHANGES) {
