@@ -52,7 +52,8 @@ pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery, time: Time) -> io:
     };
     let plan = if let Some(name) = &group.image {
         let image = containers::image(name, containers::directory(scenario))?;
-        let variables = image.config.env.iter().cloned().chain(variables(group)?).collect();
+        let mut variables = image.config.env.iter().cloned().chain(variables(group)?).collect();
+        containers::read_login_files(&mut variables, group, containers::directory(scenario));
         Plan::new(
             query,
             &database,

@@ -6,12 +6,13 @@ mod guest;
 mod launch;
 mod store;
 
-use std::io;
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use reports::escape::terminal;
 use sim_gateway::Command;
-use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Scenario, Time};
+use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Scenario, Time, VolumeSource};
 
 pub use store::image;
 
@@ -103,9 +104,32 @@ pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
 
 /// The user's files that cached first starts may have read. No trial reads them again.
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
-pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = std::path::PathBuf> {
+pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
     let groups = scenario.programs.iter().filter(|group| group.caches_first_start());
     groups.flat_map(|group| first_start::mounted_files(group, directory(scenario)))
+}
+
+/// Does what the entrypoints of databases do with a variable such as `POSTGRES_PASSWORD_FILE`, if its file is mounted.
+pub fn read_login_files(variables: &mut BTreeMap<String, String>, group: &ProgramGroup, directory: &Path) {
+    let read = |path: &str| {
+        let mounts = group.volumes.iter().filter_map(|volume| match &volume.source {
+            VolumeSource::Bind(source) => Some((source, Path::new(path).strip_prefix(&volume.target).ok()?)),
+            _ => None,
+        });
+        let (source, rest) = mounts.min_by_key(|(_, rest)| rest.iter().count())?;
+        fs::read_to_string(directory.join(source).iter().chain(rest).collect::<PathBuf>()).ok()
+    };
+    for (name, path) in variables.clone() {
+        if let Some(name) = name.strip_suffix("_FILE")
+            && matches!(
+                name.rsplit('_').next(),
+                Some("USER" | "USERNAME" | "PASSWORD" | "DB" | "DATABASE")
+            )
+            && let Some(value) = read(&path)
+        {
+            variables.insert(name.to_owned(), value.trim_end_matches('\n').to_owned());
+        }
+    }
 }
 
 /// The folder that the paths of images and bind mounts start from.
