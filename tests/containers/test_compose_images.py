@@ -31,6 +31,7 @@ services:
   zookeeper: { image: confluentinc/cp-zookeeper }
   registry: { image: confluentinc/cp-schema-registry }
   ui: { image: provectuslabs/kafka-ui, ports: ["8090:8080"] }
+  api: { volumes: [{ type: volume, source: shared, target: /data, volume: { subpath: api } }] }
 """
 CONTAINER_SETTINGS = """
 services:
@@ -134,12 +135,20 @@ def test_init_names_what_it_replaces_and_the_images_that_it_needs(user: User) ->
     for text in [
         "three brokers stand in for its Kafka",
         "service zookeeper: not run",
+        "left out `subpath`",
         "service registry: Trial's schema registry stands in",
         "dashboards and monitoring are left as comments: ui",
-        "docker compose -f compose.yml pull postgres redis &&",
-        "docker compose -f compose.yml build api payments shipping",
+        "docker compose -f compose.yml -f compose.override.yml pull postgres redis &&",
+        "docker compose -f compose.yml -f compose.override.yml build api payments shipping",
     ]:
         assert text in output
+
+
+def test_a_data_folder_that_the_user_cannot_read_is_refused(user: User) -> None:
+    user.add_image("musl", "busybox")
+    (user.project / "data").mkdir(mode=0)
+    (user.project / "compose.yml").write_text('services: { app: { image: busybox, volumes: ["./data:/data"] } }')
+    assert "hint: make it readable" in user.trial("init", "--exec", "--from", "compose.yml", exit_code=64)
 
 
 def test_services_keep_their_users_volumes_and_health_checks(user: User) -> None:

@@ -45,6 +45,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
+pub use compose::OVERRIDES as COMPOSE_OVERRIDES;
 pub use deployment::{
     Deployment, Image, Origin, Port, Program, TopicSettings, deployment, is_docker_host, is_host_name, publisher,
 };

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use reports::escape::{shell_word, terminal};
-use sim_import::Program;
+use sim_import::{COMPOSE_OVERRIDES, Program};
 use sim_scenario::scenario::{Command, ImageName, Ready};
 
 use super::error::Error;
@@ -65,6 +65,7 @@ fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
     let flags = Vec::from_iter(
         files
             .iter()
+            .chain(&override_file(files))
             .map(|file| format!("-f {}", shell_word(&file.to_string_lossy()))),
     );
     let mut commands = Vec::new();
@@ -82,6 +83,14 @@ fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
         terminal(&Vec::from_iter(images).join(", ")),
         terminal(&commands.join(" && ")),
     )
+}
+
+/// Trial has merged this file, but Compose does not look for it once it gets `-f`.
+fn override_file(files: &[PathBuf]) -> Option<PathBuf> {
+    let [file] = files else { return None };
+    let has_usual_name = matches!(file.file_stem()?.to_str()?, "compose" | "docker-compose");
+    let mut candidates = COMPOSE_OVERRIDES.iter().map(|name| file.with_file_name(name));
+    candidates.find(|path| has_usual_name && path.is_file())
 }
 
 /// A service such as `admin` keeps its name as an alias.

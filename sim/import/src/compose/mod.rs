@@ -14,6 +14,7 @@ use super::source::{Found, Options, Source};
 use super::variables::{self, Variables};
 use super::yaml::Node;
 use container::Container;
+pub use project::OVERRIDES;
 pub(crate) use project::{Project, Services, split_image};
 pub(crate) use service::{PRODUCTS, Service};
 

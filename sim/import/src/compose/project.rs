@@ -19,8 +19,8 @@ use crate::yaml::{self, Node};
 const MAX_DEPTH: usize = 8;
 /// How often the files may name another.
 const MAX_OPENED: usize = 256;
-/// In the order in which Compose looks for them.
-const OVERRIDES: [&str; 4] = [
+/// The names of override files, in the order in which Compose looks for them.
+pub const OVERRIDES: [&str; 4] = [
     "compose.override.yml",
     "compose.override.yaml",
     "docker-compose.override.yml",

@@ -33,6 +33,13 @@ pub(super) fn read(service: &Service, project: &Project<'_>, found: &mut Found) 
                 found.leave_out(&node.location(), &format!("this entry of `{key}`"), why);
                 continue;
             };
+            if node.text_at("volume.subpath").is_some() {
+                found.leave_out(
+                    &node.location(),
+                    "`subpath`",
+                    "the whole volume is mounted, so check the paths in it",
+                );
+            }
             let target = volume.target.trim_end_matches('/');
             let text = match volume.source {
                 Some(source) if volume.is_read_only => format!("{source}:{target}:ro"),
