@@ -165,8 +165,137 @@ def test_an_engines_image_is_exported_once(engine: str, tmp_path: Path, monkeypa
         ("", ["--real-time"], "needs virtual time"),
         ('user = "stranger"', [], '/etc/passwd has no "stranger"'),
         ("entrypoint = []", [], "neither an entrypoint nor a command"),
+        ('volumes = ["./missing:/etc/passwd"]', [], "it does not exist"),
+        ('volumes = [".:/etc/passwd"]', [], "the image has a file there"),
+        ('volumes = ["./test.toml:/etc"]', [], "the image has a folder there"),
     ],
 )
 def test_what_cannot_run_is_refused_before_the_trial(keys: str, flags: list[str], words: str) -> None:
     assert words in run(program("musl", keys), *flags)
     assert not Path("out").exists()
+
+
+@pytest.mark.parametrize(
+    ("tag", "keys", "words"),
+    [
+        ("musl", 'command = ["nope"]', "the image has no `nope` on its PATH"),
+        ("musl", 'command = ["/etc/passwd"]', "`/etc/passwd` is not an executable file"),
+        ("musl", 'command = ["/app/bash"]\nvolumes = [".:/app"]', "the interpreter of /app/bash; check its `#!`"),
+        ("musl", 'command = ["/app/bare"]\nvolumes = [".:/app"]', "`/app/bare` lacks a `#!` line"),
+        ("musl", 'command = ["/run.sh"]\nvolumes = ["./typo.sh:/run.sh"]', 'typo.sh" does not exist'),
+        ("musl", 'command = "sleep 2"\nready = ["curl"]', "could not start: the image has no `curl`"),
+        ("go", 'entrypoint = []\ncommand = "true"', "the image has no shell"),
+    ],
+)
+def test_a_failed_start_names_its_cause(tag: str, keys: str, words: str) -> None:
+    for name, text in [("bash", "#!/bin/bash\n"), ("bare", "true\n")]:
+        Path(name).write_text(text)
+        Path(name).chmod(0o755)
+    assert words in run(program(tag, keys))
+
+
+def test_a_server_that_failed_to_start_is_not_called_outside_the_trial() -> None:
+    server = program("musl", 'command = ["nope"]\nports = ["8080:80"]')
+    output = run(server + program("musl", 'command = "nc app 80; nc localhost 8080; nc localhost 81"', "client"))
+    for address in ["app:80", "127.0.0.1:8080"]:
+        assert f"{address}, because `app` never listened on port 80" in output
+    assert "127.0.0.1:81, which is outside the trial" in output
+
+
+def test_an_empty_word_clears_the_entrypoint() -> None:
+    run(program("musl", 'entrypoint = [""]\ncommand = ["pwd"]\nworking_dir = "/new/folder"'))
+    assert log("app-1") == "/new/folder\n"
+
+
+def test_a_log_may_be_a_link_to_the_output_of_process_1() -> None:
+    run(program("musl", 'command = "ln -s /proc/1/fd/1 /app.log; echo linked >>/app.log"'))
+    assert log("app-1") == "linked\n"
+
+
+def test_a_first_start_keeps_its_changes_to_bind_mounts() -> None:
+    Path("data").mkdir()
+    for name in ["data/old", "data/same", "file"]:
+        Path(name).touch()
+    keys = """
+        command = "ls /data; cat /file; rm -f /data/old; echo set up | tee /data/new >/file; exec sleep 1000"
+        volumes = ["./data:/data", "./file:/file"]
+        ready = "test -s /file"
+        cache_first_start = true
+    """
+    run(program("musl", keys))
+    assert log("app-1") == "new\nsame\nset up\n"
+    assert sorted(os.listdir("data")) == ["old", "same"] and not Path("file").read_text()
+    Path("file").chmod(0o755)
+    assert "running the first start" in run(program("musl", keys))
+
+
+def test_a_first_start_that_never_ends_shows_its_output() -> None:
+    keys = 'command = "echo waiting for a peer; sleep 1000"\nready = ["curl"]\ncache_first_start = true'
+    output = run(program("musl", keys))
+    assert "the image has no `curl`" in output and "waiting for a peer" in output
+
+
+def test_a_query_logs_in_with_a_mounted_secret() -> None:
+    Path("password").write_text("sesame\n")
+    keys = """
+        database = "redis"
+        command = ["sh", "/start"]
+        env = { REDIS_PASSWORD_FILE = "/run/secrets/password" }
+        volumes = ["./password:/run/secrets/password:ro", "./start:/start:ro"]
+        [[pipelines]]
+        source = "echo 7"
+        sink = { database = "app", keys = "*" }
+        match = "value"
+    """
+    Path("start").write_text("(sleep 1; redis-cli -a sesame set id stored) & exec redis-server --requirepass sesame")
+    run(program("redis", keys))
+    assert "stored" in log("sink.1")
+
+
+def exporter(volumes: list[str], *arguments: str) -> str:
+    """A scenario whose consumer keeps the ids of its orders in /data."""
+    programs = ROOT / "scenarios/programs"
+    keys = f"""
+        command = {json.dumps(["python3", "/src/exporter.py", "/data", *arguments])}
+        working_dir = "/data"
+        volumes = {json.dumps([f"{programs}/python:/src:ro", *volumes])}
+        restart = "on-failure"
+        [[pipelines]]
+        input = "orders"
+        sink = {{ program = "app", command = "cat /data/*.txt" }}
+        match = "json:order"
+    """
+    return f"include = {json.dumps(f'{programs}/bugs/cluster.toml')}\nworkers = []\n{program('orders', keys)}"
+
+
+def hunt(scenario: str, trials: int) -> str:
+    Path("test.toml").write_text(f'time = "virtual"\n{scenario}')
+    return trial("hunt", "test.toml", "--exec", f"--trials={trials}", "--fail-fast", "--no-plots", "--out=out")
+
+
+def test_a_hunt_finds_an_unsynced_write_to_a_volume() -> None:
+    output = hunt(exporter(["/data"], "--bug=no-fsync"), trials=25)
+    assert "`volumes/app-1/data/app-1.draft`" in output and "never synced" in output
+    (finding,) = Path("out/findings").glob("*.toml")
+    Path("synced.toml").write_text(finding.read_text().replace("--bug=no-fsync", "--"))
+    output = trial("exec", "synced.toml", "--no-plots", "--out=synced")
+    assert "1 of 1 faults took effect" in output and output.endswith("exit 0")
+    assert "did not reach" not in output
+
+
+def test_a_hunt_says_that_it_has_no_disk_faults_without_a_volume() -> None:
+    assert "the files that it writes are in no volume" in hunt(exporter([]), trials=1)
+
+
+@pytest.mark.parametrize("fault", ["power_loss", "disk_full", "kill"])
+def test_a_disk_fault_names_the_folders_that_it_cannot_reach(fault: str) -> None:
+    keys = f"""
+        command = "touch /etc/ids /bound/ids /data/ids $TMPDIR/ids; exec sleep 1000"
+        volumes = [".:/bound", "/data"]
+        [[faults]]
+        at = "2s"
+        for = "500ms"
+        {fault} = "client app/1"
+    """
+    warning = "did not reach what app/1 wrote in `/bound`, `/etc`, so that was not checked"
+    assert (warning in run(program("musl", keys))) == (fault != "kill")
