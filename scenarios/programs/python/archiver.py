@@ -5,9 +5,9 @@ import contextlib
 import json
 import os
 import sqlite3
+import sys
 import time
 
-from billing import commit
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient
 from consuming import manual_consumer, set_on_sigterm
@@ -40,6 +40,19 @@ def flush(database: sqlite3.Connection, topic: str, orders: list[Message]) -> No
                 database.execute("INSERT INTO archive VALUES (?, ?, ?, ?)", row)
 
 
+def commit_stored(consumer: Consumer, stored: dict[int, int]) -> bool:
+    """The group's offsets only serve to monitor the lag. Returns whether they have been committed."""
+    owned = {partition.partition for partition in consumer.assignment()}
+    offsets = [TopicPartition("orders", part, offset) for part, offset in stored.items() if part in owned]
+    try:
+        if offsets:
+            consumer.commit(offsets=offsets, asynchronous=False)
+    except KafkaException as error:
+        print(f"commit failed: {error}", file=sys.stderr)
+        return False
+    return True
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bug", choices=["stale-buffer"])
@@ -51,8 +64,12 @@ def main() -> None:
     database = sqlite3.connect(args.database, timeout=600)
     database.execute("CREATE TABLE IF NOT EXISTS archive (id INTEGER, topic TEXT, part INTEGER, position INTEGER)")
     buffer: list[Message] = []
+    is_committed = True
 
     def resume(consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        nonlocal is_committed
+        # The last owner may have died between its flush and its commit.
+        is_committed = False
         if args.bug != "stale-buffer":
             buffer.clear()
         stored = positions(database, topic)
@@ -67,10 +84,10 @@ def main() -> None:
         order = consumer.poll(0.5)
         if order is not None and order.error() is None:
             buffer.append(order)
-        if buffer and (time.monotonic() >= due or stopping.is_set()):
+        if (buffer or not is_committed) and (time.monotonic() >= due or stopping.is_set()):
             flush(database, topic, buffer)
             buffer.clear()
-            commit(consumer)  # Only for those who monitor the lag.
+            is_committed = commit_stored(consumer, positions(database, topic))
             due = time.monotonic() + FLUSH_SECONDS
     consumer.close()
 
