@@ -105,8 +105,7 @@ pub fn shrink_outcome(
         is_cut_off: false,
     };
     let confirmed = if runs_programs {
-        search.run_for_programs();
-        Some(search.confirm()?)
+        Some(search.run_for_programs()?)
     } else {
         search.run();
         None

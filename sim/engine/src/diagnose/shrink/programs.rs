@@ -62,11 +62,44 @@ impl Judge<'_> {
 }
 
 impl Search<'_> {
-    pub(super) fn run_for_programs(&mut self) {
+    /// Returns the trial of the result, as a replay will run it.
+    pub(super) fn run_for_programs(&mut self) -> Result<Finished, DiagnoseError> {
         if self.judge.scope == Scope::Removals {
-            self.repeat(&[(edits::faults, 1)]);
-            return self.repeat(&[(edits::faults, SEEDS)]);
+            self.remove_faults();
+        } else {
+            self.isolate_and_reduce();
         }
+        let is_unchanged = self.larger.is_empty();
+        let fewest_faults = self.fault_count();
+        let finished = self.confirm()?;
+        let is_larger = self.fault_count() > fewest_faults;
+        let may_need_cold_start = is_larger || is_unchanged && fewest_faults > 1;
+        if !may_need_cold_start || self.judge.trials.quick.is_none() {
+            self.is_cut_off |= is_larger;
+            return Ok(finished);
+        }
+        // A narrow race needs other faults in a warm trial than in a cold one, so only cold trials can shrink it.
+        self.judge.trials.quick = None;
+        self.judge.memory = Some(Memory::default());
+        self.judge.shifts = &[];
+        self.tried.clear();
+        self.remove_faults();
+        if self.larger.is_empty() {
+            return Ok(finished);
+        }
+        self.confirm()
+    }
+
+    fn fault_count(&self) -> usize {
+        self.best.document.items("faults").count()
+    }
+
+    fn remove_faults(&mut self) {
+        self.repeat(&[(edits::faults, 1)]);
+        self.repeat(&[(edits::faults, SEEDS)]);
+    }
+
+    fn isolate_and_reduce(&mut self) {
         self.first_that_fails(episodes::alone, 0, 1);
         self.reduce();
         if self.revert_to_reliable() {
@@ -107,12 +140,11 @@ impl Search<'_> {
 
     /// Runs the best case as a replay will, and returns that trial. If it does not fail so, a larger one takes its
     /// place, and at worst the original.
-    pub(super) fn confirm(&mut self) -> Result<Finished, DiagnoseError> {
+    fn confirm(&mut self) -> Result<Finished, DiagnoseError> {
         let mut cases = core::mem::take(&mut self.larger);
         cases.push((self.best.document.clone(), self.best.outcome.seed));
         for (document, seed) in cases.into_iter().rev() {
             if let Some(finished) = self.confirmed(&document, seed) {
-                self.is_cut_off |= document.items("faults").count() > self.best.document.items("faults").count();
                 self.best = Case {
                     document,
                     outcome: finished.outcome.clone(),

@@ -10,9 +10,11 @@ const SCENARIO: &str = "duration = '12s'\ncluster = { brokers = 3 }\nfaults = [\
     { at = '8s', for = '1s', pause = 'broker 2' }, \
     { at = '8s', for = '1s', pause = 'broker 3' }]";
 
+type Condition = fn(usize, u128, u64) -> bool;
+
 /// Stands in for a program whose failure depends on the number of faults, their time in milliseconds, and the seed.
 struct Program {
-    fails: fn(usize, u128, u64) -> bool,
+    fails: Condition,
     passed: Outcome,
 }
 
@@ -38,12 +40,20 @@ impl Executor for Program {
     }
 }
 
-fn shrunk(fails: fn(usize, u128, u64) -> bool) -> Scenario {
+fn shrunk(fails: Condition) -> Scenario {
+    shrunk_with(fails, None)
+}
+
+fn shrunk_with(fails: Condition, fails_warm: Option<Condition>) -> Scenario {
     let scenario = document::read("race", SCENARIO, &[]).unwrap();
     let passed = run(&scenario, 0, Wanted::default());
+    let warm = fails_warm.map(|fails| Program {
+        fails,
+        passed: passed.clone(),
+    });
     let trials = Trials {
         executor: &Program { fails, passed },
-        quick: None,
+        quick: warm.as_ref().map(|program| program as &dyn Executor),
         programs: &[],
         threads: 1,
     };
@@ -75,4 +85,14 @@ fn a_failure_at_one_exact_time_still_holds_for_other_seeds() {
 #[test]
 fn a_failure_of_one_seed_is_still_shrunk() {
     assert_eq!(shrunk(|_, _, seed| seed == 0).faults.len(), 1);
+}
+
+#[test]
+fn cold_trials_shrink_a_race_that_differs_in_warm_ones() {
+    let fails_cold: Condition = |faults, at, _| faults >= 2 && at == 8_000;
+    let never: Condition = |_, _, _| false;
+    let with_one_fault: Condition = |faults, _, _| faults == 1;
+    for fails_warm in [never, with_one_fault] {
+        assert_eq!(shrunk_with(fails_cold, Some(fails_warm)).faults.len(), 2);
+    }
 }
