@@ -78,6 +78,8 @@ def test_a_store_keeps_what_it_has_synced(
     results, printed = run(tmp_path, scenario + "".join(fault(at, keys) for at in (1, 4, 7)), seeds=2)
     assert all_pass(results) == (finding is None), printed
     assert finding is None or finding in printed
+    if finding and kind == "power_loss":
+        assert '"power loss sink/1"' in next(tmp_path.rglob("record.json")).read_text()
 
 
 @pytest.mark.parametrize("fsync", [True, False])

@@ -14,6 +14,7 @@ use reports::record::{
     DiskSeries, FaultBand, GroupSeries, Indicator, IndicatorSeries, LagSeries, LatencySeries, Operations, StableSeries,
     Throughput,
 };
+use sim_history::disks::DiskEvent;
 
 use crate::history::{
     At, Entry, Environment, Link, Observer, PolledRecord, ProcessEnded, SendFailed, SendUnknown, SendsOk, SimTime,
@@ -662,6 +663,12 @@ impl Metrics {
         match event {
             Environment::Killed => self.hold(time, node, Held::Killed),
             Environment::PowerLost { .. } => self.hold(time, node, Held::PowerLost),
+            // A real program's power loss is first recorded as a kill.
+            Environment::Disk(event) if matches!(**event, DiskEvent::PowerLost { .. }) => {
+                if let Some(since) = self.open.remove(&(node, Held::Killed)) {
+                    self.hold(since, node, Held::PowerLost);
+                }
+            }
             Environment::DiskReplaced { .. } => self.hold(time, node, Held::Wiped),
             Environment::Halted | Environment::DamageFound | Environment::DiskFailed { .. } => {
                 self.hold(time, node, Held::Halted)
