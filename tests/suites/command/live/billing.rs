@@ -15,19 +15,51 @@ const STORE: &str = "127.0.0.1:7000";
 const BUFFER: usize = 300;
 /// How long after its order the mode `delays` writes an invoice.
 const DELAY: Duration = Duration::from_secs(42);
+const METADATA_AGE: Duration = Duration::from_secs(30);
+const BACKOFF: Duration = Duration::from_millis(100);
+const OFFSET_OUT_OF_RANGE: i16 = 1;
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 
 /// Turns orders into invoices on a cluster of one broker, until it is ended.
 pub fn run(mode: &str) -> ! {
     if mode == "listens" {
         TcpListener::bind(STORE).unwrap().incoming().for_each(drop);
     }
-    let mut broker = Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap());
     if mode == "orders-once" {
-        broker
+        connect()
             .produce("orders", -1, &batch(&[r#"{"order": {"id": "late"}}"#]))
             .unwrap();
         std::process::exit(0);
     }
+    if mode == "finds-partitions" {
+        bill_all_partitions();
+    }
+    bill(mode, 0)
+}
+
+fn connect() -> Client {
+    Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap())
+}
+
+/// A hunt of many trials adds a partition. Each gets a thread, and a panic in any of them ends the process.
+fn bill_all_partitions() -> ! {
+    let mut started = 0;
+    let mut partitions = 1;
+    loop {
+        for partition in started..partitions {
+            std::thread::spawn(move || {
+                let _ = std::panic::catch_unwind(|| bill("correct", partition));
+                std::process::exit(1)
+            });
+            started += 1;
+        }
+        std::thread::sleep(METADATA_AGE);
+        partitions = connect().metadata("orders").topics[0].partitions.len() as i32;
+    }
+}
+
+fn bill(mode: &str, partition: i32) -> ! {
+    let mut broker = connect().reading(partition);
     let mut coordinator = broker.coordinator("billing");
     let mut next = coordinator.committed("billing", "orders").unwrap().max(0);
     println!("{} starts at offset {next}", std::env::var("TRIAL_PROGRAM").unwrap());
@@ -37,7 +69,15 @@ pub fn run(mode: &str) -> ! {
         for (_, order) in timers.extract_if(.., |(since, _)| since.elapsed() > DELAY) {
             broker.produce("invoices", -1, &batch(&[&order])).unwrap();
         }
-        let mut orders = broker.fetch("orders", next);
+        let mut orders = broker.try_fetch("orders", next).unwrap_or_else(|error| {
+            match error {
+                OFFSET_OUT_OF_RANGE if mode != "never-resets" => next = broker.earliest("orders"),
+                NOT_LEADER_OR_FOLLOWER => broker.follow_leader("orders"),
+                _ => {}
+            }
+            std::thread::sleep(BACKOFF);
+            Vec::new()
+        });
         if mode == "overflows" && orders.len() > BUFFER {
             next += orders.drain(..orders.len() - BUFFER).len() as i64;
         }

@@ -8,18 +8,27 @@ use broker_core::protocol::{BatchBuilder, RecordBatch};
 use broker_core::types::Timestamp;
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    FetchRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, RequestHeader,
-    ResponseHeader,
+    FetchRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    OffsetFetchRequest, ProduceRequest, RequestHeader, ResponseHeader,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 use super::eventually;
 
-pub struct Client(pub TcpStream);
+/// A connection, and the partition that it reads and commits.
+pub struct Client(pub TcpStream, i32);
+
+impl From<TcpStream> for Client {
+    fn from(stream: TcpStream) -> Client {
+        Client(stream, 0)
+    }
+}
 
 pub fn text<T: From<StrBytes>>(text: &str) -> T {
     StrBytes::from_string(text.to_owned()).into()
@@ -55,7 +64,11 @@ impl Client {
     pub fn connect(address: &str) -> Client {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        Client(stream)
+        Client::from(stream)
+    }
+
+    pub fn reading(self, partition: i32) -> Client {
+        Client(self.0, partition)
     }
 
     pub fn send<R: Request>(&mut self, version: i16, request: &R) {
@@ -107,9 +120,15 @@ impl Client {
         }
     }
 
-    /// The values of partition 0 from an offset on.
+    /// The values of its partition from an offset on.
     pub fn fetch(&mut self, topic: &str, from: i64) -> Vec<String> {
+        self.try_fetch(topic, from).unwrap_or_default()
+    }
+
+    /// The same, or the error code.
+    pub fn try_fetch(&mut self, topic: &str, from: i64) -> Result<Vec<String>, i16> {
         let partition = FetchPartition::default()
+            .with_partition(self.1)
             .with_fetch_offset(from)
             .with_partition_max_bytes(1 << 20);
         let topic = FetchTopic::default()
@@ -122,7 +141,12 @@ impl Client {
                 .with_min_bytes(1)
                 .with_topics(vec![topic]),
         );
-        let (mut bytes, mut values) = (response.responses[0].partitions[0].records.clone().unwrap(), Vec::new());
+        let result = &response.responses[0].partitions[0];
+        if result.error_code != 0 {
+            return Err(result.error_code);
+        }
+        let mut bytes = result.records.clone().unwrap();
+        let mut values = Vec::new();
         while let Ok(batch) = RecordBatch::parse(&bytes) {
             let records = batch
                 .records()
@@ -131,7 +155,37 @@ impl Client {
             values.extend(records.map(|record| String::from_utf8(record.value.unwrap().to_vec()).unwrap()));
             bytes = bytes.slice(batch.size() as usize..);
         }
-        values
+        Ok(values)
+    }
+
+    pub fn metadata(&mut self, topic: &str) -> MetadataResponse {
+        let topic = MetadataRequestTopic::default().with_name(Some(text(topic)));
+        self.call(9, &MetadataRequest::default().with_topics(Some(vec![topic])))
+    }
+
+    /// Reconnects to the leader of its partition, if that has one.
+    pub fn follow_leader(&mut self, topic: &str) {
+        let metadata = self.metadata(topic);
+        let mut partitions = metadata.topics[0].partitions.iter();
+        let leader =
+            partitions.find_map(|partition| (partition.partition_index == self.1).then_some(partition.leader_id));
+        if let Some(broker) = metadata.brokers.iter().find(|broker| Some(broker.node_id) == leader) {
+            *self = Client::connect(&format!("{}:{}", broker.host, broker.port)).reading(self.1);
+        }
+    }
+
+    /// The log start offset of its partition.
+    pub fn earliest(&mut self, topic: &str) -> i64 {
+        const EARLIEST: i64 = -2;
+        let topic = ListOffsetsTopic::default().with_name(text(topic)).with_partitions(vec![
+            ListOffsetsPartition::default()
+                .with_partition_index(self.1)
+                .with_timestamp(EARLIEST),
+        ]);
+        let request = ListOffsetsRequest::default()
+            .with_replica_id((-1).into())
+            .with_topics(vec![topic]);
+        self.call(6, &request).topics[0].partitions[0].offset
     }
 
     /// A connection to the group's coordinator, once that is ready.
@@ -140,16 +194,18 @@ impl Client {
             Some(self.call(2, &FindCoordinatorRequest::default().with_key(text(group))))
                 .filter(|found| found.error_code == 0)
         });
-        let mut coordinator = Client::connect(&format!("{}:{}", found.host, found.port));
+        let mut coordinator = Client::connect(&format!("{}:{}", found.host, found.port)).reading(self.1);
         eventually("the coordinator has loaded", || {
             coordinator.committed(group, "orders").ok()
         });
         coordinator
     }
 
-    /// Commits an offset of partition 0, as a member of a generation or as nobody. Returns the error code.
+    /// Commits an offset of its partition, as a member of a generation or as nobody. Returns the error code.
     pub fn commit(&mut self, group: &str, member: Option<(&str, i32)>, topic: &str, offset: i64) -> i16 {
-        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+        let partition = OffsetCommitRequestPartition::default()
+            .with_partition_index(self.1)
+            .with_committed_offset(offset);
         let topic = OffsetCommitRequestTopic::default()
             .with_name(text(topic))
             .with_partitions(vec![partition]);
@@ -163,11 +219,11 @@ impl Client {
         self.call(8, &request).topics[0].partitions[0].error_code
     }
 
-    /// The committed offset of partition 0, or the error code.
+    /// The committed offset of its partition, or the error code.
     pub fn committed(&mut self, group: &str, topic: &str) -> Result<i64, i16> {
         let topic = OffsetFetchRequestTopic::default()
             .with_name(text(topic))
-            .with_partition_indexes(vec![0]);
+            .with_partition_indexes(vec![self.1]);
         let response = self.call(
             7,
             &OffsetFetchRequest::default()

@@ -49,7 +49,7 @@ fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
     });
 
     fault(place, &server, &["--heal"]).ended(0);
-    let mut client = Client(eventually("the broker listens again", || {
+    let mut client = Client::from(eventually("the broker listens again", || {
         TcpStream::connect(address).ok()
     }));
     let metadata = client.call(12, &MetadataRequest::default().with_topics(None));

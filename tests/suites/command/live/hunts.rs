@@ -110,7 +110,7 @@ fn replay(place: &Place, said: &Said) -> Said {
 }
 
 fn hunts_on_one_corpus_repeat_no_fault_despite_a_kill(place: &Place) {
-    service(place, "correct");
+    service(place, "finds-partitions");
     let mut lines = hunt(place, "--trials 2 --seed 1 --out first");
     lines.extend(killed_and_resumed(place, "--seed 2 --corpus first", "second", 3));
     lines.extend(hunt(place, "--trials 2 --seed 3 --corpus second --profile ci"));
@@ -134,7 +134,7 @@ fn hunts_on_one_corpus_repeat_no_fault_despite_a_kill(place: &Place) {
 }
 
 fn four_shards_try_what_one_hunt_does_despite_a_kill(place: &Place) {
-    service(place, "correct");
+    service(place, "finds-partitions");
     hunt(place, "--trials 1 --out corpus");
     let whole = hunt(place, "--trials 8 --corpus corpus --out whole");
     let mut parts = killed_and_resumed(place, "--corpus corpus --shard 4/4", "s4", 2);
