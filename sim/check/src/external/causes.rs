@@ -44,6 +44,14 @@ impl Causes {
         }
     }
 
+    /// Says so if the last fetch of a client's current process was out of range.
+    pub fn missing_reset(&self, scene: &Scene<'_>, node: NodeId) -> Option<String> {
+        let &(at, error, _) = self.errors.get(&(node, ApiKey::Fetch))?;
+        let name = scene.nodes.named(node);
+        (error == ErrorCode::OffsetOutOfRange && at >= scene.nodes.started_at(node))
+            .then(|| format!("{name} got OFFSET_OUT_OF_RANGE, and did not reset its position to a valid offset"))
+    }
+
     /// What is still wrong for some clients, the weightiest first: a coordinator that is gone, and errors since `since`
     /// that no success has followed.
     pub fn of_stall(&self, scene: &Scene<'_>, is_meant: impl Fn(NodeId) -> bool, since: At) -> Vec<Line> {

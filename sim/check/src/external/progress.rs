@@ -187,6 +187,7 @@ impl Programs {
             nodes: task.node.into_iter().collect(),
             records: causes::oldest_uncommitted(model, is_meant).into_iter().collect(),
             is_stall: true,
+            cause: task.node.and_then(|node| self.causes.missing_reset(scene, node)),
             ..Subject::during(since.min(until)..until)
         };
         Evidence::from(clauses.join("; ")).and(causes).about(subject)

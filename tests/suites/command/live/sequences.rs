@@ -17,6 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     the_first_sentence_names_a_neighbours_extra_output_in_every_format,
     the_first_sentence_says_that_a_service_has_stopped_only_if_it_has,
     the_first_sentence_names_the_missing_topic_but_no_optional_one,
+    the_first_sentence_names_a_position_that_was_never_reset,
     an_error_is_blamed_only_if_the_fault_free_part_lacks_it,
 ];
 
@@ -248,6 +249,21 @@ fn the_first_sentence_names_the_missing_topic_but_no_optional_one(place: &Place)
     let said = forward(place, "stalls");
     assert_leads(&said, &["stopped for good", "printed `the listener ended`"]);
     assert_omits(&said, &["topic optional does not exist"]);
+}
+
+fn the_first_sentence_names_a_position_that_was_never_reset(place: &Place) {
+    let faults = "faults = [{ at = '2s', for = '2s', stop = 'client billing/1' }, \
+                  { at = '3s', delete_records = { topic = 'orders' } }]";
+    let run = |mode| {
+        billing(place, mode, "at-least-once", faults);
+        edit(place, r#"settle = "12s""#, "settle = '2m'");
+        place.real(EXEC)
+    };
+    assert_leads(
+        &run("never-resets").ended(1),
+        &["billing/1 got OFFSET_OUT_OF_RANGE, and did not reset"],
+    );
+    run("correct").ended(0);
 }
 
 fn an_error_is_blamed_only_if_the_fault_free_part_lacks_it(place: &Place) {
