@@ -91,6 +91,7 @@ fn main() -> ExitCode {
         live::admin::TESTS,
         #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::checked::TESTS,
+        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::matching::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,
