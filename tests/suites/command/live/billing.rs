@@ -42,6 +42,7 @@ fn connect() -> Client {
 }
 
 /// A hunt of many trials adds a partition. Each gets a thread, and a panic in any of them ends the process.
+#[expect(clippy::disallowed_methods, reason = "a real program has threads")]
 fn bill_all_partitions() -> ! {
     let mut started = 0;
     let mut partitions = 1;

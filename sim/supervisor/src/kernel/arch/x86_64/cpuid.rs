@@ -110,6 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "the setting lasts as long as its thread")]
     fn a_prepared_thread_gets_the_real_answers() {
         const ARCH_GET_CPUID: u64 = 0x1011;
         let answers = || [(0, 0), (7, 0), (7, 1)].map(|(leaf, subleaf)| execute(leaf, subleaf));
