@@ -36,7 +36,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let fields: Value = serde_json::from_slice(order.payload().unwrap_or_default())?;
         let invoice = json!({ "order": fields["order"], "due": fields["amount"] }).to_string();
         let record = FutureRecord::<(), _>::to("invoices").payload(&invoice);
-        producer.send(record, Timeout::Never).await.map_err(|(error, _)| error)?;
+        producer
+            .send(record, Timeout::Never)
+            .await
+            .map_err(|(error, _)| error)?;
         // The partition has moved, and its next owner bills this order again.
         if let Err(error) = consumer.store_offset_from_message(&order) {
             eprintln!("offset not stored: {error}");
