@@ -52,8 +52,8 @@ fn bill_all_partitions() -> ! {
                 let _ = std::panic::catch_unwind(|| bill("correct", partition));
                 std::process::exit(1)
             });
-            started += 1;
         }
+        started = started.max(partitions);
         std::thread::sleep(METADATA_AGE);
         partitions = connect().metadata("orders").topics[0].partitions.len() as i32;
     }
