@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::Account;
 use crate::checked::Checked;
 use crate::figures::SeedFigures;
 use crate::latency::{self, Latencies};
@@ -46,6 +47,9 @@ pub struct Details {
     /// Which outputs were compared. It is absent without real programs or pipelines, and in older files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked: Option<Checked>,
+    /// What happened to the records of each topic and group.
+    #[serde(rename = "record_counts", skip_serializing_if = "Account::is_empty")]
+    pub account: Account,
     /// Throughput, peak lag and recovery times of each trial.
     #[serde(skip_serializing_if = "SeedFigures::is_empty")]
     pub figures: SeedFigures,
@@ -130,6 +134,7 @@ impl Details {
         add_errors(&mut self.failed_sends, other.failed_sends);
         add_errors(&mut self.unknown_sends, other.unknown_sends);
         add_errors(&mut self.failed_commits, other.failed_commits);
+        self.account.merge(other.account);
         self.figures.merge(other.figures);
         latency::add(&mut self.steady_latencies, &other.steady_latencies);
         self.permissions.merge(other.permissions);

@@ -6,6 +6,7 @@
 //! | module | what it makes |
 //! | --- | --- |
 //! | [`record`] | the schema, its checks, and the file `record.json` |
+//! | [`account`] | what happened to the records of each topic and group |
 //! | [`capacity`] | what a search for the capacity of a design finds |
 //! | [`checked`] | which outputs of real programs were compared |
 //! | [`curves`] | throughput and lag of many seeds over time |
@@ -28,6 +29,7 @@
 //! The crate knows neither the simulator nor the broker; `sim` fills the record in.
 #![forbid(unsafe_code)]
 
+pub mod account;
 pub mod capacity;
 pub mod checked;
 pub mod curves;
@@ -45,5 +47,7 @@ pub mod plot;
 pub mod record;
 pub mod run;
 pub mod summary;
+#[doc(hidden)]
+pub mod table;
 pub mod verdict;
 pub mod whole;

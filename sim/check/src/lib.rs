@@ -24,6 +24,7 @@ macro_rules! scene {
     };
 }
 
+mod account;
 mod authorization;
 mod calm;
 mod client;
@@ -105,6 +106,7 @@ pub struct Checks {
     model: Model,
     nodes: Nodes,
     rules: Rules,
+    counter: account::Counter,
     policy: Policy,
     periods: calm::Periods,
     findings: Findings,
@@ -134,6 +136,9 @@ pub struct Judged {
     pub totals: Totals,
     /// Records that somebody was promised to keep: their sends were answered ok with `acks=1` or `acks=all`.
     pub promised: u64,
+    /// What happened to the records of each topic and group.
+    #[doc(hidden)]
+    pub account: reports::account::Account,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
     /// The cluster did all that it could: what is still waited for is explained by findings about its clients,
@@ -183,6 +188,7 @@ impl Checks {
             model: Model::new(contract),
             nodes,
             rules,
+            counter: account::Counter::default(),
             policy,
             periods: calm::Periods::default(),
             findings: Findings::default(),
@@ -266,7 +272,8 @@ impl Checks {
         self.settle_groups(self.now);
         let is_drained =
             has_cluster_settled || is_explained && !self.model.partitions.iter().any(model::Partition::is_stranded);
-        self.place_sends(is_drained && end.cut_off.is_none());
+        let is_drained = is_drained && end.cut_off.is_none();
+        self.place_sends(is_drained);
         let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NodeId::default());
         self.rules.finish(scene, &self.model, &end);
@@ -283,6 +290,7 @@ impl Checks {
                 .or(programs.undecided)
                 .or(outputs.undecided)
                 .or(invariants.undecided),
+            account: self.counter.finish(&self.model, &self.rules, is_drained),
             groups: self.model.groups.totals(),
             compared: outputs.compared,
             invariants: invariants.held,

@@ -7,7 +7,7 @@ use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use crate::Checks;
-use crate::history::{At, Entry, Environment, SendPromise, What};
+use crate::history::{At, Entry, Environment, SendPromise, ShareStep, What};
 use crate::model::groups::group_of;
 use crate::model::placement::PlacedBatch;
 
@@ -171,6 +171,7 @@ impl Checks {
                 let group = model.groups.index(id);
                 rules.process_ended(scene, model, &model.groups.list()[group], ended);
                 model.process_ended(scene, group, ended);
+                self.counter.readers.process_ended(model, at, group, ended);
             }
             What::Exchange(exchange) => {
                 model.external.dependencies.observe(exchange);
@@ -179,6 +180,9 @@ impl Checks {
             What::Share(event) => {
                 rules.share_step(scene, model, event);
                 model.apply_share_step(scene, event);
+                if let ShareStep::ProcessEnded(ended) = &event.step {
+                    self.counter.readers.share_process_ended(model, at, &event.group, ended);
+                }
             }
             What::Transformed(step) => model.transactions.outputs.push((at, step.clone())),
             _ => self.route_other_entry(entry),
@@ -217,6 +221,7 @@ impl Checks {
             // The wire's deliveries are already in the model, and do not show what a poll returned.
             What::Polled(_) if model.contract.is_from_wire => {}
             What::Polled(records) => {
+                self.counter.readers.polled(model, at, node, records);
                 for run in records.chunk_by(|one, next| one.partition == next.partition) {
                     let poll = model.poll(scene, entry, run);
                     rules.polled(scene, model, run, &poll);
@@ -283,6 +288,7 @@ impl Checks {
             (placed.partition, placed.batch) = (partition, batch);
             self.model.place_batch(&mut placed);
             self.rules.batch_placed(scene, &self.model, &placed);
+            self.counter.topics.batch_placed(&self.model, &placed);
         }
     }
 }

@@ -153,8 +153,9 @@ impl TrialLine {
     }
 }
 
-/// A line has only percentiles.
+/// A line has only percentiles and totals.
 fn without_histograms(mut details: Details) -> Details {
     details.steady_latencies.clear();
+    details.account.marks.clear();
     details
 }

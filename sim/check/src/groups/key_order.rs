@@ -1,6 +1,7 @@
 //! retry-key-order: a group processes the records of each key in order.
 
-use broker_core::types::{NodeId, Offset, TopicPartition};
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 
 use super::after_record_loss;
 use crate::history::{At, ProcessEnded, ProcessOutcome, Uid};
@@ -18,6 +19,8 @@ pub(crate) struct KeyOrder {
     /// Gives each group, topic and key an index into `latest`.
     indexes: Places,
     latest: Vec<Latest>,
+    /// How many records each group processed out of order.
+    pub late: SortedMap<GroupId, u64>,
 }
 
 /// The latest record of a key that a group has processed.
@@ -104,6 +107,7 @@ impl Rule for KeyOrder {
             }
             _ => after_record_loss(model, partition, latest.offset, Some(latest.uid)),
         };
+        *self.late.entry(group.id.clone()).or_default() += 1;
         let (nodes, shape) = (scene.nodes, "records of one key were processed out of order");
         scene.rule_counting(
             Check::RetryKeyOrder,

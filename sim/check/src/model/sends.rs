@@ -73,6 +73,8 @@ struct Topic {
     partitions: usize,
     /// Sends to its other partitions may fail, since those may be gone.
     is_recreated: bool,
+    /// How many of its records were forgotten. All of them were acknowledged.
+    forgotten: u64,
 }
 
 /// One send. It fits in a cache line: a long trial has millions, and reads them again at its end.
@@ -154,6 +156,7 @@ impl Sends {
             name: topic.name.as_str().into(),
             partitions: topic.partitions as usize,
             is_recreated: false,
+            forgotten: 0,
         });
         let mut sends = SparseVec::default();
         sends.tail_mut().reserve(expected(contract));
@@ -406,6 +409,7 @@ impl Sends {
             let is_kept = is_other(index);
             if !is_kept {
                 self.by_uid[send.uid.0 as usize] = u32::MAX;
+                self.topics[send.topic as usize].forgotten += 1;
                 self.last_forgotten = self.last_forgotten.max(Some(send.uid));
             }
             is_kept
@@ -421,6 +425,16 @@ impl Sends {
         let acks = self.sends.values().filter_map(Send::ack_index);
         let used = BTreeSet::from_iter(acks.filter(|ack| *ack < end));
         self.acks.retain_below(end, |ack, _| used.contains(&ack));
+    }
+
+    /// How many records of a topic were forgotten, by [`Send::topic`].
+    pub fn forgotten_in(&self, topic: u32) -> u64 {
+        self.topics[topic as usize].forgotten
+    }
+
+    /// Every send has a lower uid.
+    pub fn next_uid(&self) -> Uid {
+        Uid(self.by_uid.end() as u64)
     }
 
     pub fn has_forgotten(&self, uid: Uid) -> bool {
@@ -598,6 +612,7 @@ fn topic_place(topics: &mut Vec<Topic>, name: &TopicName) -> usize {
             name: name.clone(),
             partitions: 1,
             is_recreated: false,
+            forgotten: 0,
         });
         topics.len() - 1
     })

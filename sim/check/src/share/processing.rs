@@ -1,6 +1,7 @@
 //! reprocessed, retry-key-order, skipped-processing: what the programs of a share group do with their records.
 
-use broker_core::types::Offset;
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupId, Offset};
 
 use crate::Finish;
 use crate::history::{ProcessOutcome, Processing, ShareEvent, ShareStep};
@@ -17,6 +18,8 @@ pub(crate) struct ShareProcessing {
     keys: Places,
     /// The highest offset of each key that has been processed.
     latest: Vec<Offset>,
+    /// How many records each group processed out of order.
+    pub late: SortedMap<GroupId, u64>,
 }
 
 impl Rule for ShareProcessing {
@@ -102,6 +105,7 @@ impl ShareProcessing {
             *latest = offset;
             return;
         }
+        *self.late.entry(share.group.clone()).or_default() += 1;
         let name = scene.name();
         let flaw = (Check::RetryKeyOrder, "records of one key were processed out of order");
         share.report(scene, model, offset, flaw, Clause::SharedPartition.into(), || {

@@ -96,7 +96,13 @@ fn compare(scenario: &Scenario, seed: u64) -> (Judged, usize) {
         });
         (
             BTreeSet::from_iter(findings),
-            (!has_lost_deleted).then_some(judged.totals),
+            (!has_lost_deleted).then(|| {
+                (
+                    judged.totals,
+                    judged.account.topics.clone(),
+                    judged.account.groups.clone(),
+                )
+            }),
             judged.undecided.clone(),
         )
     };

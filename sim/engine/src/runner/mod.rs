@@ -310,6 +310,7 @@ fn conclude(
         .map(|reached| reached.finish(judged.over_budget.is_some()));
     let mut details = observers.causes.details();
     details.checked = checked;
+    details.account = judged.account;
     for weakness in judged.findings.weaknesses() {
         details.count_weakness(weakness.name(), weakness.link(), 1);
     }

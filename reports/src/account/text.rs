@@ -1,0 +1,186 @@
+//! An account as sentences and as tables, worst first.
+
+use core::cmp::Reverse;
+
+use super::{Account, Amount, Count, Group, Topic};
+use crate::figures::Figure;
+use crate::numbers::{counted, thousands};
+use crate::table::{Cell, Table};
+
+/// How many topics or groups a sentence names.
+const NAMED: usize = 3;
+
+/// The columns that a table has only if they are not all zero.
+const RARE: [Count; 4] = [Count::Aborted, Count::DeadLettered, Count::Remaining, Count::OutOfOrder];
+
+impl Account {
+    /// Explains the tables of several trials.
+    #[doc(hidden)]
+    pub const LEGEND: &str = "Records are totals over all seeds. Lag and times are those of the worst seed.";
+
+    /// `lost: 73 of 900 records in clicks, 5 of 100 records in audit`, unless no record is known to be so.
+    #[must_use]
+    pub fn sentence(&self, count: Count) -> Option<String> {
+        let mut amounts = Vec::from_iter(self.amounts(count).filter(|(_, amount)| amount.records > 0));
+        amounts.sort_by_key(|(_, amount)| Reverse(amount.records));
+        let mut parts = Vec::new();
+        for &(name, amount) in amounts.iter().take(NAMED) {
+            parts.push(match self.topics.get(name).filter(|topic| topic.get(count).is_some()) {
+                Some(topic) => {
+                    // A record whose send failed may be stored, even twice, but cannot be lost.
+                    let failed = if count == Count::Lost { 0 } else { topic.failed.records };
+                    let all = (topic.acknowledged.records + failed).max(amount.records);
+                    format!("{amount} of {} in {name}", counted(all, "record"))
+                }
+                None => format!(
+                    "{amount} of {} by {name}",
+                    counted(self.groups[name].records(), "record")
+                ),
+            });
+        }
+        if amounts.len() > NAMED {
+            let records = amounts[NAMED..].iter().map(|(_, amount)| amount.records).sum();
+            parts.push(format!("{} in {} more", thousands(records), amounts.len() - NAMED));
+        }
+        (!parts.is_empty()).then(|| format!("{}: {}", count.name(), parts.join(", ")))
+    }
+
+    /// `billing cannot keep up`, if there is such a group.
+    #[must_use]
+    pub fn overload(&self) -> Option<String> {
+        let overloaded = self.groups.iter().filter(|(_, group)| group.overloaded_trials > 0);
+        let names = Vec::from_iter(overloaded.map(|(name, _)| name.as_str()));
+        (!names.is_empty()).then(|| format!("{} cannot keep up", names.join(", ")))
+    }
+
+    /// A sentence for each kind of anomaly.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        let anomalies = Count::ANOMALIES.iter().filter_map(|count| self.sentence(*count));
+        anomalies.chain(self.overload()).collect()
+    }
+
+    /// A table of the topics and one of the groups, if there are any.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tables(&self) -> Vec<Table> {
+        Account::joint_tables(&[("", self)])
+    }
+
+    /// The same for several scenarios, whose names are a further column.
+    pub(crate) fn joint_tables(accounts: &[(&str, &Account)]) -> Vec<Table> {
+        let tables = [table::<Topic>(accounts), table::<Group>(accounts)];
+        tables.into_iter().filter(|table| !table.rows.is_empty()).collect()
+    }
+}
+
+/// A topic or a group, as a row of its table.
+trait Row: 'static {
+    const LABEL: &str;
+    const COUNTS: &[Count];
+    const FIGURES: &[&str];
+
+    fn all(account: &Account) -> impl Iterator<Item = (&String, &Self)>;
+    fn amount(&self, count: Count) -> Amount;
+    fn figures(&self) -> Vec<Cell>;
+    /// Ranks rows that have the same anomalies.
+    fn delay(&self) -> (u64, u64);
+}
+
+fn table<R: Row>(accounts: &[(&str, &Account)]) -> Table {
+    let mut rows = Vec::new();
+    for (scenario, account) in accounts {
+        rows.extend(R::all(account).map(|(name, row)| (*scenario, name, row)));
+    }
+    rows.sort_by_cached_key(|(.., row)| {
+        let anomalies = Count::ANOMALIES.iter().map(|count| row.amount(*count).records);
+        Reverse((Vec::from_iter(anomalies), row.delay()))
+    });
+    let mut counts = R::COUNTS.to_vec();
+    counts.retain(|count| !RARE.contains(count) || rows.iter().any(|(.., row)| row.amount(*count).records > 0));
+    let first_label = usize::from(accounts.len() == 1);
+    let labels = &["scenario", R::LABEL][first_label..];
+    let names = Vec::from_iter(counts.iter().map(|count| count.name()));
+    let mut table = Table::new([labels, &names, R::FIGURES].concat(), labels.len());
+    for (scenario, name, row) in rows {
+        let mut cells = Vec::from_iter([scenario, name][first_label..].iter().map(Cell::new));
+        for count in &counts {
+            let amount = row.amount(*count);
+            cells.push(Cell::new(amount).bad_if(amount.records > 0 && Count::ANOMALIES.contains(count)));
+        }
+        cells.extend(row.figures());
+        table.rows.push(cells);
+    }
+    table
+}
+
+impl Row for Topic {
+    const LABEL: &str = "topic";
+    const COUNTS: &[Count] = &[
+        Count::Acknowledged,
+        Count::Failed,
+        Count::Aborted,
+        Count::Lost,
+        Count::Duplicated,
+        Count::Reordered,
+    ];
+    const FIGURES: &[&str] = &["longest outage"];
+
+    fn all(account: &Account) -> impl Iterator<Item = (&String, &Topic)> {
+        account.topics.iter()
+    }
+
+    fn amount(&self, count: Count) -> Amount {
+        self.get(count).unwrap_or_default()
+    }
+
+    fn figures(&self) -> Vec<Cell> {
+        let outage = self.longest_outage.map(|seconds| Figure::Recovery.show(seconds));
+        vec![Cell::new(outage.as_deref().unwrap_or("unknown"))]
+    }
+
+    fn delay(&self) -> (u64, u64) {
+        (0, (self.longest_outage.unwrap_or(0.0) * 1e3) as u64)
+    }
+}
+
+impl Row for Group {
+    const LABEL: &str = "group";
+    const COUNTS: &[Count] = &[
+        Count::Processed,
+        Count::DeadLettered,
+        Count::Remaining,
+        Count::Skipped,
+        Count::Repeated,
+        Count::OutOfOrder,
+    ];
+    const FIGURES: &[&str] = &["peak lag", "recovery"];
+
+    fn all(account: &Account) -> impl Iterator<Item = (&String, &Group)> {
+        account.groups.iter()
+    }
+
+    fn amount(&self, count: Count) -> Amount {
+        self.get(count).unwrap_or_default()
+    }
+
+    fn figures(&self) -> Vec<Cell> {
+        let recovery = match self.recovery.map(|seconds| Figure::Recovery.show(seconds)) {
+            _ if self.overloaded_trials > 0 => Cell::new("cannot keep up").bad_if(true),
+            Some(time) if self.unrecovered_trials > 0 => Cell::new(format!("at least {time}")).bad_if(true),
+            Some(time) => Cell::new(time),
+            None => Cell::new("-"),
+        };
+        vec![
+            Cell::new(self.peak_lag.map_or(Amount::UNKNOWN, Amount::exact)),
+            recovery,
+        ]
+    }
+
+    fn delay(&self) -> (u64, u64) {
+        (
+            self.overloaded_trials + self.unrecovered_trials,
+            self.peak_lag.unwrap_or(0),
+        )
+    }
+}

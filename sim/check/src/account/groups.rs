@@ -1,0 +1,285 @@
+//! What each group did with the records of its topics. A retry counts for its original record.
+//!
+//! The wire does not show what a program has processed, so only simulated readers are counted.
+
+use broker_core::config::IsolationLevel;
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::{GroupId, NodeId, Offset};
+use reports::account::{self, Account, Amount, Count};
+
+use super::{Marks, UidSet};
+use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, Uid};
+use crate::model::groups::Group;
+use crate::model::groups::work::Flags;
+use crate::model::sends::Send;
+use crate::model::{Model, Partition, grown};
+use crate::rules::Rules;
+
+#[derive(Default)]
+pub(crate) struct Readers {
+    /// By [`Group::index`].
+    groups: Vec<Work>,
+    share_groups: SortedMap<GroupId, Work>,
+    /// By the index of their entry in the contract.
+    consumers: Vec<Work>,
+    /// That index for each node that has polled, if it is such a consumer.
+    entries: SortedMap<NodeId, Option<usize>>,
+    marks: Marks,
+}
+
+/// The model keeps a group's work by offset, where a loss replaces a record and a duplicate counts as another.
+#[derive(Default)]
+struct Work {
+    processed: UidSet,
+    repeated: UidSet,
+}
+
+/// The records that are there for a reader.
+struct Inputs<'a> {
+    topics: SortedSet<&'a str>,
+    isolation: IsolationLevel,
+}
+
+/// What became of a record that was not processed.
+enum Fate {
+    DeadLettered,
+    Skipped,
+    Remaining,
+    /// It is one of the group's retries.
+    Copy,
+}
+
+impl Readers {
+    #[inline]
+    pub fn process_ended(&mut self, model: &Model, at: At, group: usize, ended: &ProcessEnded) {
+        if let (Some(uid), ProcessOutcome::Processed) = (ended.processing.uid, ended.outcome) {
+            let copy = model.groups.copies.get(uid).filter(|copy| copy.group == Some(group));
+            let original = copy.map_or(uid, |copy| copy.hop.origin);
+            grown(&mut self.groups, group).add(model, at, original, &mut self.marks);
+        }
+    }
+
+    pub fn share_process_ended(&mut self, model: &Model, at: At, group: &GroupId, ended: &ProcessEnded) {
+        let work = self.share_groups.entry(group.clone()).or_default();
+        if let (Some(uid), ProcessOutcome::Processed) = (ended.processing.uid, ended.outcome) {
+            work.add(model, at, uid, &mut self.marks);
+        }
+    }
+
+    /// A scenario's consumers without a group process what they poll.
+    pub fn polled(&mut self, model: &Model, at: At, node: NodeId, records: &[PolledRecord]) {
+        let Some(entry) = *self.entries.entry(node).or_insert_with(|| entry_of(model, node)) else {
+            return;
+        };
+        let work = grown(&mut self.consumers, entry);
+        for uid in records
+            .iter()
+            .filter(|record| !record.is_probe)
+            .filter_map(|record| record.uid)
+        {
+            work.add(model, at, uid, &mut self.marks);
+        }
+    }
+
+    pub(super) fn finish(mut self, model: &Model, rules: &Rules, is_drained: bool, account: &mut Account) {
+        let late = |counts: Option<&SortedMap<GroupId, u64>>, id: &GroupId| {
+            counts.map_or(Amount::UNKNOWN, |counts| {
+                Amount::exact(counts.get(id).copied().unwrap_or(0))
+            })
+        };
+        for group in model.groups.list().iter().filter(|group| group.work.is_reported) {
+            let mut counts = self.count_group(model, group, is_drained);
+            counts.out_of_order = late(rules.key_order.as_ref().map(|rule| &rule.late), &group.id);
+            account.groups.insert(group.id.0.to_string(), counts);
+        }
+        for id in model.shares.groups.keys() {
+            if self.share_groups.contains_key(id) || model.groups.workers.of_group(id).next().is_some() {
+                let mut counts = self.count_share_group(model, id);
+                counts.out_of_order = late(rules.share_processing.as_ref().map(|rule| &rule.late), id);
+                account.groups.insert(id.0.to_string(), counts);
+            }
+        }
+        for (entry, consumers) in model.contract.consumers.iter().enumerate() {
+            let mut name = consumers.name.clone();
+            if account.groups.contains_key(&name) {
+                name += " (no group)";
+            }
+            account.groups.insert(name, self.count_consumers(model, entry));
+        }
+        account.marks.extend(self.marks.0.into_values());
+    }
+
+    fn count_group(&mut self, model: &Model, group: &Group, is_drained: bool) -> account::Group {
+        let has_passed = |log: &Partition, offset: Offset| {
+            let Some(progress) = group.work.of(log.id) else {
+                return is_deleted(log, offset);
+            };
+            let flags = progress.mark(offset).map_or(Flags::default(), |mark| mark.flags);
+            // A worker that commits first may still be busy with the record.
+            let may_be_in_hand = !is_drained && flags.has(Flags::COMMITTED_EARLY);
+            flags.is_finished() || !may_be_in_hand && (offset < progress.frontier() || is_deleted(log, offset))
+        };
+        let mut copies = UidSet::default();
+        let mut dead_letters = UidSet::default();
+        let mut waiting = UidSet::default();
+        for copy in model.groups.copies.all().filter(|copy| copy.group == Some(group.index)) {
+            copies.insert(copy.uid);
+            if model.is_standing(copy.uid)
+                && let Some((index, offset)) = model.sends.find(copy.uid).and_then(Send::location)
+            {
+                if copy.hop.dead_letter {
+                    dead_letters.insert(copy.hop.origin);
+                } else if !has_passed(&model.partitions[index], offset) {
+                    waiting.insert(copy.hop.origin);
+                }
+            }
+        }
+        let subscribed = model
+            .groups
+            .workers
+            .of_group(&group.id)
+            .flat_map(|workers| workers.subscription());
+        let read = model.partitions.iter().filter(|log| group.work.of(log.id).is_some());
+        let read = read.filter_map(|log| Some(model.topics[log.topic?].name.as_str()));
+        let inputs = Inputs {
+            topics: subscribed.chain(read).collect(),
+            isolation: group.work.isolation,
+        };
+        grown(&mut self.groups, group.index).count(model, &inputs, &mut self.marks, &|uid, log, offset| {
+            if copies.contains(uid) {
+                Fate::Copy
+            } else if dead_letters.contains(uid) {
+                Fate::DeadLettered
+            } else if !waiting.contains(uid) && has_passed(log, offset) {
+                Fate::Skipped
+            } else {
+                Fate::Remaining
+            }
+        })
+    }
+
+    fn count_share_group(&mut self, model: &Model, id: &GroupId) -> account::Group {
+        let inputs = Inputs {
+            topics: model.shares.groups[id].topics(),
+            isolation: model.share_settings(id).isolation,
+        };
+        let work = self.share_groups.entry(id.clone()).or_default();
+        work.count(
+            model,
+            &inputs,
+            &mut self.marks,
+            &|_, log, offset| match model.shares.find(id, log.id) {
+                Some(share) if share.has_dead_letter(model, offset) => Fate::DeadLettered,
+                Some(share) if offset < share.start() || share.ending(model, offset).is_some() => Fate::Skipped,
+                _ if is_deleted(log, offset) => Fate::Skipped,
+                _ => Fate::Remaining,
+            },
+        )
+    }
+
+    fn count_consumers(&mut self, model: &Model, entry: usize) -> account::Group {
+        let consumers = &model.contract.consumers[entry];
+        let mut positions = vec![None; model.partitions.len()];
+        for stream in model.reads.streams() {
+            if *self
+                .entries
+                .entry(stream.node)
+                .or_insert_with(|| entry_of(model, stream.node))
+                == Some(entry)
+            {
+                positions[stream.partition] = stream.next().max(positions[stream.partition]);
+            }
+        }
+        let inputs = Inputs {
+            topics: SortedSet::from_iter([consumers.topic.as_str()]),
+            isolation: consumers.config.isolation_level,
+        };
+        grown(&mut self.consumers, entry).count(model, &inputs, &mut self.marks, &|_, log, offset| {
+            if Some(offset) < positions[log.index] || is_deleted(log, offset) {
+                Fate::Skipped
+            } else {
+                Fate::Remaining
+            }
+        })
+    }
+}
+
+impl Work {
+    #[inline]
+    fn add(&mut self, model: &Model, at: At, uid: Uid, marks: &mut Marks) {
+        // A corrupt value reads as an arbitrary uid.
+        if uid < model.sends.next_uid() && !self.processed.insert(uid) && self.repeated.insert(uid) {
+            marks.add(Count::Repeated, at);
+        }
+    }
+
+    fn count(
+        &self,
+        model: &Model,
+        inputs: &Inputs<'_>,
+        marks: &mut Marks,
+        fate: &dyn Fn(Uid, &Partition, Offset) -> Fate,
+    ) -> account::Group {
+        let topics = Vec::from_iter(inputs.topics.iter().copied());
+        let mut counts = account::Group::default();
+        counts.processed = Amount::exact(self.processed.len());
+        counts.repeated = Amount::exact(self.repeated.len());
+        counts.skipped = Amount::exact(self.skipped_and_forgotten(model, &topics));
+        counts.dead_lettered = Amount::exact(0);
+        counts.remaining = Amount::exact(0);
+        counts.out_of_order = Amount::exact(0);
+        for send in model
+            .sends
+            .in_topics(&topics)
+            .filter(|send| !self.processed.contains(send.uid))
+        {
+            let Some((index, offset)) = send.location() else {
+                continue;
+            };
+            let log = &model.partitions[index];
+            if !log
+                .ledger
+                .at(offset)
+                .is_some_and(|record| record.is_for_programs(inputs.isolation))
+            {
+                continue;
+            }
+            match fate(send.uid, log, offset) {
+                Fate::DeadLettered => counts.dead_lettered.records += 1,
+                Fate::Remaining => counts.remaining.records += 1,
+                Fate::Skipped => {
+                    counts.skipped.records += 1;
+                    marks.add(Count::Skipped, send.invoked);
+                }
+                Fate::Copy => {}
+            }
+        }
+        counts
+    }
+
+    /// Retention has deleted every forgotten record, so those that were not processed never will be.
+    fn skipped_and_forgotten(&self, model: &Model, topics: &[&str]) -> u64 {
+        let sends = &model.sends;
+        let indexes = topics.iter().filter_map(|topic| sends.topic_index(topic));
+        let forgotten: u64 = indexes.map(|topic| sends.forgotten_in(topic)).sum();
+        if forgotten == 0 {
+            return 0;
+        }
+        let kept = sends.sends.values().filter(|send| self.processed.contains(send.uid));
+        forgotten.saturating_sub(self.processed.len() - kept.count() as u64)
+    }
+}
+
+/// The index of the contract's consumers that a node is one of.
+fn entry_of(model: &Model, node: NodeId) -> Option<usize> {
+    let (name, _) = model.contract.names.get(&node)?.split_once('/')?;
+    model
+        .contract
+        .consumers
+        .iter()
+        .position(|consumers| consumers.name == name)
+}
+
+fn is_deleted(log: &Partition, offset: Offset) -> bool {
+    offset < log.deleted_below || log.deleted.is_some()
+}

@@ -1,0 +1,202 @@
+//! What became of the records that were sent to each topic.
+//!
+//! The wire shows each retry of a producer without idempotence as a new send. Such a record counts once, under the uid
+//! of its first attempt.
+
+use broker_core::protocol::Acks;
+use broker_core::sorted::SortedMap;
+use broker_core::types::ProducerId;
+use reports::account::{Account, Amount, Count, Topic};
+
+use super::{Marks, UidSet};
+use crate::history::{Decision, Uid};
+use crate::model::placement::PlacedBatch;
+use crate::model::sends::{Ack, Outcome, Send};
+use crate::model::transactions::Status;
+use crate::model::{Model, grown};
+
+#[derive(Default)]
+pub(crate) struct Topics {
+    /// By [`Send::topic`].
+    counts: Vec<Topic>,
+    /// By partition and producer: the latest record that is in the log so far.
+    latest: Vec<SortedMap<(u32, Option<ProducerId>), Uid>>,
+    /// The records that have taken effect.
+    stored: UidSet,
+    duplicated: UidSet,
+    marks: Marks,
+}
+
+/// What became of an acknowledged record that has not taken effect.
+enum Absence {
+    Lost,
+    Aborted,
+    Undecided,
+}
+
+impl Topics {
+    pub fn batch_placed(&mut self, model: &Model, batch: &PlacedBatch) {
+        let ledger = &model.partitions[batch.partition].ledger;
+        let committed = ledger.commits[batch.batch].at;
+        // A real process may have several producers.
+        let producer = if model.contract.is_from_wire {
+            ledger.batches[batch.batch].producer()
+        } else {
+            None
+        };
+        for placed in &batch.records {
+            let Some(index) = placed.send else { continue };
+            if placed.record.is_probe || !placed.record.status.is_effective() {
+                continue;
+            }
+            let send = &model.sends.sends[index];
+            let uid = first_attempt(model, send.uid);
+            let latest = grown(&mut self.latest, batch.partition)
+                .entry((send.program, producer))
+                .or_insert(uid);
+            if !self.stored.insert(uid) {
+                if self.duplicated.insert(uid) {
+                    self.topic(send.topic).duplicated.records += 1;
+                    self.marks.add(Count::Duplicated, committed);
+                }
+            } else if uid >= *latest {
+                *latest = uid;
+            } else if producer.is_some() || !are_concurrent(model, uid, *latest) {
+                self.topic(send.topic).reordered.records += 1;
+                self.marks.add(Count::Reordered, committed);
+            }
+        }
+    }
+
+    pub(super) fn finish(mut self, model: &Model, is_drained: bool, account: &mut Account) {
+        for send in model.sends.sends.values().filter(|send| !send.is_probe) {
+            self.count(model, send, is_drained);
+        }
+        if model.contract.is_from_wire {
+            self.note_hidden_retries(model);
+        }
+        for index in 0..model.sends.topic_count() as u32 {
+            let name = &*model.sends.topic_at(index).0;
+            let mut topic = self.topic(index).clone();
+            topic.acknowledged.records += model.sends.forgotten_in(index);
+            if topic == without_records() {
+                continue;
+            }
+            if model.contract.is_from_wire {
+                // A send can expire without reaching the wire, and a failed request need not fail its sends.
+                topic.failed = Amount::UNKNOWN;
+            }
+            // Only the next leader of a partition shows what its replicas have kept.
+            let mut partitions = model
+                .partitions_of(name)
+                .filter(|partition| partition.deleted.is_none());
+            if partitions.any(|partition| partition.state.as_ref().is_some_and(|state| state.leader.is_none())) {
+                topic.lost.is_exact = false;
+            }
+            account.topics.insert(name.to_owned(), topic);
+        }
+        account.marks.extend(self.marks.0.into_values());
+    }
+
+    fn count(&mut self, model: &Model, send: &Send, is_drained: bool) {
+        let is_stored = self.stored.contains(first_attempt(model, send.uid));
+        let topic = self.topic(send.topic);
+        match send.outcome {
+            Outcome::Ok(..) => topic.acknowledged.records += 1,
+            Outcome::Failed(_) | Outcome::Unknown => topic.failed.records += 1,
+            Outcome::Pending => topic.failed.is_exact = false,
+        }
+        if !is_stored && let Some(ack) = model.sends.ack(send) {
+            match absence(model, send, ack, is_drained) {
+                Some(Absence::Lost) => {
+                    topic.lost.records += 1;
+                    self.marks.add(Count::Lost, ack.at);
+                }
+                Some(Absence::Aborted) => topic.aborted.records += 1,
+                Some(Absence::Undecided) => topic.lost.is_exact = false,
+                None => {}
+            }
+        }
+    }
+
+    /// A record whose last known attempt failed may have been retried with a new timestamp, and so as another record.
+    fn note_hidden_retries(&mut self, model: &Model) {
+        let mut acknowledged = UidSet::default();
+        for send in model.sends.sends.values() {
+            if matches!(send.outcome, Outcome::Ok(..)) {
+                acknowledged.insert(first_attempt(model, send.uid));
+            }
+        }
+        for send in model.sends.sends.values() {
+            let uid = first_attempt(model, send.uid);
+            if acknowledged.contains(uid) || model.transaction_of(uid).is_some() {
+                continue;
+            }
+            if self.stored.contains(uid) {
+                self.topic(send.topic).duplicated.is_exact = false;
+            } else {
+                self.topic(send.topic).reordered.is_exact = false;
+            }
+        }
+    }
+
+    fn topic(&mut self, index: u32) -> &mut Topic {
+        let index = index as usize;
+        if self.counts.len() <= index {
+            self.counts.resize(index + 1, without_records());
+        }
+        &mut self.counts[index]
+    }
+}
+
+fn without_records() -> Topic {
+    let mut topic = Topic::default();
+    topic.acknowledged = Amount::exact(0);
+    topic.failed = Amount::exact(0);
+    topic.aborted = Amount::exact(0);
+    topic.lost = Amount::exact(0);
+    topic.duplicated = Amount::exact(0);
+    topic.reordered = Amount::exact(0);
+    topic
+}
+
+#[inline]
+fn first_attempt(model: &Model, uid: Uid) -> Uid {
+    model.external.sends.repeats.get(&uid).copied().unwrap_or(uid)
+}
+
+/// Whether two producers of one real process sent these records. A single one changes its connection only after a
+/// failure.
+fn are_concurrent(model: &Model, earlier: Uid, later: Uid) -> bool {
+    let connection = |uid| model.external.sends.batch_of(uid).link.number;
+    model.contract.is_from_wire
+        && connection(earlier) != connection(later)
+        && model
+            .sends
+            .find(earlier)
+            .is_some_and(|send| matches!(send.outcome, Outcome::Ok(..)))
+}
+
+/// `None` if the record waits for the end of its transaction.
+fn absence(model: &Model, send: &Send, ack: Ack, is_drained: bool) -> Option<Absence> {
+    let record = send
+        .location()
+        .and_then(|(index, offset)| model.partitions[index].ledger.at(offset));
+    if record.is_some_and(|record| record.status == Status::Open) {
+        return None;
+    }
+    // Only the commit promises that the records of a transaction are kept.
+    if let Some(transaction) = model.transaction_of(send.uid)
+        && !matches!(transaction.ended, Some((_, Decision::Commit)))
+        && (record.is_some()
+            || transaction
+                .parts(model)
+                .all(|part| part.status() != Some(Status::COMMITTED)))
+    {
+        return Some(Absence::Aborted);
+    }
+    let ledger = &model.partitions[ack.partition].ledger;
+    let is_replaced = ack.offset.is_some_and(|offset| offset < ledger.end());
+    let is_final = is_drained || is_replaced || ack.acks == Acks::All || model.sends.lost.contains_key(&send.uid);
+    Some(if is_final { Absence::Lost } else { Absence::Undecided })
+}
