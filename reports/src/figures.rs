@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::Anomalies;
 use crate::latency::Span;
 use crate::numbers::{counted, decimal, thousands};
 
@@ -29,6 +30,12 @@ pub struct Figures {
     pub peak_lag_at: Option<f64>,
     /// One for each fault, in the order in which they began.
     pub recoveries: Vec<Recovery>,
+    /// The records that were lost, duplicated and so on.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub anomalies: Anomalies,
+    /// The longest time without writes in any topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_outage: Option<f64>,
     /// How often groups rebalanced after they had formed.
     pub rebalances: u64,
     /// The 99th percentile of each latency. Those that end in a consumer leave out start-up.

@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::Account;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::summary::SummaryRow;
+use crate::table::Table;
 use crate::verdict::Word;
 use crate::whole;
 use crate::{escape, numbers};
@@ -258,7 +260,12 @@ impl RunSummary {
                 ("**", "**")
             };
             let detail = (!row.detail.is_empty()).then(|| row.detail.clone());
-            let remarks = Vec::from_iter(detail.into_iter().chain(row.details.checked_line()));
+            let remarks = Vec::from_iter(
+                detail
+                    .into_iter()
+                    .chain(row.record_lines())
+                    .chain(row.details.checked_line()),
+            );
             let _ = writeln!(
                 text,
                 "| {} | {mark}{}{unmark} | {} | {} | {:.0} s | {} |",
@@ -274,6 +281,7 @@ impl RunSummary {
             let _ = write!(text, "\n{}", grid.markdown());
         }
         text.push_str(&self.figures_table());
+        text.push_str(&self.records_markdown());
         for ScenarioSummary { row, .. } in &self.scenarios {
             let Some(verdict) = &row.baseline else { continue };
             let name = escape::markdown(&row.scenario);
@@ -323,6 +331,32 @@ impl RunSummary {
             if let Some(table) = &row.derived {
                 let _ = writeln!(text, "\n**{}:** {}", escape::markdown(&row.scenario), table.markdown());
             }
+        }
+        text
+    }
+
+    /// The topics and the groups of all scenarios, worst first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_tables(&self) -> Vec<Table> {
+        let rows = self.scenarios.iter().map(|scenario| &scenario.row);
+        Account::joint_tables(&Vec::from_iter(rows.map(|row| (&*row.scenario, &row.details.account))))
+    }
+
+    fn records_markdown(&self) -> String {
+        /// CI systems limit the size of a page.
+        const WORST: usize = 50;
+        let mut text = String::new();
+        for mut table in self.record_tables() {
+            let omitted = table.rows.len().saturating_sub(WORST);
+            table.rows.truncate(WORST);
+            let _ = write!(text, "\n{}", table.markdown());
+            if omitted > 0 {
+                let _ = writeln!(text, "\n`{FILE}` has {omitted} more.");
+            }
+        }
+        if !text.is_empty() {
+            let _ = writeln!(text, "\n{}", Account::LEGEND);
         }
         text
     }

@@ -1,5 +1,6 @@
 //! What came of each scenario's trials, and the table that shows it after a run.
 
+mod anomalies;
 mod baseline;
 mod table;
 #[cfg(test)]
@@ -15,8 +16,8 @@ use crate::latency::{self, Latencies};
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
 
-pub use baseline::BaselineVerdict;
-pub use table::{brief_table, table};
+pub use baseline::{BaselineVerdict, Change};
+pub use table::{brief_table, standard_table, table};
 
 /// One combination of settings.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -30,6 +31,9 @@ pub struct Cell {
     pub settings: Vec<(String, String)>,
     /// The command that replays its first seed.
     pub replay: String,
+    /// Whether the scenario has `forbid`, `at_most` or `at_least`. The bounds of its measures are in the row.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub has_bounded_checks: bool,
 }
 
 /// Anomalies of one check that the contract allows.

@@ -39,6 +39,10 @@ interface ReportData {
   measures: Measure[];
   /** Which outputs of real programs were compared. */
   checked: string | null;
+  /** A sentence for each kind of anomaly that records had, worst first. */
+  anomalies: string[];
+  /** What happened to the records of each topic, and of each group. */
+  counts: Table[];
   flow: Hop[];
   /** What was not tested, why requests failed, and notes on the scenario. */
   notes: string[];
@@ -313,4 +317,11 @@ interface Hop {
   dead_letters: number;
   without_id: number;
   repeated: number;
+}
+
+interface Table {
+  head: string[];
+  /** How many columns hold names rather than figures. */
+  labels: number;
+  rows: { text: string; is_bad: boolean }[][];
 }

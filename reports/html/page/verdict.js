@@ -77,10 +77,25 @@ function trialFacts() {
   return html("dl", {}, Object.entries(facts).flatMap(([term, text]) => (text ? [html("dt", {}, term), html("dd", {}, text)] : [])));
 }
 
+/** The worst topics or groups, with the others folded away. @param {Table} table */
+function countsTable({ head, labels, rows }) {
+  const WORST = 5;
+  /** @param {number} column */
+  const aligned = (column) => ({ class: column < labels ? undefined : "number" });
+  /** @param {Table["rows"]} part */
+  const table = (part) => html("table", { class: "counts" },
+    html("thead", {}, html("tr", {}, head.map((heading, column) => html("th", aligned(column), heading)))),
+    html("tbody", {}, part.map((row) => html("tr", {}, row.map(({ text, is_bad }, column) =>
+      html("td", aligned(column), is_bad ? html("strong", {}, text) : text))))));
+  const others = rows.slice(WORST);
+  return [table(rows.slice(0, WORST)), others.length > 0 && folded(`${others.length} more`, table(others))];
+}
+
 function verdictView() {
   // A finding that the contract allows does not explain why a trial failed, or could not be judged.
   const isExplained = report.findings.length > 0 && (["allowed", "found"].includes(report.verdict) || report.findings[0].ruling === "violation");
-  const headline = !isExplained && [html("h1", {}, report.signature ?? HEADLINES[report.verdict]), html("p", {}, report.evidence)];
+  const title = report.verdict === "pass" && report.anomalies.length > 0 ? `No check failed; ${report.anomalies[0]}` : HEADLINES[report.verdict];
+  const headline = !isExplained && [html("h1", {}, report.signature ?? title), html("p", {}, report.evidence)];
   const details = html("div", { class: isExplained ? undefined : "secondary" });
   watch(["finding"], () => fill(details, report.findings.slice(state.finding, state.finding + 1).flatMap(describeFinding)));
   watch(["finding", "event"], () => {
@@ -90,10 +105,11 @@ function verdictView() {
     html("p", {}, is_unbounded ? badge("no bound", "plain") : is_met === null ? badge("undecided", "warn") : is_met ? badge("met", "good") : badge("missed"),
       ` ${text} `, at !== null && timeLink(at)));
   const checked = report.checked !== null && html("p", { id: "checked" }, report.checked);
+  const counts = html("div", { id: "counts" }, report.counts.flatMap(countsTable));
   const side = html("div", {}, commandsFor("replay"), trialFacts(), linksTo("index", "shrunk", "original"),
     foldedList("Notes", report.notes), foldedList("Not in this report", report.missing),
     report.links.some((link) => link.kind === "file") && folded("Files", linksTo("file")));
   const overlay = report.kafka_plot &&
     html("img", { alt: "Throughput and lag on Kafka, over the model's band", src: `data:image/svg+xml,${encodeURIComponent(report.kafka_plot)}` });
-  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), measures, overlay), side, flowView());
+  return html("section", { id: "verdict", "aria-label": "Verdict" }, html("div", {}, headline, checked, details, findingButtons(), counts, measures, overlay), side, flowView());
 }

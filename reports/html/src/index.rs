@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use reports::account::Account;
 use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{file_name, relative_path, xml};
 use reports::numbers::{self, counted, thousands};
 use reports::run::{FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
+use reports::table::Table;
 use reports::verdict::Word;
 
 use crate::error::{Error, list, read, write};
@@ -40,7 +42,7 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
         section("Over settings", &grids(folder, scenarios)?),
         section("Kafka and the model", &bands(folder, scenarios, "kafka.svg")?),
@@ -50,6 +52,7 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
             &(baseline(scenarios) + &bands(folder, scenarios, "baseline.svg")?)
         ),
         section("Throughput and lag", &cards(folder, scenarios)),
+        section("Records", &records(summary)),
         section("Scenarios", &verdicts(folder, scenarios)?),
         section("Over seeds", &bands(folder, scenarios, "seeds.svg")?),
         section(
@@ -142,6 +145,16 @@ fn failures(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
     table(head, &rows.collect::<String>())
 }
 
+/// What happened to the records of each topic and group, worst first.
+fn records(summary: &RunSummary) -> String {
+    let tables: String = summary.record_tables().iter().map(Table::html).collect();
+    if tables.is_empty() {
+        tables
+    } else {
+        note(Account::LEGEND) + &tables
+    }
+}
+
 /// One row for each scenario that was compared with a baseline, worse ones first.
 fn baseline(scenarios: &[ScenarioSummary]) -> String {
     let compared = scenarios
@@ -156,10 +169,11 @@ fn baseline(scenarios: &[ScenarioSummary]) -> String {
             _ => (Word::Pass, "no worse"),
         };
         format!(
-            "<tr><td><span class=\"badge {tone}\">{word}</span></td><td><strong>{}</strong>: {}{}</td></tr>\n",
+            "<tr><td><span class=\"badge {tone}\">{word}</span></td><td><strong>{}</strong>: {}{}{}</td></tr>\n",
             xml(scenario),
             verdict.headline(),
-            verdict.lines().map(note).collect::<String>()
+            verdict.lines().map(note).collect::<String>(),
+            verdict.table().as_ref().map(Table::html).unwrap_or_default()
         )
     });
     table("<th>Verdict</th><th>Scenario</th>", &rows.collect::<String>())
@@ -238,7 +252,7 @@ fn derived_faults(ScenarioSummary { row, .. }: &ScenarioSummary) -> Option<Strin
 }
 
 fn details(row: &SummaryRow) -> Vec<String> {
-    let allowed = row.allowed.iter().map(|one| {
+    let allowed = row.other_findings().into_iter().map(|one| {
         let check = one.name.as_deref().unwrap_or(&one.check);
         format!("{check} is allowed: {}", one.clause)
     });
@@ -261,6 +275,7 @@ fn details(row: &SummaryRow) -> Vec<String> {
     let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
     detail
         .into_iter()
+        .chain(row.record_lines())
         .chain(row.details.checked_line())
         .chain(row.details.figures.headline())
         .chain(row.details.figures.recovery_lines())

@@ -3,6 +3,7 @@
 use super::scene::{Colour, Mark, Scene, Text, WIDTH};
 use super::sheet::{BAD, GOOD, INK, MARGIN, QUIET, SMALL};
 use super::text;
+use crate::account::Count;
 use crate::run::grid::{Column, Grid, Row};
 
 const TOP: f64 = 132.0;
@@ -18,7 +19,7 @@ const RULE: Colour = Colour::hex(0xe3_e6ea);
 pub fn scene(grid: &Grid<'_>) -> Scene {
     let values = |key| Vec::from_iter(grid.rows.iter().map(|row| row.value(key).to_owned()));
     let mut labels = Vec::from_iter(grid.keys().into_iter().map(|key| (key, values(key))));
-    labels.push(("kept", grid.rows.iter().map(Row::held).collect()));
+    labels.push(grid.results());
     let left = MARGIN + labels.iter().map(|(key, values)| label_width(key, values)).sum::<f64>();
     let mut columns = grid.columns();
     columns.truncate(MOST_PANELS);
@@ -34,7 +35,7 @@ pub fn scene(grid: &Grid<'_>) -> Scene {
     scene.text(Text::new((MARGIN, 70.0), 15.0, QUIET, grid.legend()));
     let right = scene.width - MARGIN / 2.0;
     for (index, row) in grid.rows.iter().enumerate() {
-        if row.holds() {
+        if colour(row) == GOOD {
             scene.rect((MARGIN / 2.0, top(index)), (right, top(index + 1)), GOOD.alpha(0.08));
         }
         scene.line(vec![(MARGIN / 2.0, top(index)), (right, top(index))], RULE, 1.0);
@@ -52,7 +53,8 @@ pub fn scene(grid: &Grid<'_>) -> Scene {
         panel(&mut scene, column, &grid.rows, x, panel_width - GAP);
         x += panel_width;
     }
-    let footer = "Each panel starts at 0. The dark bar spans the seeds, and the dot is their median. Green rows kept all bounds.";
+    let footer = "Panels start at 0. The dark bar spans the seeds, and the dot is their median. \
+        Green: within bounds. Red: failed, lost records or cannot keep up.";
     scene.text(Text::new((MARGIN, bottom + 30.0), SMALL, QUIET, footer));
     scene
 }
@@ -102,5 +104,12 @@ fn top(row: usize) -> f64 {
 }
 
 fn colour(row: &Row<'_>) -> Colour {
-    if row.holds() { GOOD } else { BAD }
+    let account = row.account();
+    if !row.holds() || account.sum(Count::Lost).records > 0 || account.overload().is_some() {
+        BAD
+    } else if row.has_bounds() {
+        GOOD
+    } else {
+        QUIET
+    }
 }

@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::{RunSummary, ScenarioSummary};
+use crate::account::{Account, Count};
 use crate::escape;
 use crate::figures::Figure;
 use crate::numbers::{counted, time};
 use crate::summary::Cell;
+use crate::table::{self, Table};
 
 /// The cells of one scenario.
 #[derive(Debug)]
@@ -35,7 +37,7 @@ pub(crate) struct Column {
 /// The values of a cell's seeds.
 #[cfg_attr(not(feature = "plots"), expect(dead_code, reason = "only plots read the numbers"))]
 pub(crate) struct Entry {
-    /// Summaries keep none for measures.
+    /// Summaries keep none for measures and counts.
     pub median: Option<f64>,
     pub min: f64,
     pub max: f64,
@@ -65,19 +67,8 @@ impl<'a> Grid<'a> {
     /// The table for a terminal, and the command that replays each cell.
     #[must_use]
     pub fn text(&self) -> String {
-        let table = self.table(escape::terminal);
-        let width = |column: usize| {
-            table
-                .iter()
-                .map(|line| line[column].chars().count())
-                .fold(0, usize::max)
-        };
-        let widths = Vec::from_iter((0..table[0].len()).map(width));
         let mut lines = vec![escape::terminal(&self.title())];
-        for line in &table {
-            let padded = Vec::from_iter(line.iter().zip(&widths).map(|(text, width)| format!("{text:width$}")));
-            lines.push(format!("  {}", padded.join("  ").trim_end()));
-        }
+        lines.extend(self.table().lines().iter().map(|line| format!("  {line}")));
         lines.push(self.legend());
         lines.push("replay each cell's first failure, or else its first seed:".to_owned());
         lines.extend(
@@ -92,12 +83,7 @@ impl<'a> Grid<'a> {
     #[must_use]
     pub fn markdown(&self) -> String {
         let mut text = format!("### {}\n\n", escape::markdown(&self.title()));
-        for (index, line) in self.table(escape::markdown).iter().enumerate() {
-            let _ = writeln!(text, "| {} |", line.join(" | "));
-            if index == 0 {
-                let _ = writeln!(text, "|{}", "---|".repeat(line.len()));
-            }
-        }
+        text += &self.table().markdown();
         let _ = writeln!(text, "\n{}\n", escape::markdown(&self.legend()));
         for row in &self.rows {
             let _ = writeln!(text, "- {}", escape::markdown_code(row.replay()));
@@ -108,11 +94,17 @@ impl<'a> Grid<'a> {
     pub(crate) fn title(&self) -> String {
         let held = self.rows.iter().filter(|row| row.holds()).count();
         let all = counted(self.rows.len() as u64, "setting");
+        if !self.has_bounds() {
+            return format!("{}: {all}, with no bounds to keep", self.scenario);
+        }
         format!("{}: {held} of {all} kept all bounds in every seed", self.scenario)
     }
 
     pub(crate) fn legend(&self) -> String {
         let mut legend = "figures are the median (range) of the seeds".to_owned();
+        if !self.counts().is_empty() {
+            legend += ", and counts of records their total";
+        }
         if !self.rows.iter().all(Row::is_recovered) {
             legend += "; + marks a lower bound, because some seeds had not recovered";
         }
@@ -125,8 +117,22 @@ impl<'a> Grid<'a> {
         distinct(settings.map(|(key, _)| key.as_str()))
     }
 
-    /// The figures and the measures that any cell has.
+    /// The anomalies that any cell has. If a group cannot keep up, also how far it got.
+    fn counts(&self) -> Vec<Count> {
+        let mut counts = Count::ANOMALIES.to_vec();
+        if self.rows.iter().any(|row| row.account().overload().is_some()) {
+            counts.extend([Count::Processed, Count::Remaining]);
+        }
+        counts.retain(|count| self.rows.iter().any(|row| row.account().sum(*count).records > 0));
+        counts
+    }
+
+    /// The counts, the figures and the measures that any cell has.
     pub(crate) fn columns(&self) -> Vec<Column> {
+        let counts = self.counts().into_iter().map(|count| Column {
+            heading: count.name().to_owned(),
+            entries: self.rows.iter().map(|row| Some(row.count(count))).collect(),
+        });
         let figures = Figure::ALL.into_iter().map(|figure| Column {
             heading: figure.name().to_owned(),
             entries: self.rows.iter().map(|row| row.figure(figure)).collect(),
@@ -137,26 +143,52 @@ impl<'a> Grid<'a> {
             heading: name.to_owned(),
             entries: self.rows.iter().map(|row| row.measure(name)).collect(),
         });
-        let columns = figures.chain(measures);
+        let columns = counts.chain(figures).chain(measures);
         columns
             .filter(|column| column.entries.iter().any(Option::is_some))
             .collect()
     }
 
-    /// The headings, and then a line for each row.
-    fn table(&self, escape: fn(&str) -> String) -> Vec<Vec<String>> {
+    /// The heading and the text of each row's result.
+    pub(crate) fn results(&self) -> (&'static str, Vec<String>) {
+        let has_bounds = self.has_bounds();
+        let result = |row: &Row<'_>| {
+            let verdict = if has_bounds {
+                row.held()
+            } else {
+                row.summary.row.verdict.to_string()
+            };
+            match row.account().overload() {
+                Some(overload) => format!("{verdict}; {overload}"),
+                None => verdict,
+            }
+        };
+        (
+            if has_bounds { "kept" } else { "verdict" },
+            self.rows.iter().map(result).collect(),
+        )
+    }
+
+    fn has_bounds(&self) -> bool {
+        self.rows.iter().any(Row::has_bounds)
+    }
+
+    fn table(&self) -> Table {
         let keys = self.keys();
         let columns = self.columns();
+        let (result, results) = self.results();
         let headings = columns.iter().map(|column| column.heading.as_str());
-        let headings = keys.iter().copied().chain(["kept"]).chain(headings);
-        let mut table = vec![headings.map(escape).collect()];
+        let mut table = Table::new(
+            keys.iter().copied().chain([result]).chain(headings),
+            keys.len() + 1 + columns.len(),
+        );
         for (index, row) in self.rows.iter().enumerate() {
-            let mut line = Vec::from_iter(keys.iter().map(|key| escape(row.value(key))));
-            line.push(row.held());
+            let mut line = Vec::from_iter(keys.iter().map(|key| row.value(key)));
+            line.push(&results[index]);
             for column in &columns {
-                line.push(escape(column.entries[index].as_ref().map_or("-", |entry| &entry.text)));
+                line.push(column.entries[index].as_ref().map_or("-", |entry| &entry.text));
             }
-            table.push(line);
+            table.rows.push(line.into_iter().map(table::Cell::new).collect());
         }
         table
     }
@@ -168,8 +200,26 @@ impl Row<'_> {
         self.summary.row.verdict.is_as_expected()
     }
 
+    pub fn has_bounds(&self) -> bool {
+        self.cell.has_bounded_checks || self.summary.row.measures.iter().any(|(_, range)| !range.is_unbounded)
+    }
+
+    pub fn account(&self) -> &Account {
+        &self.summary.row.details.account
+    }
+
+    fn count(&self, count: Count) -> Entry {
+        let sum = self.account().sum(count);
+        Entry {
+            median: None,
+            min: sum.records as f64,
+            max: sum.records as f64,
+            text: sum.to_string(),
+        }
+    }
+
     /// `no, 11 of 20`
-    pub fn held(&self) -> String {
+    fn held(&self) -> String {
         let trials = self.summary.row.trials;
         let failed = self.summary.failures.iter().map(|failure| failure.count).sum();
         let answer = if self.holds() { "yes" } else { "no" };

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::numbers::counted;
+use crate::table::{Cell, Table};
 
 /// What `--baseline` found for one scenario.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -15,6 +16,47 @@ pub struct BaselineVerdict {
     pub worse: Vec<String>,
     /// What was not compared, and what else the reader must know.
     pub notes: Vec<String>,
+    /// Every figure that both runs have, worst first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Change>,
+}
+
+/// A figure in both runs, as text for a table.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Change {
+    /// Its name.
+    pub figure: String,
+    /// Its value in the baseline.
+    pub before: String,
+    /// Its value in this run.
+    pub after: String,
+    /// The difference between the means.
+    pub change: String,
+    /// The confidence interval of that.
+    pub interval: String,
+    /// Such as `within noise`.
+    pub verdict: String,
+    /// Whether it fails the run.
+    pub is_worse: bool,
+}
+
+#[doc(hidden)]
+impl Change {
+    pub const HEAD: [&str; 6] = ["figure", "baseline", "this run", "change", "interval", "verdict"];
+
+    pub fn cells(&self) -> [Cell; 6] {
+        [
+            &self.figure,
+            &self.before,
+            &self.after,
+            &self.change,
+            &self.interval,
+            &self.verdict,
+        ]
+        .map(|text| Cell::new(text).bad_if(self.is_worse))
+    }
 }
 
 impl BaselineVerdict {
@@ -31,6 +73,17 @@ impl BaselineVerdict {
             0 => "no figure could be judged".to_owned(),
             judged => format!("{} of {} worse", self.worse.len(), counted(judged, "figure")),
         }
+    }
+
+    /// The changes, if there are any.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn table(&self) -> Option<Table> {
+        let mut table = Table::new(Change::HEAD, 1);
+        table
+            .rows
+            .extend(self.changes.iter().map(|change| change.cells().into()));
+        (!table.rows.is_empty()).then_some(table)
     }
 
     /// The figures that are worse, then the notes.

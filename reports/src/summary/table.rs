@@ -3,7 +3,8 @@
 //! ```text
 //! scenario                  verdict       trials   records   sim time     wall
 //! durability/leader-killed  pass             100     1.0 M    6,000 s   12.3 s
-//! durability/acks-one       allowed          100     1.0 M    6,000 s   11.9 s  lost-write: 37 records (acks=1)
+//! durability/acks-one       allowed          100     1.0 M    6,000 s   11.9 s
+//!     lost: 37 of 1,000,000 records in orders (lost-write: acks=1)
 //!
 //! 2 scenarios, 200 trials · 1 allowed · 1 pass
 //! 2.0 M records acknowledged, 2.0 M consumed, 12,000 simulated s in 24.2 s of wall time, summed over trials (496×)
@@ -14,11 +15,13 @@ use std::ops::RangeInclusive;
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
+use super::anomalies::Anomaly;
 use super::{AllowedCount, Expected, MeasuredRange, SummaryRow};
+use crate::account::{Account, Count};
 use crate::details::with_errors;
 use crate::escape::{terminal, terminal_lines};
 use crate::record::GroupTotals;
-use crate::verdict::{Word, titled};
+use crate::verdict::Word;
 use crate::{latency, numbers};
 
 /// A table of this many scenarios also says what each one teaches. A longer table is scanned rather than read, and the
@@ -38,16 +41,30 @@ const LEGEND: [(Word, &str); 2] = [
 /// columns: long scenario names are shortened to fit, and reasons are wrapped. A warning stays one line, for `grep`.
 #[must_use]
 pub fn table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
-    render(rows, width, colour, false)
+    render(rows, width, colour, Length::Full)
+}
+
+/// Like [`table`], without the findings that the counts of records cover, and with only the worst topics and groups.
+#[must_use]
+pub fn standard_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
+    render(rows, width, colour, Length::Standard)
 }
 
 /// Like [`table`], with only the short form of its causes for each scenario that came out as expected.
 #[must_use]
 pub fn brief_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
-    render(rows, width, colour, true)
+    render(rows, width, colour, Length::Brief)
 }
 
-fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> String {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Length {
+    Brief,
+    Standard,
+    Full,
+}
+
+fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> String {
+    let is_brief = length == Length::Brief;
     // A scenario that failed may have disproved its lesson.
     let has_lesson = |row: &SummaryRow| {
         ROWS_WITH_LESSONS.contains(&rows.len()) && row.verdict.is_as_expected() && !row.teaches.is_empty()
@@ -65,13 +82,13 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
             columns.figures(&mut text, row);
             let lesson = has_lesson(row).then_some(row.teaches.as_str());
             let (detail, mut lines) = if !is_brief {
-                (row.detail.clone(), [causes(row), background(row)].concat())
+                (row.detail.clone(), [causes(row, length), background(row)].concat())
             } else if !row.verdict.is_as_expected() {
-                (row.detail.clone(), causes(row))
+                (row.detail.clone(), causes(row, length))
             } else if lesson.is_some() {
                 (String::new(), listed(row))
             } else {
-                (in_short(row), Vec::new())
+                (in_short(row), row.record_lines())
             };
             lines.splice(..0, row.details.checked_line());
             lines.extend(row.details.figures.headline());
@@ -79,6 +96,9 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
                 lines.extend(row.details.figures.recovery_lines());
             }
             columns.below(&mut text, &detail, lesson, lines);
+            if !is_brief {
+                counts(&mut text, row, length);
+            }
         }
         text.push('\n');
     }
@@ -172,38 +192,65 @@ fn wrap(line: &str, width: usize) -> String {
     terminal_lines(&lines.join("\n"))
 }
 
-/// The short form of every cause.
+/// The tables of a scenario's topics and groups.
+fn counts(text: &mut String, row: &SummaryRow, length: Length) {
+    const WORST: usize = 8;
+    for table in row.details.account.tables() {
+        let mut lines = table.lines();
+        if length != Length::Full && table.rows.len() > WORST {
+            lines.truncate(1 + WORST);
+            lines.push(format!(
+                "and {} more, which `--verbose` lists",
+                table.rows.len() - WORST
+            ));
+        }
+        let _ = writeln!(text, "\n{}", terminal_lines(&format!("    {}", lines.join("\n    "))));
+    }
+    if row.trials > 1 && !row.details.account.is_empty() {
+        let _ = writeln!(text, "    {}", Account::LEGEND);
+    }
+}
+
+/// The short form of every cause that the counts of records leave out.
 fn in_short(row: &SummaryRow) -> String {
     let details = &row.details;
     let commits = details.failed_commits.values().map(|error| error.count).sum();
     let commits = with_errors(commits, "failed", &details.failed_commits);
     let mut parts = vec![row.detail.clone()];
     parts.extend(details.weakness_lines());
-    parts.extend(row.allowed.iter().map(allowed));
-    parts.extend(sends(row));
+    parts.extend(row.other_findings().into_iter().map(allowed));
+    if details.account.sum(Count::Failed).records == 0 {
+        parts.extend(sends(row));
+    }
     parts.extend(commits.map(|commits| format!("commits: {commits}")));
     parts.extend(details.compression.iter().map(|(topic, batches)| batches.line(topic)));
     parts.retain(|part| !part.is_empty());
     parts.join("; ")
 }
 
-/// One list item for each anomaly, the expected ones first, and for each kind of failed request.
+/// One list item for each anomaly, and for each kind of failed request.
 fn listed(row: &SummaryRow) -> Vec<String> {
-    let mut others: Vec<&AllowedCount> = row.allowed.iter().collect();
+    let mut anomalies = row.anomalies();
+    for finding in row.other_findings() {
+        anomalies.push(Anomaly {
+            text: allowed(finding),
+            findings: vec![finding],
+        });
+    }
     let mut items = Vec::new();
     for Expected { check, trials, .. } in &row.expected {
-        let is_expected = |count: &&AllowedCount| titled(&count.check, count.name.as_deref()) == check.as_str();
-        let anomaly = match others.iter().position(is_expected) {
-            Some(index) => allowed(others.remove(index)),
-            None => check.clone(),
-        };
-        items.push(format!(
-            "{anomaly}; expected, and found in {} of {}",
+        let found = format!(
+            "; expected, and found in {} of {}",
             numbers::thousands(*trials),
             numbers::counted(row.trials, "trial")
-        ));
+        );
+        let is_expected = |anomaly: &&mut Anomaly<'_>| anomaly.findings.iter().any(|finding| finding.title() == *check);
+        match anomalies.iter_mut().find(is_expected) {
+            Some(anomaly) => anomaly.text += &found,
+            None => items.push(format!("{check}{found}")),
+        }
     }
-    items.extend(others.into_iter().map(allowed));
+    items.splice(..0, anomalies.into_iter().map(|anomaly| anomaly.text));
     items.extend(request_details(row));
     items.iter().map(|item| format!("- {item}")).collect()
 }
@@ -220,9 +267,22 @@ fn request_details(row: &SummaryRow) -> Vec<String> {
 }
 
 /// What went wrong in a scenario's trials and why, whether the contract allows it or not.
-fn causes(row: &SummaryRow) -> Vec<String> {
+fn causes(row: &SummaryRow, length: Length) -> Vec<String> {
     let mut lines = Vec::new();
-    for one in &row.allowed {
+    for anomaly in row.anomalies() {
+        lines.push(
+            match anomaly.findings.iter().filter_map(|finding| finding.first_seed).min() {
+                Some(seed) if row.trials > 1 => format!("{}, first in seed {seed}", anomaly.text),
+                _ => anomaly.text,
+            },
+        );
+    }
+    let findings = if length == Length::Full {
+        row.allowed.iter().collect()
+    } else {
+        row.other_findings()
+    };
+    for one in findings {
         lines.push(allowed(one));
         if let Some(seed) = one.first_seed {
             lines.push(format!("  first in seed {seed}: {}", one.evidence));
@@ -275,12 +335,17 @@ fn work(row: &SummaryRow) -> Option<String> {
         skipped,
         rebalances,
     } = row.groups;
-    let mut parts = vec![format!("{} processed", numbers::short(processed))];
-    let more = [
+    let mut parts = Vec::new();
+    let mut more = vec![
+        (processed, "processed"),
         (retried, "retried"),
         (dead_lettered, "dead-lettered"),
         (skipped, "skipped"),
     ];
+    // The tables have the others, and count each record once.
+    if !row.details.account.is_empty() {
+        more = vec![(retried, "retried")];
+    }
     let more = more.iter().filter(|(count, _)| *count > 0);
     parts.extend(more.map(|(count, what)| format!("{} {what}", numbers::short(*count))));
     let trials = row.details.figures.trials();
@@ -316,14 +381,7 @@ fn allowed(allowed: &AllowedCount) -> String {
         (1, unit) => format!("1 {}", unit.trim_end_matches('s')),
         (count, unit) => format!("{} {unit}", numbers::thousands(count)),
     };
-    let mut reasons: Vec<&str> = allowed.reasons.iter().map(String::as_str).collect();
-    match reasons.len() {
-        0 => reasons.push(AllowedCount::reason(&allowed.clause)),
-        AllowedCount::REASONS => reasons.push("perhaps others"),
-        _ => {}
-    }
-    let check = titled(&allowed.check, allowed.name.as_deref());
-    format!("{check}: {amount} ({})", reasons.join(" · "))
+    format!("{}: {amount} ({})", allowed.title(), allowed.reasons_text())
 }
 
 /// How the scenarios ended, the worst first; what did not happen is not said.

@@ -61,6 +61,9 @@ pub fn expand<E: From<GridError>>(
                 let mut cell = Cell::default();
                 cell.scenario.clone_from(&base.scenario.name);
                 cell.index = index;
+                let scenario = &loaded.scenario;
+                cell.has_bounded_checks =
+                    !scenario.forbid.is_empty() || !scenario.at_most.is_empty() || !scenario.at_least.is_empty();
                 cell.settings = settings.iter().map(|it| (it.key().into(), it.value().into())).collect();
                 cells.insert(loaded.scenario.name.clone(), (cell, overrides));
             }

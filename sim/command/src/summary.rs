@@ -4,7 +4,7 @@ use std::path::Path;
 
 use reports::escape::shell_word;
 use reports::run::RunSummary;
-use reports::summary::{SummaryRow, brief_table, table};
+use reports::summary::{SummaryRow, brief_table, standard_table, table};
 use sim_history::verdict::Word;
 
 use super::exit::Exit;
@@ -18,9 +18,12 @@ const TABLE_WIDTH: usize = 120;
 pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String {
     let rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
     let (width, colour) = (voice.columns().unwrap_or(TABLE_WIDTH), voice.colour());
-    match is_verbose || rows.len() == 1 {
-        true => table(&rows, width, colour),
-        false => brief_table(&rows, width, colour),
+    if is_verbose {
+        table(&rows, width, colour)
+    } else if rows.len() == 1 {
+        standard_table(&rows, width, colour)
+    } else {
+        brief_table(&rows, width, colour)
     }
 }
 

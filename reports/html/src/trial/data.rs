@@ -5,6 +5,7 @@ use reports::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use reports::escape::relative_path;
 use reports::numbers::{counted, thousands};
 use reports::record::{FindingLine, Miss, RunRecord, Totals};
+use reports::table::Table;
 use reports::verdict::Word;
 use serde::Serialize;
 
@@ -32,6 +33,8 @@ pub(crate) struct Data<'a> {
     pub signature: Option<&'a str>,
     pub evidence: &'a str,
     checked: Option<String>,
+    anomalies: Vec<String>,
+    counts: Vec<Table>,
     flow: Vec<&'a Comparison>,
     duration: f64,
     healed_at: Option<f64>,
@@ -152,6 +155,8 @@ impl<'a> Data<'a> {
             signature: record.title.as_deref().or(record.signature.as_deref()),
             evidence: &record.evidence,
             checked: record.details.checked_line(),
+            anomalies: record.details.account.sentences(),
+            counts: record.details.account.tables(),
             flow: record
                 .details
                 .checked

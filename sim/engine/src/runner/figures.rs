@@ -22,6 +22,7 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, measures: &[Me
         compared.is_higher_better = is_higher_better(measure);
         figures.measures.insert(MeasuredRange::of(measured).0, compared);
     }
+    figures.anomalies = outcome.details.account.anomalies();
     outcome.details.figures = figures.into();
 }
 

@@ -3,6 +3,7 @@
 use reports::escape::terminal;
 use reports::latency;
 use reports::numbers::decimal;
+use reports::table::Table;
 
 use crate::runner::outcome::{Outcome, Signature, Warning};
 use crate::sweep::capacity::busiest;
@@ -15,6 +16,7 @@ const LISTED: usize = 5;
 pub fn story(outcome: &Outcome) -> String {
     let mut lines = faults(outcome);
     lines.extend(findings(outcome));
+    lines.extend(outcome.details.account.tables().iter().flat_map(Table::lines));
     lines.extend(outcome.details.lines());
     lines.extend(latency::lines(&outcome.latencies, &outcome.details.steady_latencies));
     lines.extend(outcome.details.figures.headline());

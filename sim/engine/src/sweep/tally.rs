@@ -13,7 +13,7 @@ use reports::summary::{AllowedCount, MeasuredRange};
 use serde::{Deserialize, Serialize};
 
 use crate::runner::outcome::{Outcome, Signature, Warning};
-use crate::verdict::{Ruling, Word};
+use crate::verdict::{Clause, Ruling, Word};
 
 /// The trials of one scenario.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -183,6 +183,11 @@ fn allowed(outcome: &Outcome) -> BTreeMap<String, AllowedCount> {
             evidence: format!("{} (at {})", finding.evidence, finding.at.time),
             ..AllowedCount::default()
         });
+        // The findings name each partition that lost records, but one reason covers them all.
+        let clause = match finding.clause {
+            Some(Clause::AfterLoss) => Clause::AfterLoss.sentence(),
+            _ => clause,
+        };
         count.reasons.insert(AllowedCount::reason(clause).to_owned());
     }
     allowed

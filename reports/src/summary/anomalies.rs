@@ -1,0 +1,94 @@
+//! Joins the counts of a scenario's records with the findings that explain them, so that one loss is one line.
+
+use super::{AllowedCount, SummaryRow};
+use crate::account::Count;
+use crate::numbers::counted;
+use crate::verdict::titled;
+
+/// The checks that see a lost record from another side.
+const ECHOES_OF_A_LOSS: [&str; 3] = ["false-ack-offset", "inconsistent-offset", "R3"];
+
+/// The records that had one kind of anomaly.
+pub(super) struct Anomaly<'a> {
+    /// `lost: 37 of 900 records in orders (lost-write: acks=1)`
+    pub text: String,
+    /// The allowed findings that it names.
+    pub findings: Vec<&'a AllowedCount>,
+}
+
+impl SummaryRow {
+    /// A line for each kind of anomaly with its causes, worst first.
+    #[must_use]
+    pub fn record_lines(&self) -> Vec<String> {
+        self.anomalies().into_iter().map(|anomaly| anomaly.text).collect()
+    }
+
+    /// The allowed findings that [`SummaryRow::record_lines`] does not cover.
+    #[must_use]
+    pub fn other_findings(&self) -> Vec<&AllowedCount> {
+        let mut others = Vec::from_iter(&self.allowed);
+        for count in self.details.account.anomalies().into_keys() {
+            others.retain(|finding| !count.checks().contains(&&*finding.check));
+            if count == Count::Lost {
+                others.retain(|finding| !ECHOES_OF_A_LOSS.contains(&&*finding.check));
+            }
+        }
+        others
+    }
+
+    pub(super) fn anomalies(&self) -> Vec<Anomaly<'_>> {
+        let details = &self.details;
+        let mut anomalies = Vec::new();
+        for &count in Count::ANOMALIES {
+            let Some(mut text) = details.account.sentence(count) else {
+                continue;
+            };
+            let findings = self
+                .allowed
+                .iter()
+                .filter(|finding| count.checks().contains(&&*finding.check));
+            let findings = Vec::from_iter(findings);
+            let mut causes = Vec::new();
+            for finding in &findings {
+                causes.push(format!("{}: {}", finding.title(), finding.reasons_text()));
+            }
+            if count == Count::Failed {
+                causes.extend(details.failed_sends.keys().chain(details.unknown_sends.keys()).cloned());
+                causes.sort();
+                causes.dedup();
+            }
+            if count == Count::Skipped && self.groups.skipped > 0 {
+                causes.push(format!("workers gave up {}", counted(self.groups.skipped, "time")));
+            }
+            if !causes.is_empty() {
+                text += &format!(" ({})", causes.join("; "));
+            }
+            anomalies.push(Anomaly { text, findings });
+        }
+        if let Some(text) = details.account.overload() {
+            anomalies.push(Anomaly {
+                text,
+                findings: Vec::new(),
+            });
+        }
+        anomalies
+    }
+}
+
+impl AllowedCount {
+    pub(super) fn title(&self) -> String {
+        titled(&self.check, self.name.as_deref()).to_string()
+    }
+
+    /// The first few reasons. Some clauses give one for each partition.
+    pub(super) fn reasons_text(&self) -> String {
+        const NAMED: usize = 3;
+        let mut reasons = Vec::from_iter(self.reasons.iter().take(NAMED).map(String::as_str));
+        if reasons.is_empty() {
+            reasons.push(AllowedCount::reason(&self.clause));
+        } else if self.reasons.len() > NAMED {
+            reasons.push("and others");
+        }
+        reasons.join(" · ")
+    }
+}
