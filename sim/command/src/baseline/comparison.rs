@@ -1,11 +1,13 @@
 //! Matches the scenarios of two runs by name, and judges each figure.
 
+use reports::account::Amount;
+use reports::figures::Figure;
 use reports::numbers::counted;
 use reports::run::{RunSummary, ScenarioSummary};
-use reports::summary::SummaryRow;
 
 use super::difference::{Difference, MIN_SEEDS, Verdict};
 use super::quantity::Quantity;
+use super::records::{anomalies, has_run, total};
 use crate::exit::Exit;
 
 /// A run against its baseline.
@@ -24,22 +26,28 @@ pub(super) struct Row {
     pub quantity: Quantity,
     pub difference: Difference,
     pub verdict: Verdict,
+    /// For a count of records: its sum over the seeds of the baseline, and of this run.
+    pub totals: Option<(Amount, Amount)>,
 }
 
 impl Comparison {
     pub(super) fn of(baseline: &RunSummary, run: &RunSummary, tolerance: f64) -> Comparison {
         // Bonferroni's correction, so that a large suite does not fail by chance.
-        let intervals: usize = run.scenarios.iter().map(|one| Quantity::of(&one.row).len()).sum();
+        let intervals: usize = run
+            .scenarios
+            .iter()
+            .map(|one| Quantity::of(&one.row).len() + anomalies(&one.row).len())
+            .sum();
         let mut comparison = Comparison {
             rows: Vec::new(),
             notes: run_notes(baseline, run).into_iter().map(|note| (None, note)).collect(),
             tolerance,
             confidence: 1.0 - (0.04 / intervals as f64).min(0.01),
         };
-        for ScenarioSummary { row, .. } in &run.scenarios {
-            let name = &row.scenario;
+        for scenario in &run.scenarios {
+            let name = &scenario.row.scenario;
             match find(baseline, name) {
-                Some(stored) => comparison.add(&stored.row, row),
+                Some(stored) => comparison.add(stored, scenario),
                 None => comparison.note(name, "added: the baseline has no scenario of this name"),
             }
         }
@@ -48,11 +56,12 @@ impl Comparison {
                 comparison.note(&row.scenario, "removed: only the baseline has it");
             }
         }
+        comparison.rows.sort_by_key(|row| !row.verdict.is_worse());
         comparison
     }
 
     pub fn exit(&self) -> Exit {
-        if self.rows.iter().any(|row| row.verdict == Verdict::Worse) {
+        if self.rows.iter().any(|row| row.verdict.is_worse()) {
             Exit::Violation
         } else {
             Exit::AsExpected
@@ -63,9 +72,10 @@ impl Comparison {
         self.notes.push((Some(scenario.to_owned()), text.to_owned()));
     }
 
-    fn add(&mut self, baseline: &SummaryRow, row: &SummaryRow) {
+    fn add(&mut self, baseline: &ScenarioSummary, run: &ScenarioSummary) {
+        let row = &run.row;
         let scenario = &row.scenario;
-        let stored = baseline.details.figures.trials();
+        let stored = baseline.row.details.figures.trials();
         let current = row.details.figures.trials();
         if stored.is_empty() || current.is_empty() {
             let side = if stored.is_empty() { "the baseline" } else { "this run" };
@@ -76,7 +86,13 @@ impl Comparison {
             return;
         }
         let mut fewest = MIN_SEEDS;
-        let quantities = &Quantity::of(baseline) | &Quantity::of(row);
+        self.add_records(baseline, run);
+        let mut quantities = &Quantity::of(&baseline.row) | &Quantity::of(row);
+        if baseline.row.details.account.is_empty() || row.details.account.is_empty() {
+            quantities.remove(&Quantity::Figure(Figure::Throughput));
+            quantities.remove(&Quantity::Outage);
+            quantities.insert(Quantity::Writes);
+        }
         let is_recovered = !quantities.contains(&Quantity::NotRecovered);
         for quantity in quantities {
             let before = quantity.values(stored);
@@ -104,6 +120,7 @@ impl Comparison {
                 quantity,
                 difference,
                 verdict: difference.verdict(tolerated, is_higher_better),
+                totals: None,
             });
         }
         if fewest < MIN_SEEDS {
@@ -118,6 +135,56 @@ impl Comparison {
                 scenario,
                 "some seeds did not recover, so the recovery time is a lower bound",
             );
+        }
+    }
+
+    /// No tolerance applies to records that were lost, duplicated or reordered.
+    fn add_records(&mut self, baseline: &ScenarioSummary, run: &ScenarioSummary) {
+        let scenario = &run.row.scenario;
+        let stored = baseline.row.details.figures.trials();
+        let current = run.row.details.figures.trials();
+        for (count, name) in &anomalies(&baseline.row) | &anomalies(&run.row) {
+            let before = total(&baseline.row, count, &name);
+            let after = total(&run.row, count, &name);
+            let quantity = Quantity::Records(count, name);
+            if baseline.row.details.account.is_empty() && !before.is_exact {
+                let why = "the baseline is from before 0.10.0, and has no count for each seed";
+                self.note(
+                    scenario,
+                    &format!("{} ({after} in all) is not compared: {why}", quantity.name()),
+                );
+                continue;
+            }
+            if after == Amount::UNKNOWN {
+                self.note(
+                    scenario,
+                    &format!("{} is not compared: it is unknown in this run", quantity.name()),
+                );
+                continue;
+            }
+            if !before.is_exact || !after.is_exact {
+                self.note(
+                    scenario,
+                    &format!("{} is only a lower bound in some seeds", quantity.name()),
+                );
+            }
+            let values = quantity.values(current);
+            let difference = Difference::of(&quantity.values(stored), &values, self.confidence);
+            // Other seeds of the very same scenario may show a rare anomaly that the baseline's seeds have missed.
+            let mut affected = current.iter().zip(&values).filter(|(_, records)| **records > 0.0);
+            let may_be_chance = baseline.key == run.key && !affected.any(|(trial, _)| has_run(baseline, trial.seed));
+            let verdict = if before.records == 0 && !may_be_chance {
+                Verdict::New
+            } else {
+                difference.verdict(0.0, false)
+            };
+            self.rows.push(Row {
+                scenario: scenario.clone(),
+                quantity,
+                difference,
+                verdict,
+                totals: Some((before, after)),
+            });
         }
     }
 }

@@ -22,6 +22,14 @@ pub enum Verdict {
     WithinTolerance,
     Better,
     Worse,
+    /// An anomaly that the baseline does not have at all.
+    New,
+}
+
+impl Verdict {
+    pub fn is_worse(self) -> bool {
+        matches!(self, Verdict::Worse | Verdict::New)
+    }
 }
 
 impl Difference {

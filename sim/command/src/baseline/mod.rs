@@ -3,6 +3,7 @@
 mod comparison;
 mod difference;
 mod quantity;
+mod records;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -20,10 +21,11 @@ use quantity::Quantity;
 /// The flags of a comparison. Parsing loads the baseline, so a damaged one is refused before anything runs.
 #[derive(Args, Debug, Default)]
 pub struct BaselineArgs {
-    /// Compare throughput, lag, recovery, latencies and measures with the run in this folder, and exit with 1 if one is worse
+    /// Compare losses, duplicates, ordering, throughput, lag, latencies and measures with the run in this folder, and exit
+    /// with 1 if one is worse
     #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().try_map(Baseline::load))]
     baseline: Option<Box<Baseline>>,
-    /// How much worse than the baseline a figure may be. A difference within the seeds' noise never fails
+    /// How much worse than the baseline a figure may be, beyond the seeds' noise. Counts of records get no tolerance
     #[arg(long, value_name = "PERCENT", requires = "baseline", default_value = "10%", value_parser = percentage)]
     tolerance: f64,
 }
@@ -106,6 +108,7 @@ fn has_valid_figures(scenario: &ScenarioSummary) -> bool {
     let figures = &scenario.row.details.figures;
     let mut values = Quantity::of(&scenario.row)
         .into_iter()
+        .chain([Quantity::Writes])
         .flat_map(|quantity| quantity.values(figures.trials()));
     figures.trials().is_sorted_by(|one, next| one.seed < next.seed) && values.all(|value| (0.0..1e20).contains(&value))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use reports::account::Count;
 use reports::figures::{Figure, Figures};
 use reports::latency::Span;
 use reports::numbers::{decimal, time};
@@ -9,7 +10,13 @@ use reports::summary::SummaryRow;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Quantity {
+    /// An anomaly of the records of this topic or group.
+    Records(Count, String),
+    /// The records committed per second in all topics, which was the throughput before 0.10.0.
+    Writes,
     Figure(Figure),
+    /// The longest time without writes in any topic.
+    Outage,
     /// The share of seeds that never recovered. Their recovery times end with the trial, and so can look harmless.
     NotRecovered,
     /// The 99th percentile.
@@ -21,10 +28,13 @@ pub(super) enum Quantity {
 }
 
 impl Quantity {
-    /// Those that a scenario has a value for.
+    /// The figures that a scenario has a value for.
     pub fn of(row: &SummaryRow) -> BTreeSet<Quantity> {
         let trials = row.details.figures.trials();
         let mut all = BTreeSet::from(Figure::ALL.map(Quantity::Figure));
+        if trials.iter().any(|trial| trial.longest_outage >= Some(1.0)) {
+            all.insert(Quantity::Outage);
+        }
         all.extend((!trials.iter().all(Figures::is_recovered)).then_some(Quantity::NotRecovered));
         all.extend(
             trials
@@ -42,6 +52,9 @@ impl Quantity {
     pub fn name(&self) -> String {
         match self {
             Quantity::Figure(figure) => figure.name().to_owned(),
+            Quantity::Records(count, name) => format!("{} in {name}", count.name()),
+            Quantity::Writes => "throughput (all writes)".to_owned(),
+            Quantity::Outage => "longest outage".to_owned(),
             Quantity::NotRecovered => "not recovered".to_owned(),
             Quantity::Latency(span) => format!("{} p99", span.name()),
             Quantity::Measure { name, .. } => name.clone(),
@@ -51,7 +64,13 @@ impl Quantity {
     pub fn values(&self, trials: &[Figures]) -> Vec<f64> {
         let value = |trial: &Figures| match self {
             // A trial that committed nothing must lower the mean.
-            Quantity::Figure(Figure::Throughput) => Some(trial.throughput.unwrap_or(0.0)),
+            Quantity::Figure(Figure::Throughput) => Some(trial.get(Figure::Throughput).unwrap_or(0.0)),
+            Quantity::Writes => Some(trial.throughput.unwrap_or(0.0)),
+            Quantity::Outage => trial.longest_outage,
+            Quantity::Records(count, name) => {
+                let records = trial.anomalies.get(count).and_then(|names| names.get(name));
+                Some(records.map_or(0.0, |records| *records as f64))
+            }
             Quantity::Figure(figure) => trial.get(*figure),
             Quantity::NotRecovered => Some(f64::from(!trial.is_recovered())),
             Quantity::Latency(span) => trial.p99_ms.get(span).copied(),
@@ -64,7 +83,8 @@ impl Quantity {
     pub fn is_higher_better(&self, trials: &[Figures]) -> Option<bool> {
         match self {
             Quantity::Figure(figure) => Some(figure.is_higher_better()),
-            Quantity::NotRecovered | Quantity::Latency(_) => Some(false),
+            Quantity::Writes => Some(true),
+            Quantity::Records(..) | Quantity::Outage | Quantity::NotRecovered | Quantity::Latency(_) => Some(false),
             Quantity::Measure { name, .. } => {
                 trials
                     .iter()
@@ -78,7 +98,7 @@ impl Quantity {
     pub fn resolution(&self) -> f64 {
         match self {
             Quantity::Figure(Figure::PeakLag) | Quantity::Latency(_) | Quantity::Measure { is_time: true, .. } => 1.0,
-            Quantity::Figure(Figure::Recovery) => 0.25,
+            Quantity::Figure(Figure::Recovery) | Quantity::Outage => 0.25,
             _ => 1e-6,
         }
     }
@@ -86,6 +106,9 @@ impl Quantity {
     pub fn show(&self, value: f64) -> String {
         match self {
             Quantity::Figure(figure) => figure.show(value),
+            Quantity::Writes => Figure::Throughput.show(value),
+            Quantity::Outage => Figure::Recovery.show(value),
+            Quantity::Records(..) => Figure::PeakLag.show(value),
             Quantity::NotRecovered => format!("{:.0} %", value * 100.0),
             Quantity::Latency(_) | Quantity::Measure { is_time: true, .. } => time(value),
             Quantity::Measure { .. } => decimal(value),

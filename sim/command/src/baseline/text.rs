@@ -2,40 +2,20 @@
 
 use core::fmt::Write as _;
 
-use console::{Alignment, measure_text_width, pad_str};
 use reports::escape;
 use reports::numbers::decimal;
-use reports::summary::BaselineVerdict;
+use reports::summary::{BaselineVerdict, Change};
+use reports::table::{Cell, Table};
 
 use super::comparison::{Comparison, Row};
 use super::difference::Verdict;
 use super::quantity::Quantity;
 
-const HEAD: [&str; 7] = [
-    "scenario", "figure", "baseline", "this run", "change", "interval", "verdict",
-];
-
 impl Comparison {
     pub fn text(&self) -> String {
         let mut text = format!("{}\n", self.headline());
         if !self.rows.is_empty() {
-            let mut lines = vec![HEAD.map(str::to_owned)];
-            lines.extend(self.rows.iter().map(|row| row.cells(escape::terminal)));
-            let width = |column: usize| {
-                lines
-                    .iter()
-                    .map(|line| measure_text_width(&line[column]))
-                    .max()
-                    .unwrap_or(0)
-            };
-            let widths: Vec<usize> = (0..HEAD.len()).map(width).collect();
-            for line in &lines {
-                let cells = line
-                    .iter()
-                    .zip(&widths)
-                    .map(|(cell, width)| pad_str(cell, *width, Alignment::Left, None));
-                let _ = writeln!(text, "{}", Vec::from_iter(cells).join("  ").trim_end());
-            }
+            let _ = writeln!(text, "{}", self.table().lines().join("\n"));
             let _ = writeln!(text, "{}", self.method());
         }
         for note in self.note_lines() {
@@ -47,14 +27,7 @@ impl Comparison {
     pub fn markdown(&self) -> String {
         let mut text = format!("## trial {}\n", self.headline());
         if !self.rows.is_empty() {
-            let _ = writeln!(text, "\n| {} |\n|---|---|--:|--:|--:|--:|---|", HEAD.join(" | "));
-            let (worse, others): (Vec<&Row>, _) = self.rows.iter().partition(|row| row.verdict == Verdict::Worse);
-            for row in worse {
-                let _ = writeln!(text, "| **{}** |", row.cells(escape::markdown).join("** | **"));
-            }
-            for row in others {
-                let _ = writeln!(text, "| {} |", row.cells(escape::markdown).join(" | "));
-            }
+            let _ = write!(text, "\n{}", self.table().markdown());
             let _ = writeln!(text, "\n{}", self.method());
         }
         for note in self.note_lines() {
@@ -65,7 +38,7 @@ impl Comparison {
 
     /// A line of GitHub's workflow commands for each figure that is worse.
     pub fn annotations(&self) -> impl Iterator<Item = String> {
-        self.rows.iter().filter(|row| row.verdict == Verdict::Worse).map(|row| {
+        self.rows.iter().filter(|row| row.verdict.is_worse()).map(|row| {
             let scenario = escape::github_property(&row.scenario);
             let message = escape::github_data(&row.sentence());
             format!("::error title={scenario}::{message}\n")
@@ -77,9 +50,8 @@ impl Comparison {
         let mut verdict = BaselineVerdict::default();
         for row in self.rows.iter().filter(|row| is_meant(&row.scenario)) {
             verdict.judged += u64::from(row.verdict != Verdict::TooFewSeeds);
-            verdict
-                .worse
-                .extend((row.verdict == Verdict::Worse).then(|| row.sentence()));
+            verdict.worse.extend(row.verdict.is_worse().then(|| row.sentence()));
+            verdict.changes.push(row.change());
         }
         let notes = self
             .notes
@@ -100,48 +72,81 @@ impl Comparison {
         })
     }
 
+    fn table(&self) -> Table {
+        let mut table = Table::new(["scenario"].into_iter().chain(Change::HEAD), 2);
+        for row in &self.rows {
+            let mut cells = vec![Cell::new(&row.scenario).bad_if(row.verdict.is_worse())];
+            cells.extend(row.change().cells());
+            table.rows.push(cells);
+        }
+        table
+    }
+
     fn method(&self) -> String {
+        let records = if self.rows.iter().any(|row| row.totals.is_some()) {
+            "Counts of records are totals, and have no tolerance."
+        } else {
+            "Lost, duplicated and reordered records are listed only if there are any."
+        };
         format!(
-            "Means over seeds, with {} % confidence intervals. The tolerance is {} %.",
-            decimal(self.confidence * 100.0),
+            "Means over seeds, with at least 99 % confidence. The tolerance is {} %.\n{records}",
             decimal(self.tolerance * 100.0)
         )
     }
 }
 
 impl Row {
-    fn cells(&self, escaped: fn(&str) -> String) -> [String; 7] {
-        let change = self.difference.change();
-        let interval = |noise: f64| format!("{} to {}", self.change(change - noise), self.change(change + noise));
+    fn change(&self) -> Change {
+        let Row {
+            quantity, difference, ..
+        } = self;
+        let shift = difference.change();
+        let mut change = Change::default();
+        change.figure = quantity.name();
+        change.before = quantity.show(difference.before);
+        change.after = quantity.show(difference.after);
+        change.change = self.signed(shift);
+        if let Some((before, after)) = self.totals {
+            change.before = before.to_string();
+            change.after = after.to_string();
+            change.change += " a seed";
+        } else if shift.abs() < 10.0 * difference.before && *quantity != Quantity::NotRecovered {
+            // A share of a baseline near zero would say nothing.
+            change.change = format!("{:+.1} %", shift / difference.before * 100.0);
+        }
+        change.interval = match difference.noise {
+            Some(noise) if self.verdict != Verdict::New => {
+                // No figure falls below zero.
+                let lowest = (shift - noise).max(-difference.before);
+                format!("{} to {}", self.signed(lowest), self.signed(shift + noise))
+            }
+            _ => "-".to_owned(),
+        };
         let verdict = match self.verdict {
             Verdict::TooFewSeeds => "too few seeds",
             Verdict::WithinNoise => "within noise",
             Verdict::WithinTolerance => "within tolerance",
             Verdict::Better => "better",
-            Verdict::Worse => "worse",
+            Verdict::Worse | Verdict::New => "worse",
         };
-        [
-            escaped(&self.scenario),
-            escaped(&self.quantity.name()),
-            self.quantity.show(self.difference.before),
-            self.quantity.show(self.difference.after),
-            self.change(change),
-            self.difference.noise.map_or_else(|| "-".to_owned(), interval),
-            verdict.to_owned(),
-        ]
+        change.verdict = verdict.to_owned();
+        change.is_worse = self.verdict.is_worse();
+        change
     }
 
     fn sentence(&self) -> String {
-        let [_, figure, before, after, _, interval, _] = self.cells(str::to_owned);
-        format!("{figure} is {after}, against {before} in the baseline ({interval})")
+        let Change {
+            figure,
+            before,
+            after,
+            change,
+            ..
+        } = self.change();
+        format!("{figure} is {after}, against {before} in the baseline ({change})")
     }
 
-    /// As a share of the baseline, unless that is zero or a share itself.
-    fn change(&self, change: f64) -> String {
-        if self.difference.before > 0.0 && self.quantity != Quantity::NotRecovered {
-            return format!("{:+.1} %", change / self.difference.before * 100.0);
-        }
-        let sign = if change < 0.0 { '-' } else { '+' };
-        format!("{sign}{}", self.quantity.show(change.abs()))
+    fn signed(&self, shift: f64) -> String {
+        let sign = if shift < 0.0 { '-' } else { '+' };
+        format!("{sign}{}", self.quantity.show(shift.abs()))
     }
 }
