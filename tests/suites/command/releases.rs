@@ -27,8 +27,11 @@ pub const TESTS: &[(&str, Test)] = tests![
     released_commands_write_the_same_files_and_fields,
     released_0_6_files_open_whole,
     released_0_8_files_open_whole,
+    released_0_9_files_open_whole,
+    released_0_9_run_opens_whole_and_serves_as_a_baseline,
     released_0_7_recording_in_virtual_time_keeps_its_verdict,
     released_0_8_recording_in_virtual_time_keeps_its_verdict,
+    released_0_9_recording_in_virtual_time_keeps_its_verdict,
 ];
 
 /// These need virtual time.
@@ -37,9 +40,10 @@ pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_fields_of_a_service_trial_remain,
     released_0_7_hunt_with_derived_faults_resumes,
     released_0_8_hunt_with_derived_faults_resumes,
+    released_0_9_hunt_with_derived_faults_resumes,
 ];
 
-const VERSIONS: [&str; 3] = ["0.6.0", "0.7.0", "0.8.0"];
+const VERSIONS: [&str; 4] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0"];
 /// The binary of the release, to write the latest archive with.
 const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
 
@@ -65,8 +69,24 @@ producers = [{ name = "shop", topic = "orders", rate = 5 }]
 workers = [{ name = "billing", topics = ["orders"], share = {} }]
 "#;
 
+/// A worker dies, and its partition waits until its session has timed out.
+const DEAD_WORKER: &str = r#"
+duration = "40s"
+allow = ["reprocessed"]
+cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders", partitions = 2 }]
+producers = [{ name = "shop", topic = "orders", rate = 10, keys = { distribution = "uniform", count = 100 } }]
+faults = [{ at = "14s", kill = "client billing/2" }]
+
+[[workers]]
+name = "billing"
+count = 2
+topics = ["orders"]
+consumer = { "session.timeout.ms" = 6000, "heartbeat.interval.ms" = 1000 }
+"#;
+
 /// The output folder, the command, and its exit code.
-const COMMANDS: [(&str, &str, i32); 7] = [
+const COMMANDS: [(&str, &str, i32); 8] = [
     ("run", "run scenarios/duplicates.toml --seed 0 --shard 1/1", 1),
     ("shrink", "shrink scenarios/duplicates.toml --seed 0", 1),
     ("why", "why scenarios/duplicates.toml --seed 0 --reruns 2", 1),
@@ -74,6 +94,7 @@ const COMMANDS: [(&str, &str, i32); 7] = [
     ("exec", "exec scenarios/empty.toml --seed 0 -- echo hello", 0),
     ("replay", "replay exec/empty/0", 0),
     ("share", "run scenarios/queue.toml --seed 0", 0),
+    ("seeds", "run scenarios/dead-worker.toml --seeds 0..6 --shard 1/1", 0),
 ];
 
 /// `billing` is a link to this executable.
@@ -192,6 +213,7 @@ fn files(binary: &Path, place: &Place) -> Files {
     place.write("scenarios/duplicates.toml", DUPLICATES);
     place.write("scenarios/empty.toml", "");
     place.write("scenarios/queue.toml", QUEUE);
+    place.write("scenarios/dead-worker.toml", DEAD_WORKER);
     for (folder, command, exit) in COMMANDS {
         let (verb, arguments) = command.split_once(' ').unwrap();
         let said = trial(binary, place, &format!("{verb} --out {folder} --json {arguments}")).ended(exit);
@@ -302,6 +324,10 @@ fn fields(path: &str, text: &Option<String>) -> Option<Value> {
     if path.ends_with("timeline.json") {
         empty_arrays(&mut value);
     }
+    // The keys of the scenarios are hashes, which differ between builds.
+    if path.ends_with("curves.json") {
+        value["scenarios"] = value["scenarios"].as_object().unwrap().values().cloned().collect();
+    }
     Some(value)
 }
 
@@ -350,6 +376,36 @@ fn released_0_8_files_open_whole(place: &Place) {
         .prints(r#"{ user = "billing", allow = ["Read"], group = "billing" }"#);
 }
 
+fn released_0_9_files_open_whole(place: &Place) {
+    assert_files_open_whole(place, "0.9.0");
+    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+}
+
+fn released_0_9_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    place.draw_plots();
+    unpack(place, &release("0.9.0").files);
+    place.real("merge seeds --out merged").ended(0);
+    let curves = |folder: &str| stored(place, &format!("{folder}/curves.json"))["scenarios"].take();
+    let band = curves("seeds").as_object().unwrap().values().next().unwrap().clone();
+    assert_eq!(band["trials"].as_array().unwrap().len(), 6);
+    assert_keeps_values(&curves("seeds"), &curves("merged"));
+    let row = |folder: &str| stored(place, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
+    assert_eq!(row("seeds")["figures"].as_array().unwrap().len(), 6);
+    assert_keeps_values(&row("seeds"), &row("merged"));
+
+    place.write("scenarios/dead-worker.toml", DEAD_WORKER);
+    let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds";
+    place.real(&format!("{run} --no-plots --out same")).ended(0);
+    place.write("scenarios/dead-worker.toml", &DEAD_WORKER.replace("6000", "12000"));
+    place.real(&format!("{run} --out slower")).ended(1);
+    assert!(place.text("slower/baseline.md").contains("**recovery**"));
+    assert!(
+        place
+            .text("slower/dead-worker/baseline.svg")
+            .contains("baseline: 6 seeds")
+    );
+}
+
 fn assert_files_open_whole(place: &Place, version: &str) {
     unpack(place, &release(version).files);
     for (folder, parts) in [
@@ -374,6 +430,10 @@ fn released_0_8_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
     assert_recording_keeps_its_verdict(place, "0.8.0");
 }
 
+fn released_0_9_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    assert_recording_keeps_its_verdict(place, "0.9.0");
+}
+
 fn assert_recording_keeps_its_verdict(place: &Place, version: &str) {
     let release = release(version);
     unpack(place, &release.service_files);
@@ -395,6 +455,11 @@ fn released_0_7_hunt_with_derived_faults_resumes(place: &Place) {
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 fn released_0_8_hunt_with_derived_faults_resumes(place: &Place) {
     assert_hunt_resumes(place, "0.8.0");
+}
+
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+fn released_0_9_hunt_with_derived_faults_resumes(place: &Place) {
+    assert_hunt_resumes(place, "0.9.0");
 }
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]

@@ -31,3 +31,10 @@ mod v0_8 {
     mod reports;
     mod sim;
 }
+
+/// What 0.9.0 adds, except in the core.
+#[rustfmt::skip]
+mod v0_9 {
+    mod reports;
+    mod sim;
+}
