@@ -121,6 +121,9 @@ pub struct Coverage {
     /// What real clients asked for that the cluster does not have, and in how many trials.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub absent: BTreeMap<String, u64>,
+    /// Why `warm_start` stopped waiting for consumers, and in how many trials.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub cold_starts: BTreeMap<String, u64>,
 }
 
 impl Details {
@@ -276,6 +279,9 @@ impl Coverage {
         for (sentence, trials) in other.absent {
             *self.absent.entry(sentence).or_default() += trials;
         }
+        for (sentence, trials) in other.cold_starts {
+            *self.cold_starts.entry(sentence).or_default() += trials;
+        }
         for (sentence, trials) in other.not_consumed {
             *self.not_consumed.entry(sentence).or_default() += trials;
         }
@@ -297,6 +303,7 @@ impl Coverage {
             .unenforced
             .iter()
             .chain(&self.absent)
+            .chain(&self.cold_starts)
             .chain(&self.not_consumed)
             .map(|(sentence, &count)| match count == trials {
                 true => sentence.clone(),

@@ -248,6 +248,12 @@ impl ShareConsumer {
         self.life == Life::Closed
     }
 
+    /// Whether it has partitions, and a leader has answered a fetch.
+    #[must_use]
+    pub fn is_fetching(&self) -> bool {
+        !self.membership.assignment.is_empty() && self.sessions.values().any(Session::is_open)
+    }
+
     /// The name of a topic from which it has records.
     #[must_use]
     pub fn topic_name(&self, topic: TopicId) -> Option<&TopicName> {

@@ -517,6 +517,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         at_most: Bounds::new(),
         at_least: Bounds::new(),
         deployable: true,
+        warm_start: false,
         warm_up: Duration::ZERO,
         measures: Vec::new(),
         limits: Limits {

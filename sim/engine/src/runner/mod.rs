@@ -293,6 +293,7 @@ fn conclude(
 
     let mut warnings = idle_faults(&plan, &report);
     warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
+    warnings.extend(report.cold_start.clone().map(Warning::ColdStart));
     if judged.promised == 0 && judged.totals.consumed == 0 {
         warnings.push(Warning::NoContract);
     }

@@ -46,6 +46,7 @@ fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
         found: Vec::new(),
     };
     lint.expectation();
+    lint.warm_start();
     lint.controllers();
     lint.disks();
     lint.topics();
@@ -179,6 +180,18 @@ impl Lint<'_> {
                     self.add(&format!("expect.{index}"), message, "remove one");
                 }
             }
+        }
+    }
+
+    fn warm_start(&mut self) {
+        let scenario = self.scenario;
+        let programs = &scenario.programs;
+        if scenario.warm_start && !programs.is_empty() && programs.iter().all(|group| group.ready.is_none()) {
+            self.add(
+                "warm_start",
+                "`warm_start` does not wait for real programs",
+                "give them `ready = \"Fetch\"`",
+            );
         }
     }
 

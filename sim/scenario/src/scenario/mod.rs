@@ -203,6 +203,10 @@ section! {
         key("deployable", Boolean, Value("true"),
             "set it to false if the scenario deliberately uses values that Kafka refuses, such as tiny segments. One \
              note then replaces the warnings about them");
+    warm_start: bool => value(|value| value.boolean(), |is_on| is_on.then(|| is_on.to_string())),
+        key("warm_start", Boolean, Value("false"),
+            "set it to true to hold producers back until the groups of simulated clients have formed, which takes \
+             about 10 s of `duration`. No other time moves");
     warm_up: Duration,
         key("warm_up", Duration, Value("\"0s\""), "latencies exclude records sent before this");
     evidence: Evidence => value(Evidence::read, |evidence| evidence.write()),

@@ -26,7 +26,7 @@ use super::queue::Queue;
 use super::stalls::Stalls;
 use super::usage::Usage;
 use super::watch::Watch;
-use super::{End, NodeFactory, Report, Setup, server_name, servers};
+use super::{ColdStart, End, NodeFactory, Report, Setup, server_name, servers};
 use crate::address;
 use crate::clocks::{EPOCH, NodeClocks};
 use crate::gauge::{self, Gauge};
@@ -112,6 +112,7 @@ pub(super) struct World<'a> {
     /// About how many bytes logs and history take.
     pub(super) memory: u64,
     pub(super) records_sent: u64,
+    pub(super) cold_start: Option<ColdStart>,
     /// When the healed cluster has to have settled.
     pub(super) settle_by: SimTime,
     /// The limit of simulated time.
@@ -228,6 +229,7 @@ impl<'a> World<'a> {
             usage: None,
             memory: 0,
             records_sent: 0,
+            cold_start: None,
             settle_by: SimTime::default(),
             last_moment: SimTime::after(scenario.limits.sim_time).0,
             failed_at: None,
@@ -306,6 +308,10 @@ impl<'a> World<'a> {
         self.faults.schedule(planned, origin, &mut self.queue);
         self.queue
             .push(SimTime::after(origin + self.scenario.duration).0, WorldEvent::Heal);
+        if self.scenario.warm_start {
+            self.station.is_load_held = true;
+            self.queue.push(self.now, WorldEvent::WarmStart);
+        }
     }
 
     #[inline(always)]
@@ -325,6 +331,7 @@ impl<'a> World<'a> {
             WorldEvent::RingDriver(program) => self.ring_driver(program),
             WorldEvent::Begin(fault) => self.begin_fault(fault),
             WorldEvent::End(fault) => self.time_is_up(fault),
+            WorldEvent::WarmStart => self.try_warm_start(),
             WorldEvent::Heal if self.external.is_some() => self.end_plan(),
             WorldEvent::Heal => self.heal(),
             WorldEvent::Settle => self.ask_whether_settled(),
@@ -582,6 +589,7 @@ impl<'a> World<'a> {
         });
         let report = Report {
             absences: absences.collect(),
+            cold_start: self.cold_start.take(),
             digest: self.digest.finish(),
             events: self.step,
             sim_time: SimTime(self.now),

@@ -42,6 +42,8 @@ pub(super) enum WorldEvent {
     Begin(usize),
     /// It ends.
     End(usize),
+    /// The consumers may be ready for the load.
+    WarmStart,
     /// The safety phase is over.
     Heal,
     /// Has the cluster settled?

@@ -51,6 +51,7 @@ mod tests;
 mod traffic;
 mod turn;
 mod usage;
+mod warm_start;
 mod watch;
 mod write_back;
 
@@ -73,6 +74,7 @@ pub use crate::clocks::EPOCH;
 pub use disk::Disk;
 pub use pingpong::ping_pong;
 pub use usage::Usage;
+pub use warm_start::ColdStart;
 pub use wire::Absence;
 
 /// What is run.
@@ -112,6 +114,8 @@ pub struct Report {
     pub logs: SortedSet<(NodeId, TopicPartition)>,
     /// What real clients asked for that the cluster does not have.
     pub absences: Vec<Absence>,
+    /// Why `warm_start` did not wait for the consumers, if it did not.
+    pub cold_start: Option<ColdStart>,
 }
 
 /// Why a run ended.

@@ -103,6 +103,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         at_least: Bounds::new(),
         self_test: false,
         deployable: true,
+        warm_start: false,
         warm_up: Duration::ZERO,
         measures: Vec::new(),
         limits: Limits {

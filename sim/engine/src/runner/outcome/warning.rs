@@ -3,7 +3,7 @@
 use core::fmt;
 
 use reports::details::NO_CONTRACT;
-use sim_world::world::Absence;
+use sim_world::world::{Absence, ColdStart};
 
 use super::OVER_BUDGET;
 use super::unenforced::Unenforced;
@@ -26,6 +26,8 @@ pub enum Warning {
     Unenforced(Unenforced),
     /// A real client asked for something that the cluster does not have.
     Absent(Absence),
+    /// The load began before its consumers were ready, despite `warm_start`.
+    ColdStart(ColdStart),
 }
 
 /// A fault that never began, or that began and touched nothing.
@@ -59,6 +61,7 @@ impl fmt::Display for Warning {
             Warning::NotChecked(what) => write!(f, "not checked: {what}"),
             Warning::Unenforced(unenforced) => unenforced.fmt(f),
             Warning::Absent(absence) => absence.fmt(f),
+            Warning::ColdStart(start) => start.fmt(f),
         }
     }
 }

@@ -179,6 +179,7 @@ impl Step for Load {
             let (cost, busy_until) = (station.record_costs.sent, self.busy_until);
             match &mut self.state {
                 State::Beginning if station.is_load_over => return Pause::END,
+                State::Beginning if station.is_load_held => return Pause::for_news(),
                 State::Beginning => {
                     let Some(origin) = station.load_origin.filter(|_| station.has_topics()) else {
                         return Pause::for_news();

@@ -125,6 +125,8 @@ pub(crate) struct Station {
     pub(crate) partition_counts: SortedMap<TopicName, usize>,
     /// The trial ends before its duration: producers that restart send nothing more.
     pub(crate) is_load_over: bool,
+    /// Producers wait for the consumers, as `warm_start` asks.
+    pub(crate) is_load_held: bool,
     /// Why a load cannot go on. The trial then ends undecided.
     pub(crate) cut_off: Option<String>,
     /// What the times of producers count from. `None` while they wait for real programs to be ready.
@@ -280,6 +282,7 @@ impl Station {
             recreated: SortedMap::new(),
             partition_counts: SortedMap::new(),
             is_load_over: false,
+            is_load_held: false,
             cut_off: None,
             load_origin: None,
             awaiting_topics: Vec::new(),

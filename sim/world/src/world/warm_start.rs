@@ -1,0 +1,167 @@
+//! `warm_start`: holds the load back until the simulated consumers are ready for it.
+//!
+//! Only the clients are asked, so the same rule holds when the brokers are real.
+
+use core::fmt;
+use core::time::Duration;
+
+use broker_core::client::consumer::Consumer;
+
+use super::engine::World;
+use super::event::WorldEvent;
+use crate::history::SimTime;
+use crate::program::Role;
+use crate::program::client::ClientMachine;
+use crate::scenario::{ProducerGroup, WorkerGroup};
+
+/// The load begins at a multiple of this many nanoseconds, so that the first interval of its series is a whole one.
+const INTERVAL: u64 = 500_000_000;
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// The load began before its consumers were ready, despite `warm_start`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ColdStart {
+    /// The first group or client that was not ready.
+    awaited: String,
+    cause: Cause,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Cause {
+    Fault,
+    RateChange,
+    ShortLoad,
+    Timeout,
+}
+
+impl fmt::Display for ColdStart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cause = match self.cause {
+            Cause::Fault => "a fault began; start the faults later",
+            Cause::RateChange => "a producer's rate changed; start its schedule later",
+            Cause::ShortLoad => "half of a producer's time had passed; raise `duration` or its `stop`",
+            Cause::Timeout => "a minute had passed; check its settings",
+        };
+        write!(f, "`warm_start` stopped waiting for {} because {cause}", self.awaited)
+    }
+}
+
+impl World<'_> {
+    /// Starts the load if the consumers are ready or it cannot wait any longer, and otherwise asks again later.
+    pub(super) fn try_warm_start(&mut self) {
+        if let Some(awaited) = self.awaited_consumer() {
+            let Some(cause) = self.cause_to_stop_waiting() else {
+                let next = (self.now + 1).next_multiple_of(INTERVAL);
+                return self.queue.push(next, WorldEvent::WarmStart);
+            };
+            self.cold_start = Some(ColdStart { awaited, cause });
+        }
+        self.station.is_load_held = false;
+        self.drivers.news_for_all();
+    }
+
+    /// Waiting must not skip what the file is meant to test. Only faults that have begun count, so that an edit of
+    /// later faults leaves the beginning of a trial as it was.
+    fn cause_to_stop_waiting(&self) -> Option<Cause> {
+        let waited = SimTime(self.now).since(SimTime::after(self.station.load_origin?));
+        let next_attempt = waited + Duration::from_nanos(INTERVAL);
+        let producers = &self.scenario.producers;
+        let mut changes = producers.iter().flat_map(|group| &group.schedule);
+        let midpoint = |group: &ProducerGroup| {
+            let duration = self.scenario.duration;
+            (group.start + group.stop.unwrap_or(duration).min(duration)) / 2
+        };
+        if self.faults.courses.iter().any(|course| course.began.is_some()) {
+            Some(Cause::Fault)
+        } else if changes.any(|change| !change.at.is_zero() && change.at < next_attempt) {
+            Some(Cause::RateChange)
+        } else if producers.iter().any(|group| midpoint(group) < next_attempt) {
+            Some(Cause::ShortLoad)
+        } else {
+            (waited >= LONGEST_WAIT).then_some(Cause::Timeout)
+        }
+    }
+
+    /// The first group or client that is not ready. Those that start after the first producer are late on purpose.
+    fn awaited_consumer(&self) -> Option<String> {
+        let load_start = self.scenario.producers.iter().map(|group| group.start).min()?;
+        for workers in &self.scenario.workers {
+            if workers.start <= load_start && !self.has_formed(&workers.group) {
+                return Some(format!("group {}", workers.group));
+            }
+        }
+        for member in &self.cast.members {
+            let is_awaited = match &member.role {
+                Role::Reader { group, partitions, .. } => group.start <= load_start && !partitions.is_empty(),
+                Role::Own { start, .. } => *start <= load_start,
+                _ => false,
+            };
+            let clients = &self.station.clients[member.endpoints.clone()];
+            let mut machines = clients.iter().filter_map(|client| client.machine.as_ref());
+            if is_awaited && !(self.station.has_topics() && machines.all(is_ready)) {
+                return Some(format!("client {}", member.name));
+            }
+        }
+        None
+    }
+
+    /// Whether the workers of a group that should be running have joined it, and have divided its partitions.
+    fn has_formed(&self, name: &str) -> bool {
+        let now = Duration::from_nanos(self.now);
+        let mut members: Vec<(&WorkerGroup, &Consumer)> = Vec::new();
+        let mut has_started = false;
+        for member in &self.cast.members {
+            let Role::Worker { group, number } = &member.role else {
+                continue;
+            };
+            if group.group != name || now < group.start_of(*number) {
+                continue;
+            }
+            has_started = true;
+            if group.stop.is_some_and(|stop| stop <= now) {
+                continue;
+            }
+            let machine = self.station.clients[member.endpoints.start].machine.as_ref();
+            if !machine.is_some_and(is_ready) {
+                return false;
+            }
+            if let Some(ClientMachine::Consumer(consumer)) = machine {
+                members.push((group, consumer));
+            }
+        }
+        let epoch = |consumer: &Consumer| consumer.group_metadata().map(|(_, epoch)| epoch);
+        let mut topics = self.scenario.topics.iter();
+        has_started
+            && members.windows(2).all(|pair| epoch(pair[0].1) == epoch(pair[1].1))
+            && topics.all(|topic| is_divided(&topic.name, topic.partitions as usize, &members))
+    }
+}
+
+/// Whether a consumer would receive a record that is written now. Other clients are always ready.
+fn is_ready(machine: &ClientMachine) -> bool {
+    match machine {
+        ClientMachine::Consumer(consumer) => {
+            let partitions = consumer.assignment();
+            (consumer.group_metadata().is_some() || !partitions.is_empty())
+                && partitions.iter().all(|partition| consumer.position(*partition).is_some())
+        }
+        ClientMachine::Share(consumer) => consumer.is_fetching(),
+        _ => true,
+    }
+}
+
+/// Whether a topic's subscribers own all of its partitions, and none of them is idle while another has some to spare.
+fn is_divided(topic: &str, partitions: usize, members: &[(&WorkerGroup, &Consumer)]) -> bool {
+    let mut shares = Vec::new();
+    let mut has_idle_member = false;
+    for (workers, consumer) in members {
+        if workers.topics.iter().any(|name| name == topic) {
+            let owned = consumer.assignment();
+            let names = owned.iter().filter_map(|partition| consumer.topic_name(*partition));
+            shares.push(names.filter(|name| *name.0 == *topic).count());
+            has_idle_member |= owned.is_empty();
+        }
+    }
+    let is_uneven = has_idle_member && shares.iter().any(|share| *share > 1);
+    shares.is_empty() || shares.iter().sum::<usize>() >= partitions && !is_uneven
+}
