@@ -2,6 +2,7 @@
 //!
 //! Everything here can be merged across trials and shards, in any order.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,9 @@ pub struct Details {
     /// Offset commits that ended with an error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_commits: Errors,
+    /// The longest controlled shutdown of a broker or a controller, if it was slow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slow_shutdown: Option<SlowShutdown>,
     /// The batches of each topic that stored compressed ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compression: BTreeMap<String, Batches>,
@@ -66,6 +70,38 @@ pub struct WeaknessCount {
     pub trials: u64,
     /// The section of the manual that explains it.
     pub link: String,
+}
+
+/// A controlled shutdown that took far longer than a handover of leadership needs. Longer ones sort last.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SlowShutdown {
+    /// The time since the node was asked to stop, rounded.
+    pub seconds: u64,
+    /// `broker 1`
+    pub node: String,
+    /// False if the node was killed first, or the trial ended.
+    #[serde(rename = "finished")]
+    pub is_finished: bool,
+}
+
+impl SlowShutdown {
+    /// The shutdown of a node, if it lasted for 10 s or more.
+    #[must_use]
+    pub fn of(node: &str, time: Duration, is_finished: bool) -> Option<SlowShutdown> {
+        (time.as_secs() >= 10).then(|| SlowShutdown {
+            seconds: time.as_secs_f64().round() as u64,
+            node: node.to_owned(),
+            is_finished,
+        })
+    }
+
+    /// `the controlled shutdown of broker 1 took 300 s`
+    #[must_use]
+    pub fn line(&self) -> String {
+        let verb = if self.is_finished { "took" } else { "was unfinished after" };
+        format!("the controlled shutdown of {} {verb} {} s", self.node, thousands(self.seconds))
+    }
 }
 
 /// Errors by their name in Kafka, such as `INVALID_TIMESTAMP`.
@@ -144,6 +180,7 @@ impl Details {
         if let Some(checked) = other.checked {
             self.checked.get_or_insert_default().merge(checked);
         }
+        self.slow_shutdown = self.slow_shutdown.take().max(other.slow_shutdown);
         for (topic, batches) in other.compression {
             self.compression.entry(topic).or_default().merge(batches);
         }
@@ -176,7 +213,7 @@ impl Details {
         })
     }
 
-    /// One line for each weakness of Kafka, each error with its cause, each refused permission, and each compressed topic.
+    /// One line for each weakness of Kafka, slow shutdown, error, refused permission and compressed topic.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let kinds = [
@@ -196,6 +233,7 @@ impl Details {
         });
         let compression = self.compression.iter().map(|(topic, batches)| batches.line(topic));
         self.weakness_lines()
+            .chain(self.slow_shutdown.iter().map(SlowShutdown::line))
             .chain(errors)
             .chain(self.permissions.refusal_lines())
             .chain(compression)

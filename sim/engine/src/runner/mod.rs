@@ -315,6 +315,7 @@ fn conclude(
     for weakness in judged.findings.weaknesses() {
         details.count_weakness(weakness.name(), weakness.link(), 1);
     }
+    details.slow_shutdown.clone_from(&report.slow_shutdown);
     for (check, rule) in judged.findings.violated_rules() {
         let rules = details.violated_rules.entry(check.id().to_owned()).or_default();
         rules.insert(rule.to_owned());

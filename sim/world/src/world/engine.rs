@@ -9,6 +9,7 @@ use broker_core::digest::DigestHasher;
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{Endpoint, Listener, NodeId, TopicName};
+use reports::details::SlowShutdown;
 use reports::numbers::counted;
 
 use super::backlog::Backlog;
@@ -113,6 +114,9 @@ pub(super) struct World<'a> {
     pub(super) memory: u64,
     pub(super) records_sent: u64,
     pub(super) cold_start: Option<ColdStart>,
+    /// When each server that is shutting down was asked to.
+    pub(super) shutdowns: SortedMap<usize, SimTime>,
+    pub(super) slow_shutdown: Option<SlowShutdown>,
     /// When the healed cluster has to have settled.
     pub(super) settle_by: SimTime,
     /// The limit of simulated time.
@@ -230,6 +234,8 @@ impl<'a> World<'a> {
             memory: 0,
             records_sent: 0,
             cold_start: None,
+            shutdowns: SortedMap::new(),
+            slow_shutdown: None,
             settle_by: SimTime::default(),
             last_moment: SimTime::after(scenario.limits.sim_time).0,
             failed_at: None,
@@ -582,6 +588,9 @@ impl<'a> World<'a> {
 
     fn finish(mut self, end: End) -> Report {
         self.sample_network(self.now);
+        for server in 0..self.roles.len() {
+            self.end_shutdown(server, false);
+        }
         let absences = self.external.iter().flat_map(|external| {
             external
                 .absences
@@ -590,6 +599,7 @@ impl<'a> World<'a> {
         let report = Report {
             absences: absences.collect(),
             cold_start: self.cold_start.take(),
+            slow_shutdown: self.slow_shutdown.take(),
             digest: self.digest.finish(),
             events: self.step,
             sim_time: SimTime(self.now),

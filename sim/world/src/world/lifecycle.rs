@@ -1,9 +1,10 @@
 //! Processes start, die, pause and resume.
 
 use broker_core::broker::Roles;
-use broker_core::machine::Now;
+use broker_core::machine::{Input, Now};
 use broker_core::random::Random;
 use broker_core::types::DirectoryId;
+use reports::details::SlowShutdown;
 
 use super::NewNode;
 use super::engine::World;
@@ -112,6 +113,22 @@ impl World<'_> {
         nodes
     }
 
+    /// Asks a server for a controlled shutdown.
+    pub(super) fn begin_shutdown(&mut self, index: usize) {
+        if self.nodes[index].is_alive() {
+            self.shutdowns.entry(index).or_insert(SimTime(self.now));
+        }
+        self.accept(index, Input::Stop, 0);
+    }
+
+    /// Notes how long a server has been shutting down, if it was.
+    pub(super) fn end_shutdown(&mut self, index: usize, is_finished: bool) {
+        if let Some(began) = self.shutdowns.remove(&index) {
+            let shutdown = SlowShutdown::of(&self.nodes[index].name, SimTime(self.now).since(began), is_finished);
+            self.slow_shutdown = self.slow_shutdown.take().max(shutdown);
+        }
+    }
+
     /// Asks a program to shut down gracefully.
     pub(super) fn ask_to_stop(&mut self, program: usize) {
         self.order_process(
@@ -171,6 +188,7 @@ impl World<'_> {
 
     /// A node's process ends; `state` says whether its machine lives on.
     pub(super) fn die(&mut self, index: usize, state: State) {
+        self.end_shutdown(index, false);
         self.order_process(index, Order::Kill);
         self.forget_connections(index);
         // A machine without power does not refuse connections: it is silent.

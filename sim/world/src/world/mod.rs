@@ -61,6 +61,7 @@ use broker_core::machine::{Machine, Now};
 use broker_core::random::Random;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{Directories, Listener, NodeId, TopicPartition};
+use reports::details::SlowShutdown;
 
 use crate::address;
 use crate::codec_time::CODECS;
@@ -116,6 +117,8 @@ pub struct Report {
     pub absences: Vec<Absence>,
     /// Why `warm_start` did not wait for the consumers, if it did not.
     pub cold_start: Option<ColdStart>,
+    /// The longest controlled shutdown of a server, if it was slow.
+    pub slow_shutdown: Option<SlowShutdown>,
 }
 
 /// Why a run ended.

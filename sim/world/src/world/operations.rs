@@ -1,6 +1,5 @@
 //! Planned work on a running cluster: brokers join and leave, and partitions move.
 
-use broker_core::machine::Input;
 use broker_core::types::NodeId;
 
 use super::engine::World;
@@ -53,7 +52,7 @@ impl World<'_> {
         node.membership = Membership::Removed;
         node.kept_down += 1;
         match node.is_alive() {
-            true => self.accept(index, Input::Stop, 0),
+            true => self.begin_shutdown(index),
             false => self.unregister(index),
         }
         true

@@ -439,6 +439,7 @@ impl World<'_> {
         // The fault that asked for its end may be over already, or there was none.
         let starts_again = matches!(end, Environment::Ended | Environment::DamageFound)
             || self.faults.healed && *reason == HaltReason::RegistrationTimeout;
+        self.end_shutdown(index, *reason == HaltReason::Stopped);
         self.die(index, State::Dead);
         self.note(index, end);
         if self.nodes[index].membership == super::node::Membership::Removed {

@@ -4,7 +4,6 @@ use core::time::Duration;
 
 use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
-use broker_core::machine::Input;
 use broker_core::types::acl::Acl;
 use broker_core::types::{NodeId, Offset};
 
@@ -78,7 +77,7 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn ask_to_stop(&mut self, node: Node) {
         if node < self.servers() {
-            self.world.accept(node, Input::Stop, 0);
+            self.world.begin_shutdown(node);
         } else if let Some(program) = self.world.headed_by(node) {
             self.world.ask_to_stop(program);
         }
