@@ -99,8 +99,16 @@ impl SlowShutdown {
     /// `the controlled shutdown of broker 1 took 300 s`
     #[must_use]
     pub fn line(&self) -> String {
-        let verb = if self.is_finished { "took" } else { "was unfinished after" };
-        format!("the controlled shutdown of {} {verb} {} s", self.node, thousands(self.seconds))
+        let verb = if self.is_finished {
+            "took"
+        } else {
+            "was unfinished after"
+        };
+        format!(
+            "the controlled shutdown of {} {verb} {} s",
+            self.node,
+            thousands(self.seconds)
+        )
     }
 }
 

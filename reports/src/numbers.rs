@@ -48,9 +48,23 @@ pub fn decimal(number: f64) -> String {
     }
 }
 
-/// A time in the largest unit of which there is one, with three digits: `0.85 ms`, `12.3 ms`, `1.2 s`, `2.5 min`, `3 d`.
+/// A time with three digits: `0.85 ms`, `12.3 ms`, `86.4 s`, `2.5 min`, `3 d`. Below ten minutes, only whole and half
+/// minutes are given in minutes.
 #[must_use]
 pub fn time(ms: f64) -> String {
+    let seconds = three_digits(ms / 1e3);
+    if !(60.0..600.0).contains(&seconds) {
+        time_in_largest_unit(ms)
+    } else if seconds % 30.0 == 0.0 {
+        format!("{} min", decimal(seconds / 60.0))
+    } else {
+        format!("{} s", decimal(seconds))
+    }
+}
+
+/// A time in the largest unit of which there is one. Baselines match measures by names that contain this text.
+#[must_use]
+pub fn time_in_largest_unit(ms: f64) -> String {
     let units = [
         ("d", 86_400_000.0),
         ("h", 3_600_000.0),
@@ -59,13 +73,16 @@ pub fn time(ms: f64) -> String {
     ];
     let fits = units.iter().find(|(_, factor)| ms >= 0.9995 * factor);
     let (unit, factor) = fits.copied().unwrap_or(("ms", 1.0));
-    let number = ms / factor;
+    format!("{} {unit}", decimal(three_digits(ms / factor)))
+}
+
+fn three_digits(number: f64) -> f64 {
     let digits = match number {
         99.95.. => 1.0,
         9.995.. => 10.0,
         _ => 100.0,
     };
-    format!("{} {unit}", decimal((number * digits).round() / digits))
+    (number * digits).round() / digits
 }
 
 /// So many a second, in the unit in which that is at least one: `1,234/s`, `2.5/s`, `30/min`, `1.5/h`.
@@ -140,6 +157,9 @@ mod tests {
             (250.4, "250 ms"),
             (999.6, "1 s"),
             (1_234.0, "1.23 s"),
+            (86_400.0, "86.4 s"),
+            (120_400.0, "2 min"),
+            (177_000.0, "177 s"),
             (150_000.0, "2.5 min"),
             (5_400_000.0, "1.5 h"),
             (259_200_000.0, "3 d"),

@@ -227,6 +227,14 @@ pub fn show_signed_duration(nanos: i64) -> String {
     format!("{sign}{}", show_duration(Duration::from_nanos(nanos.unsigned_abs())))
 }
 
+/// A size in the largest unit that divides it, as a file would give it: `1 GiB`, `10 kB`.
+#[must_use]
+pub fn show_size(bytes: u64) -> String {
+    let exact = SIZE_UNITS.iter().rev().filter(|(_, size)| bytes.is_multiple_of(*size));
+    let (unit, size) = exact.max_by_key(|(_, size)| *size).expect("1 divides every size");
+    format!("{} {unit}", show_count(bytes / size))
+}
+
 /// A whole number with commas between thousands.
 #[must_use]
 pub fn show_count(count: u64) -> String {

@@ -190,7 +190,7 @@ impl Lint<'_> {
             self.add(
                 "warm_start",
                 "`warm_start` does not wait for real programs",
-                "give them `ready = \"Fetch\"`",
+                "set their `ready`, which delays producers and faults",
             );
         }
     }

@@ -540,7 +540,7 @@ impl Measure {
     #[must_use]
     pub fn bounds(&self) -> String {
         let shown = if self.quantity.is_duration() {
-            reports::numbers::time
+            reports::numbers::time_in_largest_unit
         } else {
             reports::numbers::decimal
         };

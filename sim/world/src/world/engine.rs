@@ -11,6 +11,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{Endpoint, Listener, NodeId, TopicName};
 use reports::details::SlowShutdown;
 use reports::numbers::counted;
+use sim_history::units::{show_count, show_size};
 
 use super::backlog::Backlog;
 use super::cluster::Cluster;
@@ -524,13 +525,13 @@ impl<'a> World<'a> {
     fn exceeded_limit(&mut self) -> Option<End> {
         let limits = &self.scenario.limits;
         let words = if self.step > limits.events {
-            format!("more than {} events", limits.events)
+            format!("more than {} events", show_count(limits.events))
         } else if self.records_sent > limits.records {
-            format!("more than {} records", limits.records)
+            format!("more than {} records", show_count(limits.records))
         } else if self.now > self.last_moment {
             format!("more than {:?} of simulated time", limits.sim_time)
         } else if self.memory > limits.memory && self.recount_memory() > limits.memory {
-            format!("more than {} bytes of logs and history", limits.memory)
+            format!("more than {} of logs and history", show_size(limits.memory))
         } else {
             self.station.cut_off.clone()?
         };

@@ -143,7 +143,9 @@ fn is_ready(machine: &ClientMachine) -> bool {
         ClientMachine::Consumer(consumer) => {
             let partitions = consumer.assignment();
             (consumer.group_metadata().is_some() || !partitions.is_empty())
-                && partitions.iter().all(|partition| consumer.position(*partition).is_some())
+                && partitions
+                    .iter()
+                    .all(|partition| consumer.position(*partition).is_some())
         }
         ClientMachine::Share(consumer) => consumer.is_fetching(),
         _ => true,

@@ -184,7 +184,7 @@ fn limits_end_a_trial_with_words() {
                 memory: 10_000,
                 ..unlimited
             },
-            "more than 10000 bytes of logs and history",
+            "more than 10 kB of logs and history",
         ),
     ];
     for (limits, words) in rows {
