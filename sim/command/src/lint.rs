@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use reports::escape::terminal;
 use serde::Serialize;
-use sim_engine::load::files::{Survey, load, survey};
+use sim_engine::load::files::{Loaded, Survey, load, survey};
 use sim_engine::sweep::failures::counted;
-use sim_scenario::scenario::lint::warnings;
+use sim_scenario::scenario::lint::{limit_warnings, warnings};
 use sim_scenario::scenario::notes::{Level, notes};
 use sim_scenario::toml_file::error::{Problem, ScenarioError, Severity, render_problems};
 use sim_scenario::toml_file::sources::Sources;
@@ -80,6 +81,19 @@ pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
         counted(found.len() as u64, "scenario")
     ));
     voice.end(exit)
+}
+
+/// Warns before the first trial if a limit will cut a scenario off, which may otherwise take minutes to show.
+pub(super) fn warn_of_limits(loaded: &Loaded, voice: &mut Voice) {
+    for problem in limit_warnings(&loaded.scenario, &loaded.marks) {
+        voice.report(terminal(&format!(
+            "warning: {}: {}",
+            loaded.scenario.name, problem.message
+        )));
+        if let Some(hint) = problem.hint {
+            voice.report(format!("  hint: {hint}"));
+        }
+    }
 }
 
 fn report_error(error: &ScenarioError, voice: &mut Voice) {

@@ -28,6 +28,7 @@ use super::baseline::BaselineArgs;
 use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
+use super::lint::warn_of_limits;
 use super::plan::{Mode, PlanError, RunPlan, needs_exec, plan};
 use super::progress::Progress;
 use super::publish::Publish;
@@ -173,6 +174,9 @@ impl<'a> Run<'a> {
             let scenarios = counted(plan.scenarios.len() as u64, "scenario");
             voice.remark(format!("trial {}: {scenarios}, {trials}{part}", identity::build()));
             voice.flush();
+        }
+        for (loaded, _) in &plan.scenarios {
+            warn_of_limits(loaded, voice);
         }
         let mut collected = Collected {
             sweep_file,

@@ -39,6 +39,20 @@ pub fn warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     found
 }
 
+/// Those of the warnings that say that a limit will cut trials off.
+#[must_use]
+pub fn limit_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    Sample::quick(scenario, marks).problems(|scenario, marks| {
+        let mut lint = Lint {
+            scenario,
+            marks,
+            found: Vec::new(),
+        };
+        lint.limits();
+        lint.found
+    })
+}
+
 fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let mut lint = Lint {
         scenario,
@@ -48,6 +62,7 @@ fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     lint.expectation();
     lint.warm_start();
     lint.controllers();
+    lint.limits();
     lint.disks();
     lint.topics();
     lint.producers();
@@ -207,10 +222,9 @@ impl Lint<'_> {
         }
     }
 
-    /// Trials that would be slow, or cut off by a limit.
-    fn cost(&mut self) {
-        const LONG: Duration = Duration::from_secs(30);
-        const MANY: u64 = 5_000;
+    /// Trials that a limit would cut off.
+    fn limits(&mut self) {
+        self.memory();
         let cost = estimate(self.scenario);
         let events = show_rounded(cost.events);
         if cost.events > self.scenario.limits.events {
@@ -220,7 +234,16 @@ impl Lint<'_> {
                 format!("a trial would have about {events} events and be cut off at {most}, without a verdict"),
                 "lower `duration` or `rate`, or raise `linger.ms` or `limits.events`",
             );
-        } else if cost.wall >= LONG {
+        }
+    }
+
+    /// Trials that would be slow.
+    fn cost(&mut self) {
+        const LONG: Duration = Duration::from_secs(30);
+        const MANY: u64 = 5_000;
+        let cost = estimate(self.scenario);
+        if cost.wall >= LONG && cost.events <= self.scenario.limits.events {
+            let events = show_rounded(cost.events);
             let cpu = show_duration(Duration::from_secs(cost.wall.as_secs()));
             self.add(
                 "duration",

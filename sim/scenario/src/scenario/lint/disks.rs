@@ -13,10 +13,9 @@ use crate::units::show_duration;
 use crate::verdict::Check;
 
 impl<'a> Lint<'a> {
-    pub(super) fn disks(&mut self) {
+    pub(super) fn memory(&mut self) {
         let scenario = self.scenario;
-        let kept_within = |seconds| scenario.topics.iter().map(|it| self.kept(it, seconds)).sum::<f64>();
-        let (in_a_trial, in_the_end) = (kept_within(scenario.duration.as_secs_f64()), kept_within(f64::INFINITY));
+        let in_a_trial = self.kept_within(scenario.duration.as_secs_f64());
         if in_a_trial > scenario.limits.memory as f64 {
             let message = format!(
                 "the logs grow to about {}, above `limits.memory`: trials may be inconclusive",
@@ -28,7 +27,11 @@ impl<'a> Lint<'a> {
                 "lower `record_size` or `rate`, or raise `limits.memory`",
             );
         }
+    }
 
+    pub(super) fn disks(&mut self) {
+        let scenario = self.scenario;
+        let in_the_end = self.kept_within(f64::INFINITY);
         let brokers = f64::from(scenario.cluster.brokers);
         let room = scenario.cluster.hardware.disk_size;
         let Some(room) = room.filter(|room| in_the_end / brokers > *room as f64 && !self.expects(Check::FullDisk))
@@ -51,6 +54,10 @@ impl<'a> Lint<'a> {
             "raise `disk_size`, or lower `retention.ms` or `retention.bytes`; only whole segments are deleted, so also \
              lower `segment.ms` or `segment.bytes` (at least 1,048,576)",
         );
+    }
+
+    fn kept_within(&self, seconds: f64) -> f64 {
+        self.scenario.topics.iter().map(|topic| self.kept(topic, seconds)).sum()
     }
 
     /// A lower bound of the bytes per second that reach all replicas of a topic together.
