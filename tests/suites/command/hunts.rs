@@ -19,6 +19,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_budget_of_trials_gives_one_hunt_on_any_number_of_threads,
     mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis,
     a_hunt_resumes_without_repeating_trials,
+    a_users_hunt_prints_no_coverage_and_warns_without_faults,
     a_defect_of_the_model_does_not_end_a_hunt,
     shards_run_different_trials_and_merge,
     a_corpus_of_format_1_is_mutated,
@@ -121,11 +122,11 @@ fn mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis(_: &Place
 }
 
 fn a_hunt_resumes_without_repeating_trials(place: &Place) {
-    let first = hunt(place, "--trials 10 --json --out h").ended(0);
+    let first = hunt(place, "--trials 10 --json --out h --set self_test=true").ended(0);
     assert!(first.err.contains("never reached:\n"), "{}", first.err);
     assert!(first.err.contains("  a member left\n"), "{}", first.err);
     assert!(!first.err.contains("  a process was killed\n"), "{}", first.err);
-    let second = hunt(place, "--trials 8 --json --out h").ended(0);
+    let second = hunt(place, "--trials 8 --json --out h --set self_test=true").ended(0);
     assert!(digests(&first).is_disjoint(&digests(&second)));
     // The first round of a new hunt has nothing to mutate.
     assert!(second.json().iter().any(|line| line["mutated"] == true));
@@ -137,8 +138,25 @@ fn a_hunt_resumes_without_repeating_trials(place: &Place) {
     assert_eq!(trials_in(place, "h"), 8);
 }
 
+fn a_users_hunt_prints_no_coverage_and_warns_without_faults(place: &Place) {
+    let said = hunt(place, "--trials 2 --out h").ended(0);
+    assert!(!said.out.contains("reached"), "{}", said.out);
+    assert!(!said.err.contains("has no faults"), "{}", said.err);
+    assert!(read(place, "h/hunt.json")["coverage"]["marks"][0].is_string());
+
+    place.write("calm.toml", &SCENARIO.replace("nemesis", "# nemesis"));
+    let said = place.real("hunt calm.toml --trials 2").ended(0);
+    assert!(said.err.contains("warning: calm has no faults"), "{}", said.err);
+}
+
 fn shards_run_different_trials_and_merge(place: &Place) {
-    let [one, two] = [1, 2].map(|m| hunt(place, &format!("--trials 8 --json --shard {m}/2 --out s{m}")).ended(0));
+    let [one, two] = [1, 2].map(|m| {
+        hunt(
+            place,
+            &format!("--trials 8 --json --shard {m}/2 --out s{m} --set self_test=true"),
+        )
+        .ended(0)
+    });
     assert!(digests(&one).is_disjoint(&digests(&two)));
     let merged = place.real("merge s1 s2 --out whole").ended(0);
     assert!(merged.out.contains("never reached:\n"), "{}", merged.out);

@@ -24,6 +24,7 @@ use sim_scenario::scenario::Time;
 use super::args::hunt::HuntArgs;
 use super::backend::{Backend, Clients};
 use super::exit::Exit;
+use super::lint::warn_of_limits;
 use super::plan::{CI_FOLDER, PlanError, load_all, needs_exec, selected, threads, variable_seed};
 use super::publish::{Publish, PublishError};
 use super::run::report_error;
@@ -128,6 +129,13 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         options.seed,
         args.shard.map_or(String::new(), |shard| format!(", shard {shard}")),
     ));
+    for loaded in &scenarios {
+        warn_of_limits(loaded, voice);
+        // Faults for real programs are derived from their traffic.
+        if !args.exec {
+            report::missing_faults(&loaded.scenario, voice);
+        }
+    }
     voice.flush();
 
     let regressions = match &args.regressions {
@@ -305,6 +313,11 @@ fn open(args: &HuntArgs, out: Option<&Path>, scenarios: &[Loaded], voice: &mut V
     for loaded in scenarios {
         let source = identity::source(&loaded.sources);
         corpus.rebase(&loaded.scenario.name, source, identity::scenario_key(loaded));
+        corpus
+            .scenarios
+            .entry(loaded.scenario.name.clone())
+            .or_default()
+            .is_self_test = loaded.scenario.self_test;
     }
     if stored_cases > 0 {
         let (cases, trials) = (

@@ -1,11 +1,23 @@
-//! What a hunt prints at its end.
+//! What a hunt prints besides its findings.
 
 use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
 use reports::run::{RunSummary, ScenarioSummary};
+use sim_scenario::scenario::Scenario;
 
 use crate::search::Corpus;
 use crate::voice::Voice;
+
+/// Warns of a scenario in which nothing goes wrong. Some of Trial's own are calm on purpose.
+pub fn missing_faults(scenario: &Scenario, voice: &mut Voice) {
+    if scenario.faults.is_empty() && scenario.nemesis.is_none() && !scenario.self_test {
+        let name = terminal(&scenario.name);
+        voice.report(format!(
+            "warning: {name} has no faults, so the hunt tries only a healthy cluster\n  \
+             hint: add `[nemesis]` to draw faults from the seed (`trial explain nemesis`)"
+        ));
+    }
+}
 
 /// A line for each scenario, and for each weakness of Kafka. What the contract allowed is left to `summary.md`: a
 /// hunt provokes nearly all of it.
@@ -43,7 +55,11 @@ pub fn warnings(whole: &RunSummary, voice: &mut Voice) {
     }
 }
 
+/// Which parts of Trial's own cluster were reached. That matters only to a test of the cluster itself.
 pub fn coverage(corpus: &Corpus, voice: &mut Voice) {
+    if !corpus.scenarios.values().any(|hunted| hunted.is_self_test) {
+        return;
+    }
     let cases = counted(corpus.cases(), "case");
     voice.say(format!("\n{}\nthe corpus has {cases}", corpus.coverage));
     let never = corpus.coverage.never_reached();

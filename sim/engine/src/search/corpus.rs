@@ -41,6 +41,9 @@ pub struct Hunted {
     pub source: String,
     /// A hash of its text, the quirks and the build. The tally and the findings are of those.
     pub key: String,
+    /// Whether the scenario tests Trial's own cluster.
+    #[serde(default, rename = "self_test", skip_serializing_if = "core::ops::Not::not")]
+    pub is_self_test: bool,
     /// Its trials.
     pub tally: Tally,
     /// The first failure of each signature.
