@@ -9,6 +9,7 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     exit_codes,
+    a_run_warns_of_a_limit_that_it_will_hit,
     a_panic_is_an_internal_error_with_its_seed,
     a_place_that_takes_no_files_is_reported_before_the_first_trial,
     #[ignore = "long"]
@@ -143,4 +144,20 @@ fn a_reader_that_is_gone_is_no_error_but_a_full_disk_is(place: &Place) {
     let said = place.trial("run scenarios --seed 1 --out taken").ended(70);
     assert!(said.err.contains("error: failed to write to taken/a"), "{}", said.err);
     assert!(said.out.contains("1 pass"), "{}", said.out);
+}
+
+fn a_run_warns_of_a_limit_that_it_will_hit(place: &Place) {
+    place.write(
+        "large.toml",
+        "duration = '10s'
+topics = [{ name = 'orders' }]
+producers = [{ name = 'shop', topic = 'orders', rate = 20, record_size = 20000 }]",
+    );
+    let said = place
+        .real("run large.toml --seed 0 --no-plots --set limits.memory=1MiB")
+        .ended(2);
+    assert!(said.err.starts_with("warning: large: the logs grow to"), "{}", said.err);
+    assert!(said.out.contains("more than 1 MiB of logs"), "{}", said.out);
+    let said = place.real("run large.toml --seed 0 --no-keep").ended(0);
+    assert!(!said.err.contains("warning"), "{}", said.err);
 }

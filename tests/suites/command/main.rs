@@ -41,6 +41,7 @@ mod stand_in;
 mod sweeps;
 mod traces;
 mod usage;
+mod warm_start;
 
 use std::process::ExitCode;
 
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         endings::TESTS,
         catalogue::TESTS,
         usage::TESTS,
+        warm_start::TESTS,
         acls::TESTS,
         baselines::TESTS,
         capacity::TESTS,

@@ -6,6 +6,7 @@ use crate::place::{Place, unwrapped};
 pub const TESTS: &[(&str, Test)] = tests![
     operations_follow_a_plan_of_kafkas_tool,
     operations_that_are_impossible_are_refused_with_their_place,
+    operations_report_a_shutdown_that_waits_for_a_controller,
 ];
 
 fn write_scenario(place: &Place, fault: &str) {
@@ -96,4 +97,24 @@ fn operations_that_are_impossible_are_refused_with_their_place(place: &Place) {
         let error = unwrapped(&place.trial("run move.toml").ended(64).err);
         assert!(error.contains(expected) && error.contains("move.toml:8:"), "{error}");
     }
+}
+
+fn operations_report_a_shutdown_that_waits_for_a_controller(place: &Place) {
+    let run = |faults: &str| {
+        let scenario = format!(
+            "duration = '320s'
+cluster = {{ brokers = 1, dedicated_controllers = 1 }}
+topics = [{{ name = 'orders', replication_factor = 1 }}]
+faults = [{{ at = '10s', stop = 'broker 1' }}, {faults}]"
+        );
+        place.write("stop.toml", &scenario);
+        place.real("run stop.toml --seed 0 --no-keep").ended(0).out
+    };
+    let no_controller = "{ at = '8s', stop = 'controller 1' }";
+    let out = run(no_controller);
+    assert!(out.contains("the controlled shutdown of broker 1 took 300 s"), "{out}");
+    let out = run(&format!("{no_controller}, {{ at = '40s', kill = 'broker 1' }}"));
+    assert!(out.contains("shutdown of broker 1 was unfinished after 30 s"), "{out}");
+    let out = run("");
+    assert!(!out.contains("shutdown"), "{out}");
 }
