@@ -21,6 +21,7 @@ const HEAD: &str = r#"#:schema ./trial.schema.json
 
 teaches = "What a broker crash does to records under these settings."
 duration = "60s"
+warm_start = true # the load begins when the groups have formed
 seeds = "0..3"
 
 # Uncomment to fail on these anomalies even where the settings allow them.
