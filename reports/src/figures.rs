@@ -22,6 +22,10 @@ pub struct Figures {
     pub from: f64,
     /// Records that became committed per second, until the load ended; absent if the trial committed none.
     pub throughput: Option<f64>,
+    /// Records that were processed per second in the same period, without repeats, retries and dead letters. In a topic
+    /// that nobody reads, committed records count. Absent in older files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub useful_throughput: Option<f64>,
     /// The highest lag of any group, summed over its partitions; absent if nobody consumed.
     pub peak_lag: Option<u64>,
     /// The group, or the plain consumers, that had this lag.
@@ -44,6 +48,37 @@ pub struct Figures {
     /// The measures that have a value, by their names in the summary.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub measures: BTreeMap<String, MeasureValue>,
+    /// The figures of each group by its id, and of plain consumers by their name.
+    #[serde(skip)]
+    pub groups: BTreeMap<String, GroupFigures>,
+    /// The figures of each topic that records were sent to.
+    #[serde(skip)]
+    pub topics: BTreeMap<String, TopicFigures>,
+}
+
+/// The figures of one group, or of plain consumers.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct GroupFigures {
+    /// The highest lag after start-up; absent if the group never had a partition.
+    pub peak_lag: Option<u64>,
+    /// The longest recovery of its lag and of the sends to its topics, in seconds; absent without faults.
+    pub recovery: Option<f64>,
+    /// If false, `recovery` is a lower bound.
+    pub is_recovered: bool,
+    /// Whether it cannot keep up with the load even while no fault holds.
+    pub is_overloaded: bool,
+}
+
+/// The figures of one topic.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TopicFigures {
+    /// The longest time, in seconds, for which sends waited or failed while one of its partitions took no write.
+    /// Absent in a trial that is judged from the wire, which does not show waiting sends.
+    pub longest_outage: Option<f64>,
 }
 
 /// A measure in one trial, for the comparison with a baseline.
@@ -69,13 +104,33 @@ pub struct Recovery {
     /// If false, the load or the trial ended first, and `seconds` is a lower bound.
     #[serde(rename = "recovered")]
     pub is_recovered: bool,
+    /// Why `seconds` is only a lower bound; absent in older files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfinished: Option<Unfinished>,
+}
+
+/// Why a recovery was not seen to its end under load.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Unfinished {
+    /// The scenario's `duration` was over.
+    LoadEnded,
+    /// The producers had reached their `stop`.
+    ProducersStopped,
+    /// The fault lasted for as long as the load.
+    FaultLasted,
+    /// A limit ended the trial.
+    CutOff,
+    /// A group falls behind even without the fault.
+    Overloaded,
 }
 
 /// One of the headline figures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Figure {
-    /// [`Figures::throughput`]
+    /// [`Figures::useful_throughput`], or [`Figures::throughput`] in older files.
     Throughput,
     /// [`Figures::peak_lag`]
     PeakLag,
@@ -156,7 +211,7 @@ impl Figures {
     #[must_use]
     pub fn get(&self, figure: Figure) -> Option<f64> {
         match figure {
-            Figure::Throughput => self.throughput,
+            Figure::Throughput => self.useful_throughput.or(self.throughput),
             Figure::PeakLag => self.peak_lag.map(|records| records as f64),
             Figure::Recovery => self.recoveries.iter().map(|it| it.seconds).reduce(f64::max),
         }
@@ -178,7 +233,30 @@ impl Recovery {
             at,
             seconds,
             is_recovered,
+            unfinished: None,
         }
+    }
+
+    /// Why the recovery is unfinished, and what to change in the scenario to see all of it.
+    #[must_use]
+    pub fn advice(&self) -> Option<String> {
+        if self.is_recovered {
+            return None;
+        }
+        // A backlog drains more slowly under load, so allow twice the time that was seen.
+        let enough = ((self.at + 2.0 * self.seconds) / 10.0).ceil() * 10.0 + 10.0;
+        Some(match self.unfinished.unwrap_or(Unfinished::LoadEnded) {
+            Unfinished::LoadEnded => format!("the load ended first, so raise `duration` (try \"{enough}s\")"),
+            Unfinished::ProducersStopped => {
+                format!("the producers stopped first, so raise their `stop` (try \"{enough}s\")")
+            }
+            Unfinished::FaultLasted => format!(
+                "the fault lasted until the load ended, so give it a `for` that ends well before `duration` \
+                 (try a `duration` of \"{enough}s\")"
+            ),
+            Unfinished::CutOff => "a limit ended the trial first, so raise that limit".to_owned(),
+            Unfinished::Overloaded => "a group cannot keep up with the load even without faults".to_owned(),
+        })
     }
 }
 
@@ -241,7 +319,7 @@ impl SeedFigures {
         Some(if figure != Figure::Recovery || unrecovered == 0 {
             text
         } else if unrecovered == self.0.len() {
-            format!("not within {text}")
+            format!("at least {text}")
         } else {
             format!("{text}, unfinished in {}", counted(unrecovered as u64, "trial"))
         })
@@ -257,9 +335,26 @@ impl SeedFigures {
         (!parts.is_empty()).then(|| scope.unwrap_or_default() + &parts.join(" · "))
     }
 
-    /// A line for each fault of the trial with the longest recovery, unless the headline says it all.
+    /// The [advice](Recovery::advice) for the longest unfinished recovery, if there is one.
+    #[must_use]
+    pub fn recovery_advice(&self) -> Option<String> {
+        let recoveries = self.0.iter().flat_map(|trial| &trial.recoveries);
+        let unfinished = recoveries.filter(|recovery| !recovery.is_recovered);
+        unfinished.max_by(|a, b| a.seconds.total_cmp(&b.seconds))?.advice()
+    }
+
+    /// A line for each fault of the trial with the longest recovery, unless the headline says it all, and one with
+    /// advice if a recovery is unfinished.
     #[must_use]
     pub fn recovery_lines(&self) -> Vec<String> {
+        let mut lines = self.fault_lines();
+        if let Some(advice) = self.recovery_advice() {
+            lines.push(format!("  recovery is a lower bound: {advice}"));
+        }
+        lines
+    }
+
+    fn fault_lines(&self) -> Vec<String> {
         const LISTED: usize = 8;
         let worst_seed = self.spread(Figure::Recovery).map(|spread| spread.worst_seed);
         let worst = self.0.iter().find(|trial| Some(trial.seed) == worst_seed);
@@ -270,7 +365,7 @@ impl SeedFigures {
             let how = if recovery.is_recovered {
                 "recovered"
             } else {
-                "not recovered"
+                "recovered no sooner than"
             };
             let [took, at] = [recovery.seconds, recovery.at].map(|seconds| Figure::Recovery.show(seconds));
             format!("  seed {seed}: {how} {took} after {} at {at}", recovery.fault)

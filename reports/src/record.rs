@@ -17,7 +17,7 @@ mod share;
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
 pub use miss::Miss;
-pub use operations::{Indicator, IndicatorSeries, MoveSeries, NetworkSeries, Operations, ThrottleSeries};
+pub use operations::{Indicator, IndicatorSeries, LagRange, MoveSeries, NetworkSeries, Operations, ThrottleSeries};
 pub use share::ShareSeries;
 
 use serde::{Deserialize, Serialize};
@@ -427,6 +427,17 @@ pub enum Invalid {
 }
 
 impl RunRecord {
+    /// The headline throughput in each bucket. Older records have only what was committed.
+    #[must_use]
+    pub fn useful_throughput(&self) -> &[f64] {
+        let useful = &self.operations.useful_throughput;
+        if useful.is_empty() {
+            &self.throughput.committed
+        } else {
+            useful
+        }
+    }
+
     /// The missed measures whose values were kept.
     pub fn misses(&self) -> impl Iterator<Item = (&Measured, &Miss)> {
         let misses = self.operations.misses.iter();
@@ -488,6 +499,10 @@ impl RunRecord {
             for rate in rates {
                 proper(&format!("throughput.{name}"), *rate)?;
             }
+        }
+        same("useful_throughput".to_owned(), self.useful_throughput().len())?;
+        for rate in self.useful_throughput() {
+            proper("useful_throughput", *rate)?;
         }
         for lag in &self.lag {
             same(

@@ -44,6 +44,18 @@ impl RunRecord {
         totals
     }
 
+    /// The lag to draw: the highest total within each bucket. Older records have only [`RunRecord::lag_totals`].
+    #[must_use]
+    pub fn lag_peaks(&self) -> BTreeMap<String, Vec<u64>> {
+        let mut peaks = self.lag_totals();
+        for range in &self.operations.lag_ranges {
+            if let Some(totals) = peaks.get_mut(&range.of) {
+                totals.clone_from(&range.highest);
+            }
+        }
+        peaks
+    }
+
     /// When clients had recovered from all faults; none if they did not, or if no fault set them back.
     #[must_use]
     pub fn recovered_at(&self) -> Option<f64> {

@@ -30,6 +30,24 @@ pub struct Operations {
     /// What operators set alerts on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub indicators: Vec<IndicatorSeries>,
+    /// Records per second of [useful work](crate::figures::Figures::useful_throughput).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub useful_throughput: Vec<f64>,
+    /// The extremes of each group's lag, which the values at the ends of buckets can miss.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lag_ranges: Vec<LagRange>,
+}
+
+/// The lag of a group or of plain consumers, summed over their partitions.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LagRange {
+    /// The group's id, or the consumers' name.
+    pub of: String,
+    /// The lowest lag at any moment of each bucket.
+    pub lowest: Vec<u64>,
+    /// The highest lag at any moment of each bucket.
+    pub highest: Vec<u64>,
 }
 
 /// A sign of trouble. In JSON it has the name of its measure, if it has one.
@@ -69,13 +87,31 @@ pub struct IndicatorSeries {
     pub of: String,
     /// One for each bucket.
     pub values: Vec<u64>,
+    /// The highest value at any moment of each bucket; empty if `values` says the same, and in older records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub highest: Vec<u64>,
 }
 
 impl IndicatorSeries {
     /// The series of a group, topic or program.
     #[must_use]
     pub fn new(indicator: Indicator, of: String, values: Vec<u64>) -> IndicatorSeries {
-        IndicatorSeries { indicator, of, values }
+        IndicatorSeries {
+            indicator,
+            of,
+            values,
+            highest: Vec::new(),
+        }
+    }
+
+    /// The values to draw: the highest that is known of each bucket.
+    #[must_use]
+    pub fn peaks(&self) -> &[u64] {
+        if self.highest.is_empty() {
+            &self.values
+        } else {
+            &self.highest
+        }
     }
 }
 
@@ -164,7 +200,16 @@ impl Operations {
         let shares = self.share_groups.iter();
         let shares = shares.flat_map(|share| share.named().map(|(what, values)| (what, &share.group, values)));
         let indicators = self.indicators.iter().map(|it| ("an indicator", &it.of, &it.values));
+        let peaks = self.indicators.iter().filter(|series| !series.highest.is_empty());
+        let peaks = peaks.map(|series| ("an indicator's peaks", &series.of, &series.highest));
+        let ranges = self.lag_ranges.iter().flat_map(|range| {
+            [
+                ("lowest lag", &range.of, &range.lowest),
+                ("highest lag", &range.of, &range.highest),
+            ]
+        });
         let all = network.chain(moves).chain(throttles).chain(shares).chain(indicators);
+        let all = all.chain(peaks).chain(ranges);
         let all = all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]));
         all.chain((!self.cross_zone.is_empty()).then(|| ("bytes across zones".to_owned(), &self.cross_zone[..])))
     }
