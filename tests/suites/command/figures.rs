@@ -21,6 +21,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_from_the_wire_show_the_outage_of_one_partition,
     figures_of_producers_leave_out_probes,
     figures_of_an_unfinished_recovery_meet_no_bound,
+    figures_of_a_recovery_after_the_producers_stop_meet_no_bound,
+    figures_of_throughput_count_useful_work,
     figures_of_partitions_and_producers_show_a_crash,
     figures_are_exported_and_skipped_plots_drawn,
 ];
@@ -157,6 +159,45 @@ fn figures_of_an_unfinished_recovery_meet_no_bound(place: &Place) {
         let line = run(place, &format!("{SHOP}{faults}\n{measures}"), exit);
         assert!(!figures(&line).is_recovered());
     }
+}
+
+fn figures_of_a_recovery_after_the_producers_stop_meet_no_bound(place: &Place) {
+    let scenario = format!("{SHOP}{PAUSE}\nmeasures = [{{ that = 'recovery(billing)', below = '20s' }}]");
+    run(place, &scenario.replace("rate = 20", "rate = 20, stop = '30s'"), 0);
+    let line = run(place, &scenario.replace("rate = 20", "rate = 20, stop = '20s'"), 2);
+    assert!(line.to_string().contains("raise their `stop`"), "{line}");
+}
+
+fn figures_of_throughput_count_useful_work(place: &Place) {
+    let useful = |figures: &Figures| figures.useful_throughput.expect("a rate");
+    let retries = r#"
+        duration = "40s"
+        topics = [{ name = "orders" }, { name = "retry" }, { name = "dlq" }]
+        producers = [{ name = "shop", topic = "orders", rate = 20 }]
+        consumers = [{ name = "audit", topic = "orders" }, { name = "support", topic = "dlq" }]
+        [[workers]]
+        name = "billing"
+        topics = ["orders"]
+        program = "retry-topic"
+        retry_topic = "retry"
+        dead_letter_topic = "dlq"
+        failure = 0.5"#;
+    let flaky = figures(&run(place, retries, 0));
+    let sound = figures(&run(place, &retries.replace("0.5", "0.01"), 0));
+    assert!(
+        flaky.throughput > sound.throughput && useful(&flaky) < useful(&sound),
+        "{flaky:?} {sound:?}"
+    );
+    assert!((17.0..23.0).contains(&useful(&sound)), "{sound:?}");
+
+    let overloaded = figures(&run(place, &SHOP.replace("5ms", "100ms"), 0));
+    assert!((8.0..10.0).contains(&useful(&overloaded)), "{overloaded:?}");
+
+    place.write("shop.toml", &format!("{SHOP}{PAUSE}"));
+    place.real("run shop.toml --seed 0 --keep --out out").ended(0);
+    let record = reports::record::load(&place.0.join("out/shop/0/record.json")).expect("a record");
+    assert_eq!(record.useful_throughput()[31..41], [0.0; 10]);
+    assert!(record.throughput.committed[31..41].iter().all(|rate| *rate > 0.0));
 }
 
 fn figures_of_partitions_and_producers_show_a_crash(place: &Place) {

@@ -16,7 +16,7 @@ use crate::history::SimTime;
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Conditions, Length, Metrics, SendTimes, Series, Timer};
+use crate::observers::metrics::{Conditions, Length, Metrics, SendTimes, Timer};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
@@ -267,10 +267,9 @@ fn conclude(
         None => (observers.timer.finish(), Vec::new()),
     };
     let latencies = times.latencies();
-    let series = observers.metrics.map(|metrics| Series {
-        conditions: conditions(scenario, &report),
-        ..metrics.finish(report.sim_time, times)
-    });
+    let series = observers
+        .metrics
+        .map(|metrics| metrics.finish_under(conditions(scenario, &report), report.sim_time, times));
     let length = Length {
         duration: scenario.duration,
         end: report.sim_time,
@@ -371,19 +370,7 @@ fn conditions(scenario: &Scenario, report: &Report) -> Conditions {
         from: fault.from.seconds(),
         to: fault.to.seconds(),
     });
-    let mut faults: Vec<FaultBand> = bands.collect();
-    faults.sort_by(|a, b| a.from.total_cmp(&b.from));
-    Conditions {
-        warm_up: scenario.warm_up.as_secs_f64(),
-        faults,
-        worker_starts: Vec::from_iter(
-            scenario
-                .workers
-                .iter()
-                .map(|workers| (workers.group.clone(), workers.start.as_secs_f64())),
-        ),
-        is_from_wire: scenario.is_judged_from_wire(),
-    }
+    Conditions::of(scenario, bands.collect())
 }
 
 fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>, wanted: Wanted<'_>) -> FanOut {

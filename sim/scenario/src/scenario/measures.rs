@@ -66,8 +66,8 @@ pub const MEASURE: Section = Section {
             "aggregate",
             Type::Word(&AGGREGATES),
             Default::Words("none: each value must keep within the bounds"),
-            "how the period's values are combined; `that = \"lag(billing).max\"` is a short form. Rates and levels \
-             are sampled every 0.5 s, or less often in trials of over 200 s",
+            "how the period's values are combined; `that = \"lag(billing).max\"` is a short form. A level counts for \
+             as long as it holds, and a rate has a value for each 0.5 s",
         ),
     ],
 };
@@ -135,9 +135,9 @@ pub enum Quantity {
 /// How a quantity is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reading {
-    /// At the end of each bucket of the run record.
+    /// At every moment.
     Level,
-    /// A second, in each bucket.
+    /// Per second, over each half second.
     Rate,
     /// So many in the whole time.
     Count,

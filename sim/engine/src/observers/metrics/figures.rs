@@ -1,271 +1,81 @@
-//! Derives throughput, peak lag and recovery times from a trial's series. `docs/figures.md` defines them.
+//! Derives throughput, peak lag, outages and recovery times from a trial's exact values. `docs/figures.md` defines them.
+//!
+//! Whatever is calibrated here, such as a normal level, comes from periods that do not move with the trial's end.
 
-use core::cmp::Reverse;
-use core::ops::Range;
+mod backlog;
+mod overload;
+mod recovery;
+mod start_up;
 
-use broker_core::sorted::{SortedMap, SortedSet};
-use reports::figures::{Figures, Recovery};
-use reports::latency::Span;
-use reports::record::FaultBand;
+use reports::figures::{Figures, GroupFigures, Recovery, TopicFigures};
 
-use super::Series;
-use super::measured::rounded;
-use super::recovery::{Backlog, with_margin};
+use super::curve::Curve;
+use super::exact::{Consumption, Exact};
+use super::steps::{Steps, from_seconds};
+use super::{Series, rounded};
+use crate::history::SimTime;
 use crate::scenario::measures::Quantity;
 
-/// Members that get partitions within this many seconds of the first belong to a group's start-up.
-const JOINING: f64 = 15.0;
-/// The seconds needed to measure a group's normal lag: two intervals of automatic commits.
-const CALM: f64 = 10.0;
-/// Faults that begin within this many seconds share their effects, which take a while to show.
-const TOGETHER: f64 = 5.0;
-/// A rise that begins more than this many seconds after a fault has ended has another cause.
-const AFTERMATH: f64 = 15.0;
-
-/// What a trial was put through. Times are in seconds.
-#[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
-pub struct Conditions {
-    /// The scenario's `warm_up`.
-    pub warm_up: f64,
-    /// The faults that took effect, in the order in which they began.
-    pub faults: Vec<FaultBand>,
-    /// The group and the `start` of each `[[workers]]` entry.
-    pub worker_starts: Vec<(String, f64)>,
-    /// Whether sends are seen only once they reach the wire.
-    pub is_from_wire: bool,
+/// A finished trial, with the times that all its figures refer to.
+struct Trial<'a> {
+    series: &'a Series,
+    exact: &'a Exact,
+    /// When load and faults ended.
+    load_end: SimTime,
+    /// When the first fault began, or else `load_end`.
+    calm_end: SimTime,
 }
 
 /// The lag of a group, or of plain consumers.
 struct Lag<'a> {
     name: &'a str,
-    records: Vec<u64>,
-    stride: u64,
-    /// The first bucket after start-up.
-    started: usize,
+    records: &'a Steps,
+    consumption: Option<&'a Consumption>,
+    stride: i64,
+    /// When its first members had their partitions.
+    joined: SimTime,
+    /// When its start-up ended.
+    started: SimTime,
+    is_overloaded: bool,
 }
 
 impl Series {
     /// The figures of the trial with this seed.
     #[must_use]
     pub fn figures(&self, seed: u64) -> Figures {
-        let lags: Vec<Lag<'_>> = self
-            .readers()
-            .into_iter()
-            .filter_map(|name| self.total_lag(name))
-            .collect();
-        let samples = lags.iter().flat_map(|lag| {
-            let steady = lag.records.iter().enumerate().skip(lag.started);
-            steady.map(|(bucket, records)| (*records, bucket, lag.name))
-        });
+        let exact = self.exact();
+        let trial = Trial::new(self, &exact);
         let mut figures = Figures::default();
-        if let Some((records, bucket, name)) = samples.min_by_key(|(records, ..)| Reverse(*records)) {
-            figures.peak_lag = Some(records);
-            figures.peak_lag_at = Some(self.start_of(bucket + 1));
-            figures.peak_lag_group = Some(name.to_owned());
-        }
         figures.seed = seed;
-        figures.from = self.start_of(lags.iter().map(|lag| lag.started).fold(self.loaded().start, usize::max));
-        figures.throughput = self.mean_throughput().map(rounded);
-        figures.recoveries = self.recoveries(lags);
+        trial.add_throughput(&mut figures);
+        trial.add_groups(&mut figures);
+        trial.add_topics(&mut figures);
         for group in &self.groups {
             figures.rebalances += group.totals.rebalances.saturating_sub(group.forming_epochs() as u64);
         }
         figures
     }
 
-    /// The recoveries of producers and of this group; none if it never appeared.
+    /// The recoveries of all producers and of this group; none if it never appeared.
     pub(super) fn recoveries_of(&self, name: &str) -> Option<Vec<Recovery>> {
-        Some(self.recoveries(vec![self.total_lag(name)?]))
-    }
-
-    fn mean_throughput(&self) -> Option<f64> {
-        let committed = &self.throughput.committed;
-        let rates = committed.get(self.loaded()).filter(|rates| !rates.is_empty())?;
-        first_active(committed).map(|_| rates.iter().sum::<f64>() / rates.len() as f64)
-    }
-
-    /// The buckets from the first send after the warm-up until load and faults ended.
-    fn loaded(&self) -> Range<usize> {
-        let sent = &self.throughput.produced;
-        let start = first_active(sent)
-            .unwrap_or(0)
-            .max(self.bucket_of(self.conditions.warm_up));
-        let end = self
-            .healed_at
-            .map_or(sent.len(), |at| (at / self.bucket_seconds).ceil() as usize);
-        start..end.min(sent.len())
-    }
-
-    /// Groups, and the consumers that are in none.
-    fn readers(&self) -> SortedSet<&str> {
-        let owners = self.groups.iter().flat_map(|group| &group.owners);
-        let members: SortedSet<&str> = owners.filter_map(|band| band.owner.split('/').next()).collect();
-        let consumers = self.lag.iter().map(|lag| lag.consumer.as_str());
-        let groups = self.groups.iter().map(|group| group.group.as_str());
-        consumers.filter(|name| !members.contains(name)).chain(groups).collect()
-    }
-
-    fn total_lag<'a>(&self, name: &'a str) -> Option<Lag<'a>> {
-        let records: Vec<u64> = self.lag_of(name)?.into_iter().map(|lag| lag as u64).collect();
-        let stride = self.strides.get(name).copied().unwrap_or(0).max(1);
-        let first_change = self.first_fault().min(self.scaled_out(name).unwrap_or(usize::MAX));
-        let joined = self.joined(name).unwrap_or(0).min(first_change);
-        // Lag that keeps growing after the group has formed comes from the load, and must not pass as start-up.
-        let initial = records.iter().take(joined + 1).copied().max().unwrap_or(0);
-        let ceiling = with_margin(2 * initial + stride);
-        let calm = records.iter().take(first_change).skip(joined);
-        let draining = calm.take_while(|lag| **lag <= ceiling).enumerate();
-        // However small it is, the backlog of the start lasts until the group's first commit.
-        let first_fall = draining
-            .clone()
-            .zip(draining.clone().skip(1))
-            .find(|((_, before), (_, after))| after < before);
-        let mut trough = ceiling;
-        let lowest = draining
-            .skip(first_fall.map_or(0, |(_, (index, _))| index))
-            // A second rise comes from the load, even if lag later falls lower than before.
-            .take_while(|(_, lag)| {
-                trough = trough.min(**lag);
-                **lag <= with_margin(trough + stride)
-            })
-            .min_by_key(|(_, lag)| stride.max(**lag))
-            .map_or(0, |(index, _)| index);
-        let remainder = records.windows(2).take(first_change).skip(joined + lowest);
-        let falling = remainder.take_while(|pair| pair[1] < pair[0]).count();
-        let started = (joined + lowest + falling).max(self.bucket_of(self.conditions.warm_up));
-        Some(Lag {
-            name,
-            records,
-            stride,
-            started,
-        })
-    }
-
-    /// The bucket in which more workers were first started for a group that had formed.
-    fn scaled_out(&self, name: &str) -> Option<usize> {
-        let formed = self
-            .groups
-            .iter()
-            .find(|group| group.group == name)?
-            .owners
-            .first()?
-            .from;
-        let starts = self.conditions.worker_starts.iter();
-        let later = starts.filter(|(group, start)| group == name && *start > formed);
-        later.map(|(_, start)| self.bucket_of(*start)).min()
-    }
-
-    /// The bucket in which the first members of a group all had partitions, or consumers got their first record.
-    fn joined(&self, name: &str) -> Option<usize> {
-        let Some(group) = self.groups.iter().find(|group| group.group == name) else {
-            return first_active(&self.counts_of(Quantity::Consumed, Some(name)));
-        };
-        let Some(first) = group.owners.first() else {
-            return first_active(&group.processed);
-        };
-        let deadline = (first.from + JOINING).min(self.start_of(self.first_fault()));
-        let mut joins: SortedMap<&str, f64> = SortedMap::new();
-        for band in group.owners.iter().take_while(|band| band.from < deadline) {
-            joins.entry(&band.owner).or_insert(band.from);
-        }
-        Some(self.bucket_of(joins.values().copied().fold(first.from, f64::max)))
-    }
-
-    fn recoveries(&self, lags: Vec<Lag<'_>>) -> Vec<Recovery> {
-        let faults = &self.conditions.faults;
-        if faults.is_empty() || first_active(&self.throughput.produced).is_none() {
-            return Vec::new();
-        }
-        let backlogs = lags.into_iter().map(|lag| self.consumer_backlog(lag));
-        let backlogs: Vec<Backlog> = backlogs.chain(self.producer_backlogs()).collect();
-        let end = self.loaded().end;
-        let recovery = |fault: &FaultBand| {
-            let later = faults
-                .iter()
-                .map(|next| next.from)
-                .filter(|from| *from >= fault.from + TOGETHER);
-            let until = later.fold(fault.to.max(fault.from) + AFTERMATH, f64::min);
-            let first = self.bucket_of(fault.from);
-            let window = first..self.bucket_of(until).max(first + 1).min(end);
-            let drained = backlogs
-                .iter()
-                .filter_map(|backlog| backlog.drained(window.clone()))
-                .max();
-            // Any backlog drains once the load has ended, which is no recovery.
-            let is_recovered = drained.is_none_or(|bucket| bucket < end);
-            let seconds = drained.map_or(0.0, |bucket| self.start_of(end.min(bucket + 1)) - fault.from);
-            Recovery::new(&fault.name, rounded(fault.from), rounded(seconds), is_recovered)
-        };
-        faults.iter().map(recovery).collect()
-    }
-
-    fn consumer_backlog(&self, lag: Lag<'_>) -> Backlog {
-        let before = lag.started..self.first_fault();
-        let enough = self.bucket_of(CALM);
-        let end = self.loaded().end;
-        let after = end.saturating_sub(enough)..end;
-        let highest = |period: &Range<usize>| lag.records.get(period.clone()).and_then(|levels| levels.iter().max());
-        // Just after start-up, lag may still be high enough to hide an outage.
-        let is_inflated = before.len() < enough && highest(&after) < highest(&before);
-        Backlog::new(lag.records, if is_inflated { after } else { before }, lag.stride)
-    }
-
-    /// Lag stays low while nothing can be written. These show such an outage: sends that wait, sends that fail, and
-    /// the buckets since the last commit, for producers that send one record at a time or whose buffer is not seen.
-    fn producer_backlogs(&self) -> [Backlog; 4] {
-        let committed = &self.throughput.committed;
-        let first = first_active(committed).unwrap_or(committed.len());
-        let last = committed.iter().rposition(|rate| *rate > 0.0).unwrap_or(0);
-        let silence = committed
-            .iter()
-            .zip(&self.pending)
-            .enumerate()
-            .scan(0, |buckets, (bucket, (rate, pending))| {
-                let may_wait = *pending > 0 || self.conditions.is_from_wire && (first..last).contains(&bucket);
-                *buckets = if may_wait && *rate == 0.0 { *buckets + 1 } else { 0 };
-                Some(*buckets)
-            });
-        let failed = self
-            .counts_of(Quantity::Failed, None)
-            .into_iter()
-            .zip(self.counts_of(Quantity::Unknown, None));
-        let in_flight = (self.mean_throughput().unwrap_or(0.0) / 4.0) as u64;
-        let calm = first + 1..self.first_fault();
-        [
-            Backlog::new(self.pending.clone(), calm.clone(), in_flight.max(1)),
-            Backlog::new(
-                failed.map(|(failed, unknown)| (failed + unknown) as u64).collect(),
-                calm.clone(),
-                0,
-            ),
-            Backlog::new(silence.collect(), calm.clone(), 1),
-            Backlog::new(self.buffered(), calm, 1),
-        ]
-    }
-
-    /// For how many buckets the oldest send had waited. The wire shows that only in the timestamps of later requests,
-    /// and nothing else there shows the outage of one partition among many.
-    fn buffered(&self) -> Vec<u64> {
-        let mut ages = vec![0; self.pending.len()];
-        let publish = self
-            .latencies
-            .iter()
-            .filter(|series| self.conditions.is_from_wire && series.span == Span::Publish);
-        for (acked, millis) in publish.flat_map(|series| series.max.iter().enumerate()) {
-            let sent = acked.saturating_sub(self.bucket_of(millis.unwrap_or(0.0) / 1e3));
-            for (age, oldest) in (1..).zip(&mut ages[sent..acked]) {
-                *oldest = u64::max(*oldest, age);
-            }
-        }
-        ages
+        let exact = self.exact();
+        let trial = Trial::new(self, &exact);
+        let mut backlogs = trial.producer_backlogs();
+        backlogs.push(trial.consumer_backlog(&trial.lag(name)?));
+        Some(trial.recoveries(&Vec::from_iter(&backlogs)))
     }
 
     /// Why the wire may hide that producers were waiting after these faults, if it may.
     pub(super) fn hidden_outage(&self, recoveries: &[Recovery]) -> Option<&'static str> {
-        let last_fault = recoveries.last().filter(|_| self.conditions.is_from_wire)?;
-        let mut later = self.throughput.committed.iter().skip(self.bucket_of(last_fault.at) + 1);
-        if later.all(|rate| *rate == 0.0) {
+        if !self.conditions.is_from_wire {
+            return None;
+        }
+        let exact = self.exact();
+        let in_effect = SimTime(from_seconds(recoveries.last()?.at).0 + exact.interval);
+        if exact
+            .each(Quantity::Committed)
+            .all(|(_, total)| total.last_changed() <= in_effect)
+        {
             return Some(
                 "nothing was committed after the fault, and the wire does not show whether sends were waiting",
             );
@@ -273,22 +83,109 @@ impl Series {
         let is_untimed = self.times.is_from_request(Quantity::PublishLatency, None);
         is_untimed.then_some("the records' timestamps do not show how long sends waited in their producer")
     }
+}
 
-    /// The first bucket that a fault may have affected.
-    fn first_fault(&self) -> usize {
-        let first = self.conditions.faults.first();
-        first.map_or_else(|| self.loaded().end, |fault| self.bucket_of(fault.from))
+impl<'a> Trial<'a> {
+    fn new(series: &'a Series, exact: &'a Exact) -> Trial<'a> {
+        let load_end = series.healed_at.map_or(exact.end, from_seconds);
+        let first_fault = series.conditions.faults.first();
+        let calm_end = first_fault.map_or(load_end, |fault| from_seconds(fault.from));
+        Trial {
+            series,
+            exact,
+            load_end,
+            calm_end,
+        }
     }
 
-    fn bucket_of(&self, seconds: f64) -> usize {
-        (seconds / self.bucket_seconds) as usize
+    /// Throughput counts whole intervals, from the first send after the warm-up until the load ended.
+    fn add_throughput(&self, figures: &mut Figures) {
+        let interval = self.exact.interval;
+        let first_send = self.exact.first_rise(Quantity::Sent).unwrap_or_default();
+        let start = first_send
+            .0
+            .saturating_sub(1)
+            .max(from_seconds(self.series.conditions.warm_up).0);
+        let from = SimTime(start - start % interval);
+        let until = SimTime(self.load_end.0.next_multiple_of(interval));
+        figures.from = from.seconds();
+        if until <= from || self.exact.first_rise(Quantity::Committed).is_none() {
+            return;
+        }
+        let rate = |total: &Steps| total.growth(from, until) as f64 / until.since(from).as_secs_f64();
+        let committed = self.exact.each(Quantity::Committed).map(|(_, total)| rate(total));
+        figures.throughput = Some(rounded(committed.sum()));
+        if !self.exact.sends.is_empty() {
+            let mut useful = 0.0;
+            for (total, divisor) in &self.exact.useful {
+                useful += rate(total) / *divisor as f64;
+            }
+            figures.useful_throughput = Some(rounded(useful));
+        }
     }
 
-    fn start_of(&self, bucket: usize) -> f64 {
-        bucket as f64 * self.bucket_seconds
+    fn add_groups(&self, figures: &mut Figures) {
+        let producers = self.producer_backlogs();
+        let mut consumers = Vec::new();
+        for (name, consumption) in &self.exact.readers {
+            let mut group = GroupFigures::default();
+            group.is_recovered = true;
+            if let Some(lag) = self.lag(name) {
+                let (peak_at, peak) = Curve::level(lag.records, lag.started, self.exact.end).highest();
+                group.peak_lag = Some(peak as u64);
+                group.is_overloaded = lag.is_overloaded;
+                if group.peak_lag > figures.peak_lag {
+                    figures.peak_lag = group.peak_lag;
+                    figures.peak_lag_at = Some(rounded(peak_at.seconds()));
+                    figures.peak_lag_group = Some(name.clone());
+                }
+                figures.from = figures.from.max(rounded(lag.started.seconds()));
+
+                let own = self.consumer_backlog(&lag);
+                let inputs = producers
+                    .iter()
+                    .filter(|backlog| backlog.topic.is_none_or(|topic| consumption.topics.contains(topic)));
+                let recoveries = self.recoveries(&Vec::from_iter(inputs.chain([&own])));
+                group.recovery = recoveries.iter().map(|recovery| recovery.seconds).reduce(f64::max);
+                group.is_recovered = recoveries.iter().all(|recovery| recovery.is_recovered);
+                consumers.push(own);
+            }
+            figures.groups.insert(name.clone(), group);
+        }
+        figures.recoveries = self.recoveries(&Vec::from_iter(producers.iter().chain(&consumers)));
+    }
+
+    fn add_topics(&self, figures: &mut Figures) {
+        let conditions = &self.series.conditions;
+        let first_fault = conditions.faults.first().map(|fault| from_seconds(fault.from));
+        for (name, sends) in &self.exact.sends {
+            let mut topic = TopicFigures::default();
+            if !conditions.is_from_wire {
+                topic.longest_outage = Some(rounded(sends.longest_outage(first_fault) as f64 / 1e9));
+            }
+            figures.topics.insert(name.clone(), topic);
+        }
+    }
+
+    fn lag(&self, name: &'a str) -> Option<Lag<'a>> {
+        let records = self.exact.get(Quantity::Lag, name)?;
+        let stride = self.series.strides.get(name).copied().unwrap_or(0).max(1) as i64;
+        let joined = self.joined(name).unwrap_or_default();
+        let mut lag = Lag {
+            name,
+            records,
+            consumption: self.exact.readers.get(name),
+            stride,
+            joined,
+            started: self.started(name, records, joined, stride),
+            is_overloaded: false,
+        };
+        lag.is_overloaded = self.is_overloaded(&lag);
+        Some(lag)
     }
 }
 
-fn first_active(rates: &[f64]) -> Option<usize> {
-    rates.iter().position(|rate| *rate > 0.0)
+/// A level with room for chance: a tenth, and three standard deviations of random arrivals.
+fn with_margin(level: i64) -> i64 {
+    level + level / 10 + 3 * level.isqrt()
 }

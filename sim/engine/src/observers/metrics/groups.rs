@@ -1,17 +1,19 @@
-//! What consumer groups do, for the plots: work, lag of committed positions, owners, rebalances.
+//! What consumer groups do: work, lag of committed positions, owners, rebalances.
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicPartition};
-use reports::record::{GroupSeries, GroupTotals, OwnerBand, PartitionLag};
+use reports::record::{GroupSeries, GroupTotals, OwnerBand};
 
-use super::progress::{Position, Progress, Reader, lag};
-use super::readers::Readers;
+use super::names::Names;
+use super::progress::Reader;
+use super::readers::{Position, Readers};
 use super::steps::Steps;
-use super::{Counts, PartitionName};
-use crate::history::{ProcessOutcome, SimTime};
+use super::work::Distinct;
+use crate::history::{ProcessEnded, ProcessOutcome, SimTime, Uid};
+use crate::scenario::measures::Quantity;
 
-/// At most so many rebalances of a group are kept.
+/// At most so many rebalances of a group are drawn.
 const KEPT: usize = 2_000;
 
 /// Every consumer group that ever said anything.
@@ -24,14 +26,19 @@ pub(super) struct Groups {
 
 #[derive(Default)]
 struct Gathered {
-    processed: Counts,
-    retried: Counts,
-    given_up: Counts,
+    processed: Steps,
+    retried: Steps,
+    given_up: Steps,
+    /// The records that were processed, if its members report their work.
+    useful: Option<Distinct>,
+    /// Every node that was assigned partitions.
+    nodes: SortedSet<NodeId>,
     totals: GroupTotals,
     epoch: Option<GroupEpoch>,
     reads_committed: bool,
     rebalances: Vec<SimTime>,
-    committed: SortedMap<TopicPartition, Position>,
+    rebalance_count: Steps,
+    committed: SortedMap<TopicPartition, Steps>,
     /// Where members first began to read.
     begins: SortedMap<TopicPartition, i64>,
     owning: SortedMap<(TopicPartition, NodeId), SimTime>,
@@ -49,13 +56,13 @@ struct Owned {
 }
 
 impl Groups {
-    /// A fact in this bucket.
-    pub fn fact(&mut self, time: SimTime, bucket: usize, node: NodeId, event: &Event) {
+    pub fn fact(&mut self, time: SimTime, node: NodeId, event: &Event) {
         match event {
             Event::GroupChanged(trace::GroupChanged { group, epoch, .. }) => {
                 let group = self.groups.entry(group.clone()).or_default();
                 if group.epoch.replace(*epoch) != Some(*epoch) {
                     group.totals.rebalances += 1;
+                    group.rebalance_count.count(time, 1);
                     if group.rebalances.len() < KEPT {
                         group.rebalances.push(time);
                     }
@@ -86,13 +93,9 @@ impl Groups {
                 ..
             }) => {
                 let group = self.groups.entry(group.clone()).or_default();
-                let begin = group.begins.get(partition).copied().unwrap_or(offset.0);
-                let begin = || Position {
-                    begin,
-                    steps: Steps::default(),
-                };
+                let begin = || Steps::starting_at(group.begins.get(partition).copied().unwrap_or(offset.0));
                 let position = group.committed.entry(*partition).or_insert_with(begin);
-                position.steps.set(bucket, offset.0);
+                position.set(time, offset.0);
             }
             Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
                 self.began(node, *partition, *to);
@@ -100,6 +103,7 @@ impl Groups {
             Event::PartitionsAssigned(trace::PartitionsAssigned { group, partitions, .. }) => {
                 self.of_node.insert(node, group.clone());
                 let group = self.groups.entry(group.clone()).or_default();
+                group.nodes.insert(node);
                 for partition in partitions {
                     group.owning.entry((*partition, node)).or_insert(time);
                 }
@@ -130,19 +134,24 @@ impl Groups {
     }
 
     /// Work on a record ended.
-    pub fn ended(&mut self, bucket: usize, group: &GroupId, outcome: ProcessOutcome) {
+    pub fn ended(&mut self, time: SimTime, ended: &ProcessEnded, last_uid: Uid) {
+        let Some(group) = &ended.processing.group else { return };
         if !self.groups.contains_key(group) {
             self.groups.insert(group.clone(), Gathered::default());
         }
         let group = self.groups.get_mut(group).expect("it was just put there");
-        let (counts, total) = match outcome {
+        let useful = group.useful.get_or_insert_default();
+        if ended.outcome == ProcessOutcome::Processed {
+            useful.add(time, ended.processing.uid, last_uid);
+        }
+        let (counts, total) = match ended.outcome {
             ProcessOutcome::WillRetry => return,
             ProcessOutcome::Processed => (&mut group.processed, &mut group.totals.processed),
             ProcessOutcome::Retried(_) => (&mut group.retried, &mut group.totals.retried),
             ProcessOutcome::DeadLettered(_) => (&mut group.given_up, &mut group.totals.dead_lettered),
             ProcessOutcome::Skipped => (&mut group.given_up, &mut group.totals.skipped),
         };
-        counts.add(bucket, 1);
+        counts.count(time, 1);
         *total += 1;
     }
 
@@ -161,67 +170,71 @@ impl Groups {
         }
     }
 
-    /// Two buckets become one.
-    pub fn halve(&mut self) {
-        for group in self.groups.values_mut() {
-            for counts in [&mut group.processed, &mut group.retried, &mut group.given_up] {
-                counts.halve();
-            }
-            group.committed.values_mut().for_each(|position| position.steps.halve());
-        }
+    /// The programs that were members of any group.
+    pub fn programs(&self, names: &Names) -> SortedSet<usize> {
+        self.groups.values().flat_map(|group| group.programs(names)).collect()
     }
 
-    /// The series of all groups. `committed` is what the partitions have, and names are those of people.
-    pub fn finish(
+    /// The series of all groups. What programs have `received` stands in for work that they do not report.
+    pub fn finish<'a>(
         self,
-        end: SimTime,
-        (buckets, bucket_seconds): (usize, f64),
-        readers: &mut Readers,
-        committed: &SortedMap<TopicPartition, Progress>,
-        name: impl Fn(TopicPartition) -> PartitionName,
-        owner: impl Fn(NodeId) -> String,
+        readers: &mut Readers<'_>,
+        received: impl Fn(usize) -> Option<&'a Steps>,
     ) -> Vec<GroupSeries> {
-        let series = |(id, mut group): (GroupId, Gathered)| {
-            group.close(end);
-            for (partition, position) in &group.committed {
-                readers.add(id.to_string(), committed.get(partition), position, group.reader());
+        let mut all = Vec::new();
+        for (id, mut group) in self.groups {
+            let name = id.to_string();
+            group.close(readers.exact.end);
+            let positions = Vec::from_iter(group.committed.iter().map(Position::new));
+            if let Some(useful) = group.useful.take() {
+                let finished = Steps::sum([&group.processed, &group.retried, &group.given_up]);
+                readers.add_work(&name, &positions, useful.total, Some(finished));
+            } else {
+                let useful = Steps::sum(group.programs(readers.names).into_iter().filter_map(&received));
+                readers.add_work(&name, &positions, useful, None);
             }
-            group
-                .owned
-                .sort_by_cached_key(|owned| (owned.from, name(owned.partition), owned.node));
-            let named = group.committed.iter();
-            let named: SortedMap<_, _> = named
-                .map(|(partition, position)| (name(*partition), (partition, position)))
-                .collect();
-            let reader = group.reader();
-            let lags = named.into_iter().map(|(name, (partition, position))| PartitionLag {
-                partition: name.to_string(),
-                records: lag(committed.get(partition), position, buckets, reader),
-            });
-            let bands = group.owned.iter().map(|owned| OwnerBand {
-                partition: name(owned.partition).to_string(),
-                owner: owner(owned.node),
-                from: owned.from.seconds(),
-                to: owned.to.seconds(),
-            });
-            GroupSeries {
-                group: id.to_string(),
-                lag: lags.collect(),
-                owners: bands.collect(),
+            all.push(GroupSeries {
+                group: name.clone(),
+                lag: readers.add_lag(&name, &positions, group.reader()),
+                owners: group.owner_bands(readers.names),
                 totals: group.totals,
-                processed: group.processed.rates(buckets, bucket_seconds),
-                retried: group.retried.rates(buckets, bucket_seconds),
-                dead_lettered: group.given_up.rates(buckets, bucket_seconds),
+                processed: readers.buckets.rates(&group.processed),
+                retried: readers.buckets.rates(&group.retried),
+                dead_lettered: readers.buckets.rates(&group.given_up),
                 rebalances: group.rebalances.iter().map(|time| time.seconds()).collect(),
                 owners_from: 0.0,
                 idle: group.members.values().filter(|owns| !**owns).count() as u64,
-            }
-        };
-        self.groups.into_iter().map(series).collect()
+            });
+            readers.exact.add(Quantity::Processed, &name, group.processed);
+            readers.exact.add(Quantity::Retried, &name, group.retried);
+            readers.exact.add(Quantity::DeadLettered, &name, group.given_up);
+            readers.exact.add(Quantity::Rebalances, &name, group.rebalance_count);
+        }
+        all
     }
 }
 
 impl Gathered {
+    fn programs(&self, names: &Names) -> SortedSet<usize> {
+        self.nodes
+            .iter()
+            .filter_map(|node| names.clients.get(node))
+            .copied()
+            .collect()
+    }
+
+    fn owner_bands(&mut self, names: &Names) -> Vec<OwnerBand> {
+        self.owned
+            .sort_by_cached_key(|owned| (owned.from, names.partition(owned.partition), owned.node));
+        let bands = self.owned.iter().map(|owned| OwnerBand {
+            partition: names.partition(owned.partition).to_string(),
+            owner: names.instance(owned.node),
+            from: owned.from.seconds(),
+            to: owned.to.seconds(),
+        });
+        bands.collect()
+    }
+
     fn reader(&self) -> Reader {
         if self.reads_committed {
             Reader::Group
@@ -239,10 +252,9 @@ impl Gathered {
         // What is owned and never committed is behind as well.
         for owned in &self.owned {
             let begin = self.begins.get(&owned.partition).copied().unwrap_or(0);
-            self.committed.entry(owned.partition).or_insert_with(|| Position {
-                begin,
-                steps: Steps::default(),
-            });
+            self.committed
+                .entry(owned.partition)
+                .or_insert_with(|| Steps::starting_at(begin));
         }
     }
 

@@ -3,16 +3,16 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{PartitionChanged, PartitionReassigning};
 use broker_core::types::{NodeId, Offset, TopicId, TopicPartition};
-use reports::record::MoveSeries;
 
 use super::steps::Steps;
+use crate::history::SimTime;
 
 #[derive(Default)]
 pub(super) struct Moves {
     /// The partitions that have ever been reassigned.
     partitions: SortedMap<TopicPartition, Move>,
     /// Of each of their topics: how many partitions move, and how many records are left to copy.
-    topics: SortedMap<TopicId, [Steps; 2]>,
+    pub topics: SortedMap<TopicId, [Steps; 2]>,
     /// Records below these offsets were deleted, and need no copy.
     starts: SortedMap<TopicPartition, i64>,
 }
@@ -41,8 +41,8 @@ impl Moves {
         }
     }
 
-    pub fn changed(&mut self, bucket: usize, fact: &PartitionChanged, high_watermark: i64) {
-        self.update(bucket, fact.partition, |known| {
+    pub fn changed(&mut self, time: SimTime, fact: &PartitionChanged, high_watermark: i64) {
+        self.update(time, fact.partition, |known| {
             if known.changed >= Some(fact.offset) {
                 return;
             }
@@ -59,30 +59,30 @@ impl Moves {
         });
     }
 
-    pub fn copied(&mut self, bucket: usize, partition: TopicPartition, node: NodeId, end: Offset) {
-        self.update(bucket, partition, |known| {
+    pub fn copied(&mut self, time: SimTime, partition: TopicPartition, node: NodeId, end: Offset) {
+        self.update(time, partition, |known| {
             if let Some(copied) = known.copies.get_mut(&node) {
                 *copied = end.0;
             }
         });
     }
 
-    pub fn committed(&mut self, bucket: usize, partition: TopicPartition, to: Offset) {
-        self.update(bucket, partition, |known| {
+    pub fn committed(&mut self, time: SimTime, partition: TopicPartition, to: Offset) {
+        self.update(time, partition, |known| {
             known.high_watermark = known.high_watermark.max(to.0)
         });
     }
 
-    pub fn start_raised(&mut self, bucket: usize, partition: TopicPartition, to: Offset) {
+    pub fn start_raised(&mut self, time: SimTime, partition: TopicPartition, to: Offset) {
         let start = self.starts.entry(partition).or_default();
         *start = to.0.max(*start);
-        self.update(bucket, partition, |_| ());
+        self.update(time, partition, |_| ());
     }
 
-    pub fn topic_deleted(&mut self, bucket: usize, topic: TopicId) {
+    pub fn topic_deleted(&mut self, time: SimTime, topic: TopicId) {
         let partitions = self.partitions.keys().filter(|partition| partition.topic == topic);
         for partition in partitions.copied().collect::<Vec<_>>() {
-            self.update(bucket, partition, |known| {
+            self.update(time, partition, |known| {
                 known.is_in_progress = false;
                 known.copies.clear();
             });
@@ -94,7 +94,7 @@ impl Moves {
         self.partitions.is_empty()
     }
 
-    fn update(&mut self, bucket: usize, partition: TopicPartition, change: impl FnOnce(&mut Move)) {
+    fn update(&mut self, time: SimTime, partition: TopicPartition, change: impl FnOnce(&mut Move)) {
         let Some(known) = self.partitions.get_mut(&partition) else {
             return;
         };
@@ -104,22 +104,7 @@ impl Moves {
         let now = [i64::from(known.is_in_progress), known.copies.values().map(left).sum()];
         let before = core::mem::replace(&mut known.counted, now);
         for (index, total) in self.topics.entry(partition.topic).or_default().iter_mut().enumerate() {
-            total.set(bucket, total.last() + now[index] - before[index]);
+            total.set(time, total.last() + now[index] - before[index]);
         }
-    }
-
-    pub fn halve(&mut self) {
-        self.topics.values_mut().flatten().for_each(Steps::halve);
-    }
-
-    pub fn series(&self, buckets: usize, name: impl Fn(TopicId) -> String) -> Vec<MoveSeries> {
-        let of_topic = |(topic, [partitions, records]): (&TopicId, &[Steps; 2])| MoveSeries {
-            topic: name(*topic),
-            partitions: partitions.in_buckets(buckets),
-            records: records.in_buckets(buckets),
-        };
-        let mut series: Vec<MoveSeries> = self.topics.iter().map(of_topic).collect();
-        series.sort_by(|one, other| one.topic.cmp(&other.topic));
-        series
     }
 }

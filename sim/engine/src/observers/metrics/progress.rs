@@ -1,11 +1,19 @@
 //! How far each partition and each group's positions in it have come, and the lag between the two.
 
+use std::borrow::Cow;
+
 use broker_core::sorted::SortedSet;
 use broker_core::types::Offset;
 use reports::record::StableSeries;
 
-use super::steps::Steps;
+use super::buckets::Buckets;
+use super::curve::waiting_since;
+use super::steps::{SECOND, Steps};
 use super::transactions::Transactions;
+use crate::history::SimTime;
+
+/// For how many nanoseconds from its first advance a group is watched to find its stride.
+const STRIDE_PERIOD: u64 = 20 * SECOND;
 
 /// What is committed in one partition.
 #[derive(Default)]
@@ -30,31 +38,12 @@ pub(super) enum Reader {
     Exporter,
 }
 
-/// Where a consumer group began in a partition, and where it ended.
-pub(super) struct Position {
-    pub begin: i64,
-    pub steps: Steps,
-}
-
-impl Position {
-    /// The median of its advances; 0 if there are too few to call any usual.
-    pub fn stride(&self) -> u64 {
-        let advances = self.steps.changes().windows(2).map(|pair| pair[1].1 - pair[0].1);
-        let mut advances: Vec<i64> = advances.filter(|advance| *advance > 0).collect();
-        if advances.len() < 2 {
-            return 0;
-        }
-        let middle = (advances.len() - 1) / 2;
-        *advances.select_nth_unstable(middle).1 as u64
-    }
-}
-
 impl Progress {
     /// A leader's high watermark reached `to`.
-    pub fn reach(&mut self, bucket: usize, to: Offset) {
+    pub fn reach(&mut self, time: SimTime, to: Offset) {
         // A new leader may begin with a lower high watermark than the old one had; nothing is committed twice.
         if to.0 > self.end.last() {
-            self.end.set(bucket, to.0);
+            self.end.set(time, to.0);
         }
     }
 
@@ -67,90 +56,103 @@ impl Progress {
         self.probes.insert(offset.0);
     }
 
-    /// Two buckets become one.
-    pub fn halve(&mut self) {
-        self.end.halve();
-        self.transactions.halve();
-    }
-
     /// The last stable offset and the high watermark over time, if the partition had transactions.
-    pub fn stable_series(&self, partition: String, buckets: usize) -> Option<StableSeries> {
-        if self.transactions.is_empty() {
-            return None;
-        }
-        let high_watermark = self.end.in_buckets(buckets);
-        let mut held_back = self.transactions.held_back();
-        let stable = (0..buckets).map(|bucket| high_watermark[bucket].min(held_back.at(bucket) as u64));
-        Some(StableSeries {
+    pub fn stable_series(&self, partition: String, buckets: Buckets) -> Option<StableSeries> {
+        (!self.transactions.is_empty()).then(|| StableSeries {
             partition,
-            last_stable_offset: stable.collect(),
-            high_watermark,
+            last_stable_offset: buckets.levels(&self.readable_end(Reader::ReadCommitted)),
+            high_watermark: buckets.levels(&self.end),
         })
     }
 
-    /// How many records were committed in each bucket.
-    pub fn advances(&self, mut add: impl FnMut(usize, u64)) {
-        let mut from = 0;
-        for (bucket, to) in self.end.changes() {
-            add(*bucket, self.records(from, *to, Reader::ReadUncommitted));
-            from = *to;
-        }
+    /// The running total of the committed records that count for `reader`.
+    pub fn total(&self, reader: Reader) -> Steps {
+        self.end.map(|end| self.records(0, end, reader))
     }
 
-    /// At the end of each bucket, how many buckets ago the first record from `position` on became committed. Within a
-    /// bucket, the high watermark is taken to advance evenly.
-    pub fn ages(&self, position: &Position, buckets: usize, reader: Reader) -> Vec<f64> {
-        let ends = self.end.changes();
-        let mut offsets = position.steps.levels(position.begin);
-        let age = |(bucket, records): (usize, u64)| {
-            if records == 0 {
-                return 0.0;
+    /// The committed records from `position` on. A position holds from the start of the trial, so a consumer that
+    /// starts late is behind from its first record on.
+    pub fn lag(&self, position: &Steps, reader: Reader) -> Steps {
+        position.combine(&self.readable_end(reader), |from, to| self.records(from, to, reader))
+    }
+
+    /// The age of the first of those records, which counts from when it became committed.
+    pub fn age(&self, position: &Steps, reader: Reader) -> Steps {
+        let commits = Vec::from_iter(self.end.changes());
+        position.combine(&self.readable_end(reader), |from, to| {
+            if self.records(from, to, reader) == 0 {
+                return 0;
             }
-            let offset = offsets.at(bucket);
-            let index = ends.partition_point(|(_, end)| self.records(offset, *end, reader) == 0);
-            let Some((arrival, end)) = ends.get(index) else {
-                return 0.0;
-            };
-            let start = index.checked_sub(1).map_or(0, |previous| ends[previous].1);
-            (bucket + 1).saturating_sub(*arrival) as f64 - (offset - start).max(0) as f64 / (end - start) as f64
-        };
-        lag(Some(self), position, buckets, reader)
-            .into_iter()
-            .enumerate()
-            .map(age)
-            .collect()
+            let first = commits.partition_point(|(_, end)| self.records(from, *end, reader) == 0);
+            commits.get(first).map_or(0, |(time, _)| waiting_since(*time))
+        })
+    }
+
+    fn readable_end(&self, reader: Reader) -> Cow<'_, Steps> {
+        match reader {
+            Reader::ReadCommitted => Cow::Owned(self.transactions.last_stable_offset(&self.end)),
+            Reader::ReadUncommitted | Reader::Group | Reader::Exporter => Cow::Borrowed(&self.end),
+        }
     }
 
     /// How many records that are for programs stand between two offsets.
-    fn records(&self, from: i64, to: i64, reader: Reader) -> u64 {
+    fn records(&self, from: i64, to: i64, reader: Reader) -> i64 {
         if to <= from {
             return 0;
         }
-        let skipped = match reader {
-            Reader::Exporter => 0,
-            _ => self.transactions.skipped(from..to, reader != Reader::ReadUncommitted),
-        };
+        let mut records = to.saturating_sub(from);
+        if self.probes.first().is_some_and(|probe| *probe < to) {
+            records -= self.probes.range(from..to).len() as i64;
+        }
+        if reader != Reader::Exporter && !self.transactions.is_empty() {
+            let skipped_below = |end| self.transactions.skipped_below(end, reader != Reader::ReadUncommitted);
+            records -= skipped_below(to) - skipped_below(from);
+        }
         // After an unclean election, a probe and a marker may have had the same offset.
-        ((to - from) as u64).saturating_sub(self.probes.range(from..to).count() as u64 + skipped)
+        records.max(0)
     }
 }
 
-/// What is committed and not yet given to the group, at the end of each bucket. What was committed before the group
-/// appeared counts from where it began: a consumer that starts late is behind from the first record on.
-pub(super) fn lag(committed: Option<&Progress>, position: &Position, buckets: usize, reader: Reader) -> Vec<u64> {
-    let Some(committed) = committed else {
-        return vec![0; buckets];
+/// By how many records a group's positions usually advance in an interval: the sum of each partition's median. Only
+/// its early commits count, so that the result does not depend on the length of the trial.
+pub(super) fn stride(positions: &[&Steps], interval: u64) -> u64 {
+    let earliest = |nth: usize| {
+        let advances = positions
+            .iter()
+            .filter_map(|position| advances(position, interval).nth(nth));
+        advances.map(|(time, _)| time).min()
     };
-    let mut end = committed.end.levels(0);
-    let mut held_back = committed.transactions.held_back();
-    let mut position = position.steps.levels(position.begin);
-    (0..buckets)
-        .map(|bucket| {
-            let end = match reader {
-                Reader::ReadCommitted => end.at(bucket).min(held_back.at(bucket)),
-                Reader::ReadUncommitted | Reader::Group | Reader::Exporter => end.at(bucket),
-            };
-            committed.records(position.at(bucket), end, reader)
-        })
-        .collect()
+    let (Some(first), Some(third)) = (earliest(0), earliest(2)) else {
+        return 0;
+    };
+    // A group that commits rarely is watched until each member has had time for its third commit.
+    let until = first.0 + STRIDE_PERIOD.max((third.0 - first.0) * 3 / 2);
+    let mut stride: u64 = 0;
+    for position in positions {
+        // The first advance covers the backlog of start-up.
+        let early = advances(position, interval)
+            .skip(1)
+            .take_while(|(time, _)| time.0 <= until);
+        let mut sizes = Vec::from_iter(early.map(|(_, records)| records));
+        if sizes.len() >= 2 {
+            let middle = (sizes.len() - 1) / 2;
+            stride = stride.saturating_add(*sizes.select_nth_unstable(middle).1);
+        }
+    }
+    stride
+}
+
+/// The end of each interval in which a position advanced, and by how much.
+fn advances(position: &Steps, interval: u64) -> impl Iterator<Item = (SimTime, u64)> {
+    let mut cursor = position.cursor(SimTime(0));
+    core::iter::from_fn(move || {
+        loop {
+            let before = cursor.value;
+            let (time, _) = cursor.next()?;
+            let end = SimTime(time.0.next_multiple_of(interval));
+            if cursor.advance_to(end) > before {
+                return Some((end, cursor.value.abs_diff(before)));
+            }
+        }
+    })
 }

@@ -1,54 +1,158 @@
-//! What follows from the positions of a group, or of plain consumers, in all of their partitions.
+//! Sums up groups and plain consumers over their partitions, and decides which work is useful.
 
-use broker_core::sorted::SortedMap;
-use reports::record::{Indicator, IndicatorSeries};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::TopicPartition;
+use reports::record::PartitionLag;
 
-use super::progress::{Position, Progress, Reader, lag};
+use super::Conditions;
+use super::buckets::Buckets;
+use super::curve::oldest;
+use super::exact::{Consumption, Exact};
+use super::names::Names;
+use super::progress::{Progress, Reader, stride};
+use super::steps::Steps;
+use crate::scenario::measures::Quantity;
 
-/// By the name of the group or of the consumers.
-pub(super) struct Readers {
-    /// How many buckets of time lag and offset lag are wanted.
-    buckets: usize,
-    bucket_seconds: f64,
-    time_lags: SortedMap<String, Vec<u64>>,
-    pub offset_lags: SortedMap<String, Vec<u64>>,
-    /// See [`super::Series::strides`].
-    pub strides: SortedMap<String, u64>,
+/// Where a group or plain consumers stood in one partition.
+pub(super) struct Position<'a> {
+    pub partition: TopicPartition,
+    pub offsets: &'a Steps,
+    /// How many records beyond the offset a share group has finished.
+    pub finished: Option<&'a Steps>,
 }
 
-impl Readers {
-    pub fn new(buckets: usize, bucket_seconds: f64) -> Readers {
-        Readers {
-            buckets,
-            bucket_seconds,
-            time_lags: SortedMap::new(),
-            offset_lags: SortedMap::new(),
-            strides: SortedMap::new(),
+impl<'a> Position<'a> {
+    pub fn new((partition, offsets): (&TopicPartition, &'a Steps)) -> Position<'a> {
+        Position {
+            partition: *partition,
+            offsets,
+            finished: None,
+        }
+    }
+}
+
+/// Collects the readers of a finished trial into its exact values.
+pub(super) struct Readers<'a> {
+    pub exact: &'a mut Exact,
+    pub names: &'a Names,
+    pub committed: &'a SortedMap<TopicPartition, Progress>,
+    pub buckets: Buckets,
+    /// Whether time lag and offset lag are wanted.
+    pub is_detailed: bool,
+    /// See [`super::Series::strides`].
+    pub strides: SortedMap<String, u64>,
+    /// The partitions of each reader, and the running total of the distinct records that it processed.
+    pub work: Vec<(Vec<TopicPartition>, Steps)>,
+}
+
+impl Readers<'_> {
+    /// The lag in one partition.
+    pub fn lag(&self, position: &Position<'_>, reader: Reader) -> Steps {
+        let Some(progress) = self.committed.get(&position.partition) else {
+            return Steps::default();
+        };
+        let lag = progress.lag(position.offsets, reader);
+        match position.finished {
+            Some(finished) if reader != Reader::Exporter => {
+                lag.combine(finished, |all, finished| (all - finished).max(0))
+            }
+            _ => lag,
         }
     }
 
-    /// Adds one partition.
-    pub fn add(&mut self, name: String, committed: Option<&Progress>, position: &Position, reader: Reader) {
-        *self.strides.entry(name.clone()).or_default() += position.stride();
-        let totals = self
-            .offset_lags
-            .entry(name.clone())
-            .or_insert_with(|| vec![0; self.buckets]);
-        for (total, offsets) in totals
-            .iter_mut()
-            .zip(lag(committed, position, self.buckets, Reader::Exporter))
-        {
-            *total += offsets;
+    /// Returns the series of each partition, and adds the totals unless a group already has this name.
+    pub fn add_lag(&mut self, name: &str, positions: &[Position<'_>], reader: Reader) -> Vec<PartitionLag> {
+        let lags = Vec::from_iter(positions.iter().map(|position| self.lag(position, reader)));
+        if !positions.is_empty() && self.exact.get(Quantity::Lag, name).is_none() {
+            self.exact.add(Quantity::Lag, name, Steps::sum(&lags));
+            let offsets = Vec::from_iter(positions.iter().map(|position| position.offsets));
+            self.strides
+                .insert(name.to_owned(), stride(&offsets, self.exact.interval));
+            if self.is_detailed {
+                self.add_offset_and_time_lag(name, positions, reader);
+            }
         }
-        let oldest = self.time_lags.entry(name).or_insert_with(|| vec![0; self.buckets]);
-        let Some(committed) = committed else { return };
-        for (millis, age) in oldest.iter_mut().zip(committed.ages(position, self.buckets, reader)) {
-            *millis = (*millis).max((age * self.bucket_seconds * 1e3).round() as u64);
-        }
+        let names = positions
+            .iter()
+            .map(|position| self.names.partition(position.partition));
+        let by_name: SortedMap<_, _> = names.zip(&lags).collect();
+        let series = by_name.into_iter().map(|(partition, lag)| PartitionLag {
+            partition: partition.to_string(),
+            records: self.buckets.levels(lag),
+        });
+        series.collect()
     }
 
-    pub fn time_lags(&self) -> impl Iterator<Item = IndicatorSeries> {
-        let all = self.time_lags.iter();
-        all.map(|(name, millis)| IndicatorSeries::new(Indicator::TimeLag, name.clone(), millis.clone()))
+    fn add_offset_and_time_lag(&mut self, name: &str, positions: &[Position<'_>], reader: Reader) {
+        let mut offsets = Vec::new();
+        let mut ages = Vec::new();
+        for position in positions {
+            offsets.push(self.lag(position, Reader::Exporter));
+            if let Some(progress) = self.committed.get(&position.partition) {
+                ages.push(progress.age(position.offsets, reader));
+            }
+        }
+        self.exact.add(Quantity::OffsetLag, name, Steps::sum(&offsets));
+        self.exact
+            .add(Quantity::TimeLag, name, Steps::reduce(&Vec::from_iter(&ages), oldest));
+    }
+
+    /// Gives a group or plain consumers their own figures, and their part in the throughput.
+    pub fn add_work(&mut self, name: &str, positions: &[Position<'_>], useful: Steps, finished: Option<Steps>) {
+        let partitions = Vec::from_iter(positions.iter().map(|position| position.partition));
+        let topics = partitions
+            .iter()
+            .map(|partition| self.names.topic(partition.topic))
+            .collect();
+        self.exact
+            .readers
+            .entry(name.to_owned())
+            .or_insert(Consumption { topics, finished });
+        self.work.push((partitions, useful));
+    }
+
+    /// Fills in [`Exact::useful`] so that each topic counts once. `consumers` are the programs that read anything.
+    pub fn add_useful_work(&mut self, conditions: &Conditions, consumers: &SortedSet<usize>) {
+        let sends = &self.exact.sends;
+        let is_for_failures = |topic: &String| {
+            // Only brokers write to the dead-letter topic of a share group, so it has no sends.
+            conditions.failure_topics.contains(topic) || sends.get(topic).is_none_or(|sends| sends.has_only_copies)
+        };
+        // The wire shows fetches, but not what became of their records.
+        if conditions.is_from_wire {
+            self.work.clear();
+        }
+        let mut reader_counts: SortedMap<TopicPartition, u64> = SortedMap::new();
+        let mut read_topics = SortedSet::new();
+        for partition in self.work.iter().flat_map(|(partitions, _)| partitions) {
+            let topic = self.names.topic(partition.topic);
+            if !is_for_failures(&topic) {
+                *reader_counts.entry(*partition).or_default() += 1;
+                read_topics.insert(topic);
+            }
+        }
+        for (partitions, total) in self.work.drain(..) {
+            if let Some(readers) = partitions
+                .iter()
+                .filter_map(|partition| reader_counts.get(partition))
+                .max()
+            {
+                self.exact.useful.push((total, *readers));
+            }
+        }
+        for (topic, written) in &self.exact.written {
+            if is_for_failures(topic) || read_topics.contains(topic) {
+                continue;
+            }
+            if !conditions.is_from_wire {
+                let mut programs = sends[topic].senders.iter().map(|node| self.names.clients.get(node));
+                let is_output = programs.all(|program| program.is_some_and(|program| consumers.contains(program)));
+                // An output has counted when its input was processed. Workers that never got a partition did nothing.
+                if is_output || conditions.input_topics.contains(topic) {
+                    continue;
+                }
+            }
+            self.exact.useful.push((written.clone(), 1));
+        }
     }
 }

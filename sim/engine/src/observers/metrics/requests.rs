@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use reports::record::{Indicator, IndicatorSeries};
 use sim_history::requests::{RequestOutcome, RequestResult};
 
-use super::Buckets;
+use super::buckets::Buckets;
 use crate::history::SimTime;
 
 /// By the name of their entry. Percentiles need every sample, and a scenario's validation bounds their number.
@@ -28,13 +28,13 @@ impl Requests {
         });
     }
 
-    pub fn series(&self, clock: &Buckets, buckets: usize) -> Vec<IndicatorSeries> {
+    pub fn series(&self, buckets: Buckets) -> Vec<IndicatorSeries> {
         let mut series = Vec::new();
         // A one-off request has no course over time.
         for (name, samples) in self.0.iter().filter(|(_, samples)| samples.len() > 1) {
-            let mut by_bucket = vec![Vec::new(); buckets];
+            let mut by_bucket = vec![Vec::new(); buckets.count()];
             for sample in samples {
-                by_bucket[clock.of(sample.ended)].push(sample);
+                by_bucket[buckets.of(sample.ended)].push(sample);
             }
             for (indicator, outcome) in [
                 (Indicator::RequestsAccepted, RequestOutcome::Accepted),

@@ -1,12 +1,12 @@
 //! The times that one program took for the records of a topic.
 
+use super::steps::SECOND;
 use crate::history::SimTime;
 
 /// Up to this many times are kept one by one, so that any part of a trial has exact figures.
 const EXACT: usize = 1 << 20;
 /// Beyond that, times are merged if they ended in the same second and differ by less than one part in this many.
 const PRECISION: u64 = 100;
-const SECOND: u64 = 1_000_000_000;
 /// How many times are merged at once.
 const BATCH: usize = 1 << 17;
 

@@ -11,7 +11,8 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Timestamp, TopicName, TopicPartition};
 
-use super::wall_clock::{MILLISECOND, WallClock};
+use super::steps::MILLISECOND;
+use super::wall_clock::WallClock;
 use super::{Timer, Times};
 use crate::history::{At, ClockPeriod, Entry, Link, Observer, SentRecord, SimTime, Uid, What};
 

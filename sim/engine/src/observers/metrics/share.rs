@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use broker_core::protocol::RecordState;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{RecordCause, RecordsChanged, SharePartitionChange, SharePartitionChanged};
-use broker_core::types::{GroupId, LeaderEpoch, NodeId, TopicPartition};
-use reports::record::{GroupSeries, GroupTotals, LagSeries, PartitionLag, ShareSeries};
+use broker_core::types::{LeaderEpoch, NodeId, TopicPartition};
+use reports::record::{GroupSeries, GroupTotals, LagSeries, ShareSeries};
 
-use super::progress::{Position, Reader, lag};
-use super::readers::Readers;
+use super::Metrics;
+use super::progress::Reader;
+use super::readers::{Position, Readers};
 use super::steps::Steps;
-use super::{Counts, Metrics};
+use super::work::Distinct;
 use crate::history::{Entry, ProcessOutcome, ShareEvent, ShareStep, SimTime};
 use crate::scenario::measures::Quantity;
 
@@ -21,18 +22,21 @@ pub(super) struct ShareGroup {
     /// Whether its members report their polls and their work. Otherwise acquisitions and accepts stand in for those.
     has_history: bool,
     reads_committed: bool,
-    processed: Counts,
-    redelivered: Counts,
-    dead_letters: Counts,
-    dropped: Counts,
+    received: Distinct,
+    /// The records that were processed, if its members report their work.
+    useful: Option<Distinct>,
+    processed: Steps,
+    redelivered: Steps,
+    dead_letters: Steps,
+    dropped: Steps,
 }
 
 struct SharePartition {
     /// The latest leader to load it. A former one may still state facts.
     leader: (LeaderEpoch, NodeId),
-    start: Position,
+    start: Steps,
     /// The offset after the last one that was ever delivered.
-    delivered: Position,
+    delivered: Steps,
     /// The offsets of these two are at or above the start.
     acquired: BTreeSet<i64>,
     finished: BTreeSet<i64>,
@@ -42,7 +46,7 @@ struct SharePartition {
 
 impl Metrics {
     pub(super) fn share_entry(&mut self, entry: &Entry, event: &ShareEvent) {
-        let bucket = self.bucket_at(entry.at.time);
+        let time = entry.at.time;
         let group = self.share_groups.entry(event.group.clone()).or_default();
         group.has_history = true;
         match &event.step {
@@ -50,17 +54,26 @@ impl Metrics {
                 let new = records
                     .iter()
                     .filter(|delivered| !delivered.is_renewed && !delivered.record.is_probe);
-                self.did(entry.at.time, entry.process, Quantity::Consumed, new.count() as u64);
+                for delivered in new.clone() {
+                    group.received.add(time, delivered.record.uid, self.last_uid);
+                }
+                self.did(time, entry.process, Quantity::Consumed, new.count() as u64);
+                if let Some(program) = self.names.clients.get(&entry.process) {
+                    self.consumers.entry(*program).or_default();
+                }
             }
-            ShareStep::ProcessEnded(ended) if ended.outcome == ProcessOutcome::Processed => {
-                group.processed.add(bucket, 1)
+            ShareStep::ProcessEnded(ended) => {
+                let useful = group.useful.get_or_insert_default();
+                if ended.outcome == ProcessOutcome::Processed {
+                    useful.add(time, ended.processing.uid, self.last_uid);
+                    group.processed.count(time, 1);
+                }
             }
             _ => {}
         }
     }
 
     pub(super) fn share_fact(&mut self, time: SimTime, node: NodeId, fact: &SharePartitionChanged) {
-        let bucket = self.bucket_at(time);
         let group = self.share_groups.entry(fact.group.clone()).or_default();
         if let SharePartitionChange::Loaded {
             leader_epoch,
@@ -68,7 +81,7 @@ impl Metrics {
             ..
         } = fact.change
         {
-            let new = || SharePartition::new((leader_epoch, node), bucket, start_offset.0);
+            let new = || SharePartition::new((leader_epoch, node), start_offset.0);
             let partition = group.partitions.entry(fact.partition).or_insert_with(new);
             partition.leader = partition.leader.max((leader_epoch, node));
         }
@@ -76,8 +89,8 @@ impl Metrics {
         let Some(partition) = partition.filter(|partition| partition.leader.1 == node) else {
             return;
         };
-        let delivered_before = partition.delivered.steps.last();
-        partition.apply(bucket, &fact.change);
+        let delivered_before = partition.delivered.last();
+        partition.apply(time, &fact.change);
 
         let SharePartitionChange::Records(records) = &fact.change else {
             return;
@@ -87,140 +100,108 @@ impl Metrics {
             RecordCause::Acquired { .. } => {
                 // The delivery count would miss the deliveries that a former leader never wrote down.
                 let repeated = u64::try_from(delivered_before - records.first_offset.0).unwrap_or(0);
-                group.redelivered.add(bucket, repeated.min(count));
+                group.redelivered.count(time, repeated.min(count));
                 if !group.has_history {
-                    self.work.add(Quantity::Consumed, None, bucket, count);
+                    self.work
+                        .entry((Quantity::Consumed, None))
+                        .or_default()
+                        .count(time, count);
                 }
             }
-            RecordCause::Accepted if !group.has_history => group.processed.add(bucket, count),
-            RecordCause::DeadLettered => group.dead_letters.add(bucket, count),
+            RecordCause::Accepted if !group.has_history => group.processed.count(time, count),
+            RecordCause::DeadLettered => group.dead_letters.count(time, count),
             RecordCause::Aborted => group.reads_committed = true,
             RecordCause::Gap | RecordCause::Compacted | RecordCause::LogStart => {}
-            _ if records.state == RecordState::Archived => group.dropped.add(bucket, count),
+            _ if records.state == RecordState::Archived => group.dropped.count(time, count),
             _ => {}
         }
     }
-
-    /// The series of all share groups. Each also gets those that consumers and consumer groups have.
-    pub(super) fn share_series(
-        &mut self,
-        buckets: usize,
-        lags: &mut Vec<LagSeries>,
-        groups: &mut Vec<GroupSeries>,
-        readers: &mut Readers,
-    ) -> Vec<ShareSeries> {
-        let mut all = Vec::new();
-        for (id, group) in core::mem::take(&mut self.share_groups) {
-            let mut share = ShareSeries::default();
-            share.group = id.to_string();
-            share.in_flight = vec![0; buckets];
-            share.acquired = vec![0; buckets];
-            share.redelivered = totals(&group.redelivered, buckets);
-            share.dead_letters = totals(&group.dead_letters, buckets);
-            share.dropped = totals(&group.dropped, buckets);
-
-            let reader = if group.reads_committed {
-                Reader::Group
-            } else {
-                Reader::ReadUncommitted
-            };
-            let names: SortedMap<_, _> = group
-                .partitions
-                .iter()
-                .map(|pair| (self.partition_name(*pair.0), pair))
-                .collect();
-            let mut unfinished = Vec::new();
-            for (name, (partition_id, partition)) in names {
-                let committed = self.committed.get(partition_id);
-                readers.add(id.to_string(), committed, &partition.start, reader);
-                let from_start = lag(committed, &partition.start, buckets, reader);
-                let undelivered = lag(committed, &partition.delivered, buckets, reader);
-                let acquired = partition.acquired_counts.in_buckets(buckets);
-                for bucket in 0..buckets {
-                    share.in_flight[bucket] += from_start[bucket].saturating_sub(undelivered[bucket]);
-                    share.acquired[bucket] += acquired[bucket];
-                }
-                let pairs = from_start
-                    .into_iter()
-                    .zip(partition.finished_counts.in_buckets(buckets));
-                unfinished.push(PartitionLag {
-                    partition: name.to_string(),
-                    records: pairs.map(|(all, finished)| all.saturating_sub(finished)).collect(),
-                });
-                lags.push(LagSeries {
-                    consumer: id.to_string(),
-                    partition: name.to_string(),
-                    records: undelivered,
-                });
-            }
-            groups.push(group.into_series(&id, unfinished, buckets, self.clock.width as f64 / 1e9));
-            all.push(share);
-        }
-        all
-    }
-}
-
-/// The sum of `counts` up to each bucket.
-fn totals(counts: &Counts, buckets: usize) -> Vec<u64> {
-    let sums = (0..buckets).scan(0, |sum, bucket| {
-        *sum += counts.0.get(bucket).copied().unwrap_or(0);
-        Some(*sum)
-    });
-    sums.collect()
 }
 
 impl ShareGroup {
-    pub fn halve(&mut self) {
-        for counts in [
-            &mut self.processed,
-            &mut self.redelivered,
-            &mut self.dead_letters,
-            &mut self.dropped,
-        ] {
-            counts.halve();
+    /// The series of its deliveries. What each partition has not delivered yet is added to `lags`.
+    pub fn deliveries(&self, name: &str, readers: &mut Readers<'_>, lags: &mut Vec<LagSeries>) -> ShareSeries {
+        let buckets = readers.buckets;
+        let mut partitions = Vec::from_iter(&self.partitions);
+        partitions.sort_by_cached_key(|(id, _)| readers.names.partition(**id));
+        let mut in_flight = Vec::new();
+        for (id, partition) in partitions {
+            let from_start = readers.lag(&Position::new((id, &partition.start)), self.reader());
+            let undelivered = readers.lag(&Position::new((id, &partition.delivered)), self.reader());
+            in_flight.push(from_start.combine(&undelivered, |all, undelivered| (all - undelivered).max(0)));
+            lags.push(LagSeries {
+                consumer: name.to_owned(),
+                partition: readers.names.partition(*id).to_string(),
+                records: buckets.levels(&undelivered),
+            });
         }
-        for partition in self.partitions.values_mut() {
-            partition.start.steps.halve();
-            partition.delivered.steps.halve();
-            partition.acquired_counts.halve();
-            partition.finished_counts.halve();
-        }
+        let in_flight = Steps::sum(&in_flight);
+        let acquired = Steps::sum(self.partitions.values().map(|partition| &partition.acquired_counts));
+        let mut share = ShareSeries::default();
+        share.group = name.to_owned();
+        share.in_flight = buckets.levels(&in_flight);
+        share.acquired = buckets.levels(&acquired);
+        share.redelivered = buckets.levels(&self.redelivered);
+        share.dead_letters = buckets.levels(&self.dead_letters);
+        share.dropped = buckets.levels(&self.dropped);
+        readers.exact.add(Quantity::InFlight, name, in_flight);
+        share
     }
 
-    fn into_series(self, id: &GroupId, lag: Vec<PartitionLag>, buckets: usize, bucket_seconds: f64) -> GroupSeries {
-        let totals = GroupTotals {
-            processed: self.processed.0.iter().sum(),
-            dead_lettered: self.dead_letters.0.iter().sum(),
-            skipped: self.dropped.0.iter().sum(),
-            ..GroupTotals::default()
-        };
-        let mut given_up = self.dead_letters;
-        for (bucket, count) in self.dropped.0.into_iter().enumerate() {
-            given_up.add(bucket, count);
-        }
-        GroupSeries {
-            group: id.to_string(),
-            totals,
-            processed: self.processed.rates(buckets, bucket_seconds),
-            retried: vec![0.0; buckets],
-            dead_lettered: given_up.rates(buckets, bucket_seconds),
-            lag,
+    /// The series that consumer groups have too.
+    pub fn finish(self, name: String, readers: &mut Readers<'_>) -> GroupSeries {
+        let positions = Vec::from_iter(self.partitions.iter().map(|(id, partition)| Position {
+            partition: *id,
+            offsets: &partition.start,
+            finished: Some(&partition.finished_counts),
+        }));
+        let given_up = Steps::sum([&self.dead_letters, &self.dropped]);
+        let series = GroupSeries {
+            group: name.clone(),
+            totals: GroupTotals {
+                processed: self.processed.last() as u64,
+                dead_lettered: self.dead_letters.last() as u64,
+                skipped: self.dropped.last() as u64,
+                ..GroupTotals::default()
+            },
+            processed: readers.buckets.rates(&self.processed),
+            retried: vec![0.0; readers.buckets.count()],
+            dead_lettered: readers.buckets.rates(&given_up),
+            lag: readers.add_lag(&name, &positions, self.reader()),
             ..GroupSeries::default()
+        };
+        let finished = self
+            .useful
+            .as_ref()
+            .map(|useful| Steps::sum([&useful.total, &given_up]));
+        readers.add_work(&name, &positions, self.useful.unwrap_or(self.received).total, finished);
+        for (quantity, total) in [
+            (Quantity::Processed, self.processed),
+            (Quantity::DeadLettered, given_up),
+            (Quantity::Redelivered, self.redelivered),
+            (Quantity::Retried, Steps::default()),
+            (Quantity::Rebalances, Steps::default()),
+        ] {
+            readers.exact.add(quantity, &name, total);
+        }
+        series
+    }
+
+    fn reader(&self) -> Reader {
+        if self.reads_committed {
+            Reader::Group
+        } else {
+            Reader::ReadUncommitted
         }
     }
 }
 
 impl SharePartition {
-    fn new(leader: (LeaderEpoch, NodeId), bucket: usize, begin: i64) -> SharePartition {
-        let position = || {
-            let mut steps = Steps::default();
-            steps.set(bucket, begin);
-            Position { begin, steps }
-        };
+    fn new(leader: (LeaderEpoch, NodeId), begin: i64) -> SharePartition {
         SharePartition {
             leader,
-            start: position(),
-            delivered: position(),
+            start: Steps::starting_at(begin),
+            delivered: Steps::starting_at(begin),
             acquired: BTreeSet::new(),
             finished: BTreeSet::new(),
             acquired_counts: Steps::default(),
@@ -228,7 +209,7 @@ impl SharePartition {
         }
     }
 
-    fn apply(&mut self, bucket: usize, change: &SharePartitionChange) {
+    fn apply(&mut self, time: SimTime, change: &SharePartitionChange) {
         match change {
             SharePartitionChange::Loaded {
                 start_offset, batches, ..
@@ -238,32 +219,32 @@ impl SharePartition {
                     .flat_map(|batch| batch.first_offset.0..=batch.last_offset.0)
                     .collect();
                 self.acquired.clear();
-                self.move_start(bucket, start_offset.0);
+                self.move_start(time, start_offset.0);
             }
             SharePartitionChange::Unloaded => self.acquired.clear(),
-            SharePartitionChange::StartMoved { to } => self.move_start(bucket, to.0),
-            SharePartitionChange::Records(records) => self.change_records(bucket, records),
+            SharePartitionChange::StartMoved { to } => self.move_start(time, to.0),
+            SharePartitionChange::Records(records) => self.change_records(time, records),
         }
-        self.acquired_counts.set(bucket, self.acquired.len() as i64);
-        self.finished_counts.set(bucket, self.finished.len() as i64);
+        self.acquired_counts.set(time, self.acquired.len() as i64);
+        self.finished_counts.set(time, self.finished.len() as i64);
     }
 
-    fn move_start(&mut self, bucket: usize, start: i64) {
-        self.start.steps.set(bucket, start);
-        self.reach(bucket, start);
+    fn move_start(&mut self, time: SimTime, start: i64) {
+        self.start.set(time, start);
+        self.reach(time, start);
         self.acquired = self.acquired.split_off(&start);
         self.finished = self.finished.split_off(&start);
     }
 
-    fn reach(&mut self, bucket: usize, end: i64) {
-        self.delivered.steps.set(bucket, end.max(self.delivered.steps.last()));
+    fn reach(&mut self, time: SimTime, end: i64) {
+        self.delivered.set(time, end.max(self.delivered.last()));
     }
 
-    fn change_records(&mut self, bucket: usize, records: &RecordsChanged) {
-        self.reach(bucket, records.last_offset.0 + 1);
+    fn change_records(&mut self, time: SimTime, records: &RecordsChanged) {
+        self.reach(time, records.last_offset.0 + 1);
         // The lag leaves out markers and aborted records anyway.
         let is_in_lag = !matches!(records.cause, RecordCause::Gap | RecordCause::Aborted);
-        for offset in records.first_offset.0.max(self.start.steps.last())..=records.last_offset.0 {
+        for offset in records.first_offset.0.max(self.start.last())..=records.last_offset.0 {
             self.acquired.remove(&offset);
             self.finished.remove(&offset);
             if records.state == RecordState::Acquired {

@@ -1,12 +1,14 @@
-use broker_core::protocol::{Acks, ErrorCode};
-use broker_core::trace::{self, GroupState, ResetCause};
-use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch};
+use broker_core::protocol::{Acks, ErrorCode, RecordBatch};
+use broker_core::trace::{self, Event, GroupState, ReplicaRole, ResetCause, StartCause};
+use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 use super::*;
 use crate::history::{
-    Effect, ProcessEnded, ProcessOutcome, Processing, SendFailed, SendUnknown, SendsOk, SentRecord, Sought, Uid,
+    At, Effect, Entry, Environment, Observer, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
+    SendUnknown, SendsOk, SentRecord, Sought, Uid, What,
 };
 
+mod exactness;
 mod operations;
 mod share;
 mod transactions;

@@ -9,7 +9,8 @@ use reports::record::{LatencyPart, LatencySeries};
 use sim_check::Checks;
 use sim_history::sparse::SparseVec;
 
-use super::Buckets;
+use super::buckets::Buckets;
+use super::exact::Exact;
 use super::samples::{Samples, Time, rank};
 use super::start_up::Early;
 use crate::history::{
@@ -66,6 +67,8 @@ pub struct Times {
     early: Early,
     latencies: Latencies,
     parts: Vec<Part>,
+    /// When each level and count changed. [`Metrics::finish`](super::Metrics::finish) adds it.
+    pub(super) exact: Option<Box<Exact>>,
 }
 
 /// The times of one program with one topic.
@@ -236,6 +239,7 @@ impl Timer {
             early: self.taken.early,
             latencies: self.taken.latencies,
             parts: parts.collect(),
+            exact: None,
         }
     }
 }
@@ -371,18 +375,18 @@ impl Times {
     }
 
     /// The latencies over time, and their distributions.
-    pub(super) fn series(&self, clock: &Buckets, buckets: usize) -> Vec<LatencySeries> {
+    pub(super) fn series(&self, buckets: Buckets) -> Vec<LatencySeries> {
         let of_span = |span: Span| {
             let parts = || self.parts.iter().filter(|part| part.span() == Some(span));
             let mut series = LatencySeries {
                 span,
-                p50: vec![None; buckets],
-                p99: vec![None; buckets],
-                max: vec![None; buckets],
+                p50: vec![None; buckets.count()],
+                p99: vec![None; buckets.count()],
+                max: vec![None; buckets.count()],
                 parts: Vec::new(),
             };
-            for in_bucket in in_order(parts())?.chunk_by_mut(|a, b| clock.of(a.at) == clock.of(b.at)) {
-                let bucket = clock.of(in_bucket[0].at);
+            for in_bucket in in_order(parts())?.chunk_by_mut(|a, b| buckets.of(a.at) == buckets.of(b.at)) {
+                let bucket = buckets.of(in_bucket[0].at);
                 in_bucket.sort_unstable_by_key(|time| time.nanos);
                 let figure = |share| Some(rank(in_bucket, share, |time| time.count).millis());
                 series.p50[bucket] = figure(0.5);

@@ -6,14 +6,15 @@ use broker_core::protocol::RecordBatch;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{Offset, ProducerId};
 
-use super::steps::{Levels, Steps};
+use super::steps::Steps;
+use crate::history::SimTime;
 
 /// The transactions of one partition. Feed it what leaders append, and call [`Transactions::resolve`] at the end.
 #[derive(Default)]
 pub(super) struct Transactions {
     /// The transactional batches and the markers, by offset.
     batches: Vec<Batch>,
-    /// The last stable offset while it is behind the high watermark, and otherwise `i64::MAX`.
+    /// One more than the last stable offset while that is behind the high watermark, and otherwise 0.
     held_back: Steps,
 }
 
@@ -24,6 +25,9 @@ struct Batch {
     marker: Option<bool>,
     /// Whether its transaction was aborted; set by [`Transactions::resolve`].
     is_aborted: bool,
+    /// How many markers and how many aborted records precede it; set likewise.
+    markers_before: i64,
+    aborted_before: i64,
 }
 
 impl Transactions {
@@ -40,19 +44,15 @@ impl Transactions {
                 producer: batch.producer_id(),
                 marker: batch.end_txn_marker().map(|marker| marker.committed),
                 is_aborted: false,
+                markers_before: 0,
+                aborted_before: 0,
             });
         }
     }
 
     /// The last stable offset is `behind_at` an offset, or else at the high watermark.
-    pub fn hold_back(&mut self, bucket: usize, behind_at: Option<Offset>) {
-        self.held_back
-            .set(bucket, behind_at.map_or(i64::MAX, |offset| offset.0));
-    }
-
-    /// Two buckets become one.
-    pub fn halve(&mut self) {
-        self.held_back.halve();
+    pub fn hold_back(&mut self, time: SimTime, behind_at: Option<Offset>) {
+        self.held_back.set(time, behind_at.map_or(0, |offset| offset.0 + 1));
     }
 
     /// Gives each batch the outcome of its producer's next marker.
@@ -64,26 +64,44 @@ impl Transactions {
                 None => batch.is_aborted = next_marker.get(&batch.producer) == Some(&false),
             }
         }
+        let mut markers = 0;
+        let mut aborted = 0;
+        for batch in &mut self.batches {
+            batch.markers_before = markers;
+            batch.aborted_before = aborted;
+            if batch.marker.is_some() {
+                markers += batch.offsets.end - batch.offsets.start;
+            } else if batch.is_aborted {
+                aborted += batch.offsets.end - batch.offsets.start;
+            }
+        }
     }
 
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()
     }
 
-    /// The bound that open transactions put on the last stable offset.
-    pub fn held_back(&self) -> Levels<'_> {
-        self.held_back.levels(i64::MAX)
+    /// The last stable offset of a partition with this high watermark.
+    pub fn last_stable_offset(&self, high_watermark: &Steps) -> Steps {
+        high_watermark.combine(&self.held_back, |end, held_back| match held_back {
+            0 => end,
+            _ => end.min(held_back - 1),
+        })
     }
 
-    /// How many of these offsets are markers or, `with_aborted`, aborted records.
-    pub fn skipped(&self, offsets: Range<i64>, with_aborted: bool) -> u64 {
-        let first = self.batches.partition_point(|batch| batch.offsets.end <= offsets.start);
-        let within = self.batches[first..]
-            .iter()
-            .take_while(|batch| batch.offsets.start < offsets.end);
-        let skipped = within.filter(|batch| batch.marker.is_some() || with_aborted && batch.is_aborted);
+    /// How many of the offsets below `end` are markers or, `with_aborted`, aborted records.
+    pub fn skipped_below(&self, end: i64, with_aborted: bool) -> i64 {
+        let below = self.batches.partition_point(|batch| batch.offsets.start < end);
+        let Some(batch) = self.batches[..below].last() else {
+            return 0;
+        };
+        let mut skipped = batch.markers_before;
+        if with_aborted {
+            skipped += batch.aborted_before;
+        }
+        if batch.marker.is_some() || with_aborted && batch.is_aborted {
+            skipped += batch.offsets.end.min(end) - batch.offsets.start;
+        }
         skipped
-            .map(|batch| (batch.offsets.end.min(offsets.end) - batch.offsets.start.max(offsets.start)) as u64)
-            .sum()
     }
 }

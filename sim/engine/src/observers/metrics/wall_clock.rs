@@ -3,9 +3,9 @@
 use broker_core::types::Timestamp;
 use sim_history::clocks::FRACTION_BITS;
 
+use super::steps::MILLISECOND;
 use crate::history::{ClockPeriod, SimTime};
 
-pub(super) const MILLISECOND: u64 = 1_000_000;
 /// A timestamp is rounded down, so the middle of its millisecond is at most this far from the truth.
 const ROUNDING: i128 = MILLISECOND as i128 / 2;
 /// How far the host's clock may be ahead of a trial in real time.

@@ -1,47 +1,10 @@
-//! What programs did, in numbers: sends, their answers, records that they got.
+//! Counts of what programs did that need more than a running total.
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use super::Counts;
-use super::steps::Steps;
-use crate::scenario::measures::Quantity;
-
-/// How many of what, per bucket, by the index of the programs' group; none is of those that are in no group.
-#[derive(Default)]
-pub(super) struct Work(SortedMap<(Quantity, Option<usize>), Counts>);
-
-impl Work {
-    /// So many more in this bucket.
-    pub fn add(&mut self, what: Quantity, group: Option<usize>, bucket: usize, count: u64) {
-        self.0.entry((what, group)).or_default().add(bucket, count);
-    }
-
-    /// Two buckets become one.
-    pub fn halve(&mut self) {
-        self.0.values_mut().for_each(Counts::halve);
-    }
-
-    /// Of all groups together.
-    pub fn total(&self, what: Quantity) -> Counts {
-        let mut total = Counts::default();
-        for (_, counts) in self.0.iter().filter(|((counted, _), _)| *counted == what) {
-            for (bucket, count) in counts.0.iter().enumerate() {
-                total.add(bucket, *count);
-            }
-        }
-        total
-    }
-
-    /// Of each group by its name.
-    pub fn by_name(self, names: &[String]) -> SortedMap<(Quantity, String), Vec<u64>> {
-        let named = self.0.into_iter().map(|((what, group), counts)| {
-            let name = group.map_or_else(String::new, |group| names[group].clone());
-            ((what, name), counts.0)
-        });
-        named.collect()
-    }
-}
+use super::steps::{Steps, end_of_millisecond};
+use crate::history::{SimTime, Uid};
 
 /// Sends that have no result yet.
 #[derive(Default)]
@@ -57,11 +20,42 @@ impl Pending {
     }
 
     /// Changes the count of one process.
-    pub fn update(&mut self, bucket: usize, process: NodeId, change: impl FnOnce(u64) -> u64) {
+    pub fn update(&mut self, time: SimTime, process: NodeId, change: impl FnOnce(u64) -> u64) {
         let count = self.by_process.entry(process).or_default();
         let before = *count;
         *count = change(before);
-        self.total
-            .set(bucket, self.total.last() + *count as i64 - before as i64);
+        self.total.set(
+            end_of_millisecond(time),
+            self.total.last() + *count as i64 - before as i64,
+        );
+    }
+}
+
+/// Counts each record once, however often it is delivered.
+#[derive(Default)]
+pub(super) struct Distinct {
+    /// One bit for each uid.
+    seen: Vec<u64>,
+    pub total: Steps,
+}
+
+impl Distinct {
+    /// A record without a uid always counts. So does one above `last_uid`, whose value only looks as if it had one.
+    #[inline]
+    pub fn add(&mut self, time: SimTime, uid: Option<Uid>, last_uid: Uid) {
+        if let Some(Uid(uid)) = uid
+            && uid <= last_uid.0
+        {
+            let word = (uid / 64) as usize;
+            let bit = 1 << (uid % 64);
+            if word >= self.seen.len() {
+                self.seen.resize(word + 1, 0);
+            }
+            if self.seen[word] & bit != 0 {
+                return;
+            }
+            self.seen[word] |= bit;
+        }
+        self.total.count(time, 1);
     }
 }

@@ -1,58 +1,103 @@
-//! When a backlog that a fault has raised is back to normal.
+//! How long after each fault the backlogs were back to normal.
 
-use core::ops::Range;
+use core::time::Duration;
 
-/// Something that piles up while clients are in trouble: lag, or sends without a result.
-pub(super) struct Backlog {
-    /// At the end of each bucket.
-    levels: Vec<u64>,
-    /// The highest level that is normal.
-    limit: u64,
-}
+use reports::figures::{Recovery, Unfinished};
+use reports::record::FaultBand;
 
-/// A level with room for chance: a tenth, and three standard deviations of random arrivals.
-pub(super) fn with_margin(level: u64) -> u64 {
-    level + level / 10 + 3 * level.isqrt()
-}
+use super::Trial;
+use super::backlog::Backlog;
+use crate::history::SimTime;
+use crate::observers::metrics::curve::{Curve, Side};
+use crate::observers::metrics::rounded;
+use crate::observers::metrics::steps::from_seconds;
+use crate::scenario::measures::Quantity;
 
-impl Backlog {
-    /// Its normal level is the highest in the `calm` buckets, and at least `floor`.
-    pub fn new(levels: Vec<u64>, calm: Range<usize>, floor: u64) -> Backlog {
-        let calm = levels.iter().take(calm.end).skip(calm.start);
-        let limit = with_margin(calm.copied().fold(floor, u64::max));
-        Backlog { levels, limit }
+/// Faults that begin within this time share their effects, which take a while to show.
+const TOGETHER: Duration = Duration::from_secs(5);
+/// A rise that begins later than this after a fault has ended has another cause.
+pub(super) const AFTERMATH: Duration = Duration::from_secs(15);
+/// While a fault holds, a shorter calm may be only the time between two sends that fail.
+const LULL: Duration = Duration::from_secs(2);
+
+impl Trial<'_> {
+    /// The recovery of these backlogs from each fault.
+    pub(super) fn recoveries(&self, backlogs: &[&Backlog<'_>]) -> Vec<Recovery> {
+        let mut recoveries = Vec::new();
+        if self.exact.first_rise(Quantity::Sent).is_none() {
+            return recoveries;
+        }
+        for fault in &self.series.conditions.faults {
+            let until = self.end_of_effects(fault);
+            // Clients shut down after the load. What rises then counts only for those that were still in trouble.
+            let under_load = until.min(self.load_end.max(from_seconds(fault.from) + TOGETHER));
+            let mut recovery = self.recovery(fault, under_load, backlogs);
+            if !recovery.is_recovered && under_load < until {
+                recovery.seconds = recovery.seconds.max(self.recovery(fault, until, backlogs).seconds);
+            }
+            recoveries.push(recovery);
+        }
+        recoveries
     }
 
-    /// The first bucket that is normal again after the rises that show in `window`; none if there is no rise.
-    pub fn drained(&self, window: Range<usize>) -> Option<usize> {
-        let excess = |bucket: usize| {
-            self.levels
-                .get(bucket)
-                .map_or(0, |level| level.saturating_sub(self.limit))
-        };
-        let peak = window.clone().map(excess).max().filter(|peak| *peak > 0)?;
-        // A ripple long after the outage would otherwise multiply the figure in some seeds.
-        let last = window.rev().find(|bucket| excess(*bucket) >= peak.div_ceil(4))?;
-        (last..=self.levels.len()).find(|bucket| excess(*bucket) == 0)
+    /// Until when a rise belongs to a fault.
+    fn end_of_effects(&self, fault: &FaultBand) -> SimTime {
+        let began = from_seconds(fault.from);
+        let mut ended = from_seconds(fault.to).max(began);
+        // A reassignment is requested in an instant, and lasts until its replicas are in sync.
+        for (_, moving) in self.exact.each(Quantity::Reassigning) {
+            for (from, until) in Curve::level(moving, SimTime(0), self.exact.end).stretches(Side::AtLeast(1)) {
+                if began <= from && from <= ended + TOGETHER {
+                    ended = ended.max(until);
+                }
+            }
+        }
+        let starts = self.series.conditions.faults.iter().map(|next| from_seconds(next.from));
+        let later = starts.filter(|start| *start >= began + TOGETHER);
+        // The next fault's own instant is not part of it.
+        later
+            .map(|start| SimTime(start.0 - 1))
+            .fold(ended + AFTERMATH, SimTime::min)
+            .min(self.exact.end)
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// The recovery from the rises that show between a fault's start and `until`.
+    fn recovery(&self, fault: &FaultBand, until: SimTime, backlogs: &[&Backlog<'_>]) -> Recovery {
+        let began = from_seconds(fault.from);
+        let mut recovered = began;
+        let mut unfinished = None;
+        for backlog in backlogs {
+            let Some(drained) = backlog.drained(began, until, self.exact.end) else {
+                continue;
+            };
+            unfinished = unfinished.max(self.unfinished(fault, backlog, drained));
+            // Lag that never drained may only have lacked a new record to commit, so idle time proves nothing.
+            let last_activity = backlog.last_changed().max(self.load_end);
+            recovered = recovered.max(drained.min(last_activity));
+        }
+        let seconds = rounded(recovered.since(began).as_secs_f64());
+        let mut recovery = Recovery::new(&fault.name, rounded(fault.from), seconds, unfinished.is_none());
+        recovery.unfinished = unfinished;
+        recovery
+    }
 
-    #[test]
-    fn a_backlog_has_drained_after_its_last_large_rise() {
-        let cases = [
-            ("within the margin", [4, 2, 10, 3, 9, 2, 1, 0], None),
-            ("one rise", [4, 2, 50, 90, 11, 10, 1, 0], Some(5)),
-            ("a ripple follows", [4, 2, 90, 3, 3, 20, 1, 0], Some(3)),
-            ("a second outage follows", [4, 2, 90, 3, 3, 40, 12, 0], Some(7)),
-            ("after the window", [4, 2, 1, 3, 3, 2, 90, 0], None),
-            ("never", [4, 2, 20, 30, 40, 50, 60, 70], Some(8)),
-        ];
-        for (name, levels, expected) in cases {
-            assert_eq!(Backlog::new(levels.to_vec(), 0..2, 1).drained(2..6), expected, "{name}");
+    /// Why `drained` is only a lower bound, if it is: any backlog drains once its load has ended.
+    fn unfinished(&self, fault: &FaultBand, backlog: &Backlog<'_>, drained: SimTime) -> Option<Unfinished> {
+        let began = from_seconds(fault.from);
+        let has_lasted = from_seconds(fault.to) >= self.load_end && drained + LULL >= self.load_end;
+        let has_stopped = backlog.stopped.is_some_and(|stop| began < stop && stop < drained);
+        if drained < self.load_end && !has_lasted && !has_stopped {
+            None
+        } else if backlog.is_overloaded {
+            Some(Unfinished::Overloaded)
+        } else if self.series.healed_at.is_none() {
+            Some(Unfinished::CutOff)
+        } else if has_lasted {
+            Some(Unfinished::FaultLasted)
+        } else if has_stopped {
+            Some(Unfinished::ProducersStopped)
+        } else {
+            Some(Unfinished::LoadEnded)
         }
     }
 }

@@ -1,6 +1,6 @@
 use broker_core::sorted::SortedMap;
 
-use reports::record::{DiskSeries, LagSeries, OwnerBand, PartitionLag, Throughput};
+use reports::record::{DiskSeries, GroupSeries, LagSeries, OwnerBand, PartitionLag, Throughput};
 
 use super::*;
 use crate::observers::metrics::times::tests::times;
@@ -83,12 +83,12 @@ const MEASURED: &[(&str, &str)] = &[
     ("that = 'lag(billing)'", "yes lag(billing) was 100 at 2 s"),
     ("that = 'acked(checkout)'", "yes acked(checkout) was 10/s"),
     (
-        "that = 'lag(billing)', below = 60, for = '1s'",
-        "no lag(billing) had been 60 or worse for 1s at 3 s, below 60 wanted except for less than 1s",
+        "that = 'lag(billing)', below = 80, for = '1s'",
+        "no lag(billing) had been 80 or worse for 1s at 3 s, below 80 wanted except for less than 1s",
     ),
     (
-        "that = 'lag(billing)', below = 61, for = '1s'",
-        "yes lag(billing) had been 60 or worse for 1s at 3 s, below 61 wanted except for less than 1s",
+        "that = 'lag(billing)', below = 81, for = '1s'",
+        "yes lag(billing) had been 80 or worse for 1s at 3 s, below 81 wanted except for less than 1s",
     ),
     (
         "that = 'acked(checkout)', above = 1, for = '500ms'",
@@ -108,7 +108,7 @@ const MEASURED: &[(&str, &str)] = &[
     ),
     (
         "that = 'lag(billing)', below = 100, from = '2100ms'",
-        "yes lag(billing) was 80 at 2.5 s, below 100 wanted from 2s100ms",
+        "no lag(billing) was 100 at 2.1 s, below 100 wanted from 2s100ms",
     ),
     (
         "that = 'lag(billing)', below = 100, until = '1s'",
@@ -122,10 +122,10 @@ const MEASURED: &[(&str, &str)] = &[
         "that = 'lag(billing)', below = 21, at = '4s'",
         "yes lag(billing) was 20 at 4 s, below 21 wanted at 4s",
     ),
-    // Between two of its values: that of the bucket.
+    // A level holds until it changes.
     (
         "that = 'lag(billing)', below = 21, at = '3700ms'",
-        "yes lag(billing) was 20 at 4 s, below 21 wanted at 3s700ms",
+        "no lag(billing) was 40 at 3.7 s, below 21 wanted at 3s700ms",
     ),
     (
         "that = 'lag(billing)', below = 1, aggregate = 'last'",
@@ -133,15 +133,15 @@ const MEASURED: &[(&str, &str)] = &[
     ),
     (
         "that = 'lag(billing)', below = 1, aggregate = 'last', until = '10s'",
-        "yes last of lag(billing) was 0 at 4.8 s, below 1 wanted until 10s",
+        "no last of lag(billing) was 5 at 4.8 s, below 1 wanted until 10s",
     ),
     (
-        "that = 'lag(billing)', below = 41.25, aggregate = 'mean'",
-        "no mean of lag(billing) was 41.25, below 41.25 wanted",
+        "that = 'lag(billing)', below = 38.75, aggregate = 'mean'",
+        "no mean of lag(billing) was 38.75, below 38.75 wanted",
     ),
     (
         "that = 'lag(billing)', above = 0, aggregate = 'min'",
-        "no min of lag(billing) was 0 at 0.5 s, above 0 wanted",
+        "no min of lag(billing) was 0 at 0 s, above 0 wanted",
     ),
     (
         "that = 'lag(billing)', above = 99, aggregate = 'max'",
@@ -172,10 +172,10 @@ const MEASURED: &[(&str, &str)] = &[
         "that = 'acked(checkout)', above = 1, below = 20, from = '1500ms'",
         "no acked(checkout) was 20/s at 2 s, above 1 and below 20 wanted from 1s500ms",
     ),
-    // The bucket that 1.6 s falls into is not wholly in that time.
+    // The intervals of a rate start at `from`.
     (
         "that = 'acked(checkout)', below = 20, from = '1600ms'",
-        "yes acked(checkout) was 10/s at 2.5 s, below 20 wanted from 1s600ms",
+        "no acked(checkout) was 20/s at 2.1 s, below 20 wanted from 1s600ms",
     ),
     (
         "that = 'acked()', above = 9, aggregate = 'mean'",

@@ -12,7 +12,7 @@ const MOVED: TopicPartition = TopicPartition {
 
 impl Feed {
     /// A node applies the metadata record at `offset`, which adds the new broker or else ends the move.
-    fn applies(&mut self, ms: u64, node: NodeId, offset: i64, is_moving: bool) {
+    pub(super) fn applies(&mut self, ms: u64, node: NodeId, offset: i64, is_moving: bool) {
         if is_moving {
             let mut fact = trace::PartitionReassigning {
                 offset: Offset(offset),

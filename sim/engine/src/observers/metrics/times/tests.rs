@@ -126,8 +126,8 @@ fn a_record_is_timed_from_its_send() {
     );
     assert_eq!(latencies[&Span::EndToEnd].count(), 2);
     assert_eq!(latencies.len(), 2, "nothing was processed");
-    let clock = Buckets { width: 500_000_000 };
-    let [publish, polled] = &times.series(&clock, 5)[..] else {
+    let buckets = Buckets::covering(SimTime(2_500_000_000), 500_000_000, 5);
+    let [publish, polled] = &times.series(buckets)[..] else {
         panic!("{times:?}")
     };
     assert_eq!(publish.p50, [Some(10.0), None, None, None, Some(1_010.0)]);

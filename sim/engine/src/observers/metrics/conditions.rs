@@ -1,0 +1,79 @@
+//! What the figures need to know of a trial's scenario.
+
+use broker_core::sorted::SortedSet;
+use reports::record::FaultBand;
+
+use crate::scenario::{Scenario, WorkerProgram};
+
+/// What a trial was put through. Times are in seconds.
+#[derive(Clone, PartialEq, Debug, Default)]
+#[non_exhaustive]
+pub struct Conditions {
+    /// The scenario's `warm_up`.
+    pub warm_up: f64,
+    /// The faults that took effect, in the order in which they began.
+    pub faults: Vec<FaultBand>,
+    /// The group and the `start` of each `[[workers]]` entry.
+    pub worker_starts: Vec<(String, f64)>,
+    /// Whether sends are seen only once they reach the wire.
+    pub is_from_wire: bool,
+    /// The topics that workers subscribe to.
+    pub(super) input_topics: SortedSet<String>,
+    /// The topics that are only for retries and dead letters.
+    pub(super) failure_topics: SortedSet<String>,
+    /// The topics whose producers all stop before `duration`.
+    pub(super) stopped_topics: SortedSet<String>,
+    /// The topics with a producer that does not.
+    pub(super) loaded_topics: SortedSet<String>,
+}
+
+impl Conditions {
+    /// The conditions of a trial in which these faults took effect.
+    pub(crate) fn of(scenario: &Scenario, mut faults: Vec<FaultBand>) -> Conditions {
+        faults.sort_by(|a, b| a.from.total_cmp(&b.from));
+        let mut conditions = Conditions {
+            warm_up: scenario.warm_up.as_secs_f64(),
+            faults,
+            is_from_wire: scenario.is_judged_from_wire(),
+            ..Conditions::default()
+        };
+        for workers in &scenario.workers {
+            conditions
+                .worker_starts
+                .push((workers.group.clone(), workers.start.as_secs_f64()));
+            conditions.input_topics.extend(workers.topics.iter().cloned());
+            match &workers.program {
+                WorkerProgram::RetryTopic {
+                    retry_topic,
+                    dead_letter_topic,
+                    ..
+                } => {
+                    conditions
+                        .failure_topics
+                        .extend([retry_topic.clone(), dead_letter_topic.clone()]);
+                }
+                WorkerProgram::BlockingRetry { dead_letter_topic, .. } => {
+                    conditions.failure_topics.extend(dead_letter_topic.clone());
+                }
+                _ => {}
+            }
+        }
+        for pipeline in &scenario.pipelines {
+            conditions.failure_topics.extend(pipeline.dead_letters.iter().cloned());
+        }
+        for producers in &scenario.producers {
+            conditions
+                .failure_topics
+                .retain(|topic| !producers.topics.contains(topic));
+            if producers.stop.is_some_and(|stop| stop < scenario.duration) {
+                conditions.stopped_topics.extend(producers.topics.iter().cloned());
+            } else {
+                conditions.loaded_topics.extend(producers.topics.iter().cloned());
+            }
+        }
+        conditions
+            .stopped_topics
+            .retain(|topic| !conditions.loaded_topics.contains(topic));
+        conditions
+    }
+}

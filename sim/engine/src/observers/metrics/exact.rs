@@ -1,0 +1,89 @@
+//! The unthinned values of a finished trial, from which all figures and measures are computed.
+
+use std::borrow::Cow;
+
+use broker_core::sorted::{SortedMap, SortedSet};
+
+use super::curve::{Shape, oldest};
+use super::sends::TopicSends;
+use super::steps::Steps;
+use crate::history::SimTime;
+use crate::scenario::measures::Quantity;
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Exact {
+    pub end: SimTime,
+    /// The nanoseconds over which a rate is taken. Unlike a bucket, it does not grow with the trial.
+    pub interval: u64,
+    /// Levels, and the running totals of rates and counts, by the name of their group, programs, topic or broker.
+    pub quantities: SortedMap<(Quantity, String), Steps>,
+    /// Groups and plain consumers, by name.
+    pub readers: SortedMap<String, Consumption>,
+    /// By topic.
+    pub sends: SortedMap<String, TopicSends>,
+    /// The running total of each topic's committed records, without aborted ones.
+    pub written: SortedMap<String, Steps>,
+    /// Running totals of useful work, each with the number by which it is divided.
+    pub useful: Vec<(Steps, u64)>,
+}
+
+/// What a group or plain consumers read.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Consumption {
+    pub topics: SortedSet<String>,
+    /// The running total of the records that their programs were done with, if they report that.
+    pub finished: Option<Steps>,
+}
+
+impl Exact {
+    /// Adds a part of a quantity. A topic that was created again has several parts, for example.
+    pub fn add(&mut self, quantity: Quantity, name: &str, steps: Steps) {
+        let key = (quantity, name.to_owned());
+        match self.quantities.get_mut(&key) {
+            Some(known) => *known = known.combine(&steps, combiner(quantity)),
+            None => _ = self.quantities.insert(key, steps),
+        }
+    }
+
+    /// A quantity for each name that has it.
+    pub fn each(&self, quantity: Quantity) -> impl Iterator<Item = (&String, &Steps)> {
+        let parts = self.quantities.iter().filter(move |((known, _), _)| *known == quantity);
+        parts.map(|((_, name), steps)| (name, steps))
+    }
+
+    pub fn get(&self, quantity: Quantity, name: &str) -> Option<&Steps> {
+        self.each(quantity)
+            .find(|(known, _)| *known == name)
+            .map(|(_, steps)| steps)
+    }
+
+    /// A quantity of all names together.
+    pub fn total(&self, quantity: Quantity) -> Cow<'_, Steps> {
+        let parts = Vec::from_iter(self.each(quantity).map(|(_, steps)| steps));
+        match parts[..] {
+            [only] => Cow::Borrowed(only),
+            _ => Cow::Owned(Steps::reduce(&parts, combiner(quantity))),
+        }
+    }
+
+    /// When a quantity was first above 0 for any name.
+    pub fn first_rise(&self, quantity: Quantity) -> Option<SimTime> {
+        self.each(quantity).filter_map(|(_, steps)| steps.first_rise()).min()
+    }
+}
+
+pub(super) fn shape_of(quantity: Quantity) -> Shape {
+    if quantity == Quantity::TimeLag {
+        Shape::Age
+    } else {
+        Shape::Level
+    }
+}
+
+fn combiner(quantity: Quantity) -> fn(i64, i64) -> i64 {
+    match quantity {
+        Quantity::TimeLag => oldest,
+        Quantity::ThrottleTime => i64::max,
+        _ => i64::saturating_add,
+    }
+}

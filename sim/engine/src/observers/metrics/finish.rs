@@ -1,0 +1,283 @@
+//! Turns what [`Metrics`] gathered into the exact values of a trial, and thins those into the series of its record.
+
+use core::mem::take;
+
+use broker_core::sorted::{SortedMap, SortedSet};
+use reports::record::{
+    DiskSeries, Indicator, IndicatorSeries, LagRange, LagSeries, MoveSeries, NetworkSeries, StableSeries,
+    ThrottleSeries, Throughput,
+};
+
+use super::buckets::Buckets;
+use super::exact::{Exact, shape_of};
+use super::progress::Reader;
+use super::readers::{Position, Readers};
+use super::steps::{MILLISECOND, Steps};
+use super::{Conditions, Metrics, Series, Times};
+use crate::history::SimTime;
+use crate::scenario::measures::Quantity;
+
+impl Metrics {
+    /// The series of a trial that ended at `end`, which is not before its last event, and had these times.
+    #[must_use]
+    pub fn finish(self, end: SimTime, times: Times) -> Series {
+        self.finish_under(Conditions::default(), end, times)
+    }
+
+    /// The same for a trial whose scenario is known.
+    pub(crate) fn finish_under(mut self, conditions: Conditions, end: SimTime, times: Times) -> Series {
+        // Without details nothing is drawn, so the series get no buckets.
+        let drawn_until = if self.is_detailed { end } else { SimTime(0) };
+        let buckets = Buckets::covering(drawn_until, self.interval, Metrics::MAX_BUCKETS);
+        let mut exact = Exact {
+            end,
+            interval: self.interval,
+            sends: take(&mut self.sends).finish(end),
+            ..Exact::default()
+        };
+        let mut series = Series {
+            bucket_seconds: buckets.seconds(),
+            healed_at: self.healed.map(SimTime::seconds),
+            faults: take(&mut self.bands).finish(end, &self.names),
+            conditions,
+            times,
+            ..Series::default()
+        };
+        self.add_counts(&mut exact);
+        series.counts = counts(&exact, buckets);
+        self.add_readers(&mut exact, &mut series, buckets);
+        self.add_operations(&mut exact, &mut series, buckets);
+        if self.is_detailed {
+            series.pending = buckets.levels(&self.pending.total);
+            series.stable = self.stable_series(buckets);
+            series.latencies = series.times.series(buckets);
+            series.operations.indicators = indicators(&exact, buckets);
+            series.operations.indicators.extend(self.requests.series(buckets));
+            series.add_throughput(&exact, buckets);
+            series.add_lag_totals(&exact, buckets);
+        }
+        series.times.exact = Some(Box::new(exact));
+        series
+    }
+
+    /// Adds what programs did, and what was committed in each topic.
+    fn add_counts(&mut self, exact: &mut Exact) {
+        for ((quantity, program), total) in take(&mut self.work) {
+            exact.add(quantity, program.map_or("", |index| &self.names.programs[index]), total);
+        }
+        for progress in self.committed.values_mut() {
+            progress.transactions.resolve();
+        }
+        let mut topics: SortedMap<String, Vec<_>> = SortedMap::new();
+        for (partition, progress) in &self.committed {
+            let name = self.names.topics.get(&partition.topic).map(ToString::to_string);
+            topics.entry(name.unwrap_or_default()).or_default().push(progress);
+        }
+        for (topic, partitions) in topics {
+            let total = |reader| {
+                Steps::sum(&Vec::from_iter(
+                    partitions.iter().map(|progress| progress.total(reader)),
+                ))
+            };
+            let committed = total(Reader::ReadUncommitted);
+            let written = if self.has_transactions {
+                total(Reader::Group)
+            } else {
+                committed.clone()
+            };
+            exact.add(Quantity::Committed, &topic, committed);
+            exact.written.insert(topic, written);
+        }
+    }
+
+    fn add_readers(&mut self, exact: &mut Exact, series: &mut Series, buckets: Buckets) {
+        let mut readers = Readers {
+            exact,
+            names: &self.names,
+            committed: &self.committed,
+            buckets,
+            is_detailed: self.is_detailed,
+            strides: SortedMap::new(),
+            work: Vec::new(),
+        };
+        let members = self.consumer_groups.programs(&self.names);
+        let consumers: SortedSet<usize> = self.consumers.keys().copied().collect();
+        let received = |program: usize| self.consumers.get(&program).map(|consumer| &consumer.received.total);
+        series.groups = take(&mut self.consumer_groups).finish(&mut readers, received);
+        let mut share_lags = Vec::new();
+        for (id, group) in take(&mut self.share_groups) {
+            let name = id.to_string();
+            if self.is_detailed {
+                series
+                    .operations
+                    .share_groups
+                    .push(group.deliveries(&name, &mut readers, &mut share_lags));
+            }
+            series.groups.push(group.finish(name, &mut readers));
+        }
+        for (program, consumer) in take(&mut self.consumers) {
+            let is_plain = !members.contains(&program) && !consumer.positions.is_empty();
+            if !is_plain && !self.is_detailed {
+                continue;
+            }
+            let name = &self.names.programs[program];
+            let positions = Vec::from_iter(consumer.positions.iter().map(Position::new));
+            let reader = if consumer.reads_committed {
+                Reader::ReadCommitted
+            } else {
+                Reader::ReadUncommitted
+            };
+            for lag in readers.add_lag(name, &positions, reader) {
+                series.lag.push(LagSeries {
+                    consumer: name.clone(),
+                    partition: lag.partition,
+                    records: lag.records,
+                });
+            }
+            if is_plain {
+                readers.add_work(name, &positions, consumer.received.total, None);
+            }
+        }
+        series.lag.extend(share_lags);
+        readers.add_useful_work(&series.conditions, &consumers);
+        series.strides = readers.strides;
+    }
+
+    fn add_operations(&mut self, exact: &mut Exact, series: &mut Series, buckets: Buckets) {
+        let operations = &mut series.operations;
+        for (node, stored) in take(&mut self.disks) {
+            series.storage.push(DiskSeries {
+                node: self.names.node(node),
+                bytes: buckets.levels(&stored.bytes),
+                segments: buckets.levels(&stored.segments),
+                deletions: stored.deletions.iter().map(|time| time.seconds()).collect(),
+            });
+            exact.add(Quantity::Stored, &self.names.node(node), stored.bytes);
+        }
+        for (node, [received, sent]) in take(&mut self.network) {
+            let name = self.names.node(node);
+            operations.network.push(NetworkSeries {
+                node: name.clone(),
+                received: buckets.whole_rates(&received),
+                sent: buckets.whole_rates(&sent),
+            });
+            exact.add(Quantity::BytesIn, &name, received);
+            exact.add(Quantity::BytesOut, &name, sent);
+        }
+        for (topic, [partitions, records]) in take(&mut self.moves.topics) {
+            let name = self.names.topic(topic);
+            operations.moves.push(MoveSeries {
+                topic: name.clone(),
+                partitions: buckets.levels(&partitions),
+                records: buckets.levels(&records),
+            });
+            exact.add(Quantity::Reassigning, &name, partitions);
+            exact.add(Quantity::LeftToCopy, &name, records);
+        }
+        operations.moves.sort_by(|one, other| one.topic.cmp(&other.topic));
+        for (topic, [under_replicated, offline]) in take(&mut self.health.topics) {
+            exact.add(Quantity::UnderReplicated, &self.names.topic(topic), under_replicated);
+            exact.add(Quantity::Offline, &self.names.topic(topic), offline);
+        }
+        for (node, throttle) in take(&mut self.throttles) {
+            let name = self
+                .names
+                .program(node)
+                .cloned()
+                .unwrap_or_else(|| self.names.instance(node));
+            exact.add(Quantity::ThrottleTime, &name, throttle.finish());
+        }
+        for (client, millis) in exact.each(Quantity::ThrottleTime) {
+            operations.throttles.push(ThrottleSeries {
+                client: client.clone(),
+                millis: buckets.highest(millis),
+            });
+        }
+        if exact.first_rise(Quantity::CrossZone).is_some() {
+            operations.cross_zone = buckets.whole_rates(&exact.total(Quantity::CrossZone));
+        }
+    }
+
+    fn stable_series(&self, buckets: Buckets) -> Vec<StableSeries> {
+        let mut by_name = SortedMap::new();
+        for (partition, progress) in &self.committed {
+            let name = self.names.partition(*partition);
+            if let Some(series) = progress.stable_series(name.to_string(), buckets) {
+                by_name.insert(name, series);
+            }
+        }
+        by_name.into_values().collect()
+    }
+}
+
+impl Series {
+    fn add_throughput(&mut self, exact: &Exact, buckets: Buckets) {
+        self.throughput = Throughput {
+            produced: buckets.rates(&exact.total(Quantity::Sent)),
+            committed: buckets.rates(&exact.total(Quantity::Committed)),
+            consumed: buckets.rates(&exact.total(Quantity::Consumed)),
+        };
+        let mut useful = vec![0.0; buckets.count()];
+        for (total, divisor) in &exact.useful {
+            for (sum, rate) in useful.iter_mut().zip(buckets.rates(total)) {
+                *sum += rate / *divisor as f64;
+            }
+        }
+        self.operations.useful_throughput = useful.into_iter().map(super::rounded).collect();
+    }
+
+    fn add_lag_totals(&mut self, exact: &Exact, buckets: Buckets) {
+        for (name, lag) in exact.each(Quantity::Lag) {
+            let mut range = LagRange::default();
+            range.of.clone_from(name);
+            range.lowest = buckets.lowest(lag);
+            range.highest = buckets.highest(lag);
+            self.operations.lag_ranges.push(range);
+        }
+        for (name, offsets) in exact.each(Quantity::OffsetLag) {
+            self.offset_lags.insert(name.clone(), buckets.levels(offsets));
+        }
+    }
+}
+
+/// [`Series::counts`], of exact values that have only running totals so far.
+fn counts(exact: &Exact, buckets: Buckets) -> SortedMap<(Quantity, String), Vec<u64>> {
+    let mut all = SortedMap::new();
+    for (key, total) in &exact.quantities {
+        let mut counts = buckets.counts(total);
+        counts.truncate(buckets.of(total.last_changed()) + 1);
+        all.insert(key.clone(), counts);
+    }
+    all
+}
+
+fn indicators(exact: &Exact, buckets: Buckets) -> Vec<IndicatorSeries> {
+    let mut all = Vec::new();
+    for (indicator, quantity, unit) in [
+        (Indicator::UnderReplicated, Quantity::UnderReplicated, 1),
+        (Indicator::Offline, Quantity::Offline, 1),
+        (Indicator::TimeLag, Quantity::TimeLag, MILLISECOND),
+    ] {
+        let in_unit = |value: i64| (value as u64 + unit / 2) / unit;
+        for (name, steps) in exact.each(quantity) {
+            let mut series = IndicatorSeries::new(indicator, name.clone(), Vec::new());
+            for curve in buckets.curves(steps, shape_of(quantity)) {
+                series.values.push(in_unit(curve.last().1));
+                series.highest.push(in_unit(curve.highest().1));
+            }
+            if series.highest == series.values {
+                series.highest.clear();
+            }
+            all.push(series);
+        }
+    }
+    for (indicator, quantity) in [
+        (Indicator::ProduceErrors, Quantity::ProduceErrors),
+        (Indicator::ProduceRetries, Quantity::ProduceRetries),
+    ] {
+        for (name, total) in exact.each(quantity) {
+            all.push(IndicatorSeries::new(indicator, name.clone(), buckets.counts(total)));
+        }
+    }
+    all
+}

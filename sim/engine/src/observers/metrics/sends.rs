@@ -1,0 +1,274 @@
+//! How long the sends to each topic wait, and for how long its partitions take no writes.
+
+use std::collections::VecDeque;
+
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::{NodeId, PartitionIndex, TopicName};
+
+use super::curve::waiting_since;
+use super::steps::{SECOND, Steps};
+use crate::history::{SendsOk, SentRecord, SimTime, Uid};
+
+/// Failed sends belong to one outage unless a write, or more idle time than this, lies between them.
+const IDLE: u64 = 10 * SECOND;
+/// A new topic's partitions do not get their leaders at once. Sends this soon after its first write may wait for one.
+const NEW_TOPIC: u64 = SECOND;
+
+/// Follows each send from its start to its result.
+#[derive(Default)]
+pub(super) struct Sends {
+    /// The sends without a result, by uid from `first_uid` on. Uids are consecutive.
+    open: VecDeque<Option<OpenSend>>,
+    first_uid: u64,
+    /// Indexes into `topics`.
+    indexes: SortedMap<TopicName, u32>,
+    topics: Vec<TopicSends>,
+}
+
+#[derive(Clone, Copy)]
+struct OpenSend {
+    time: SimTime,
+    topic: u32,
+}
+
+/// The sends to one topic.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct TopicSends {
+    pub senders: SortedSet<NodeId>,
+    /// Whether it got retries or dead letters, and nothing else.
+    pub has_only_copies: bool,
+    pub last_sent: SimTime,
+    pub waits: Waits,
+    /// The running total of the sends that failed, or ended with an unknown outcome.
+    pub failures: Steps,
+    /// From when to when the earliest sends waited for the first writes of their partitions.
+    pub start_up: Option<(SimTime, SimTime)>,
+    /// When the last send of that time was acknowledged.
+    pub started: Option<SimTime>,
+    first_write: Option<SimTime>,
+    /// In nanoseconds, apart from `start_up`.
+    longest_outage: u64,
+    whole: Outage,
+    partitions: SortedMap<PartitionIndex, Outage>,
+}
+
+/// Since when a partition or a topic has taken no write.
+#[derive(Clone, PartialEq, Debug, Default)]
+struct Outage {
+    last_write: SimTime,
+    /// From when to when sends have been waiting and failing since then.
+    failing: Option<(SimTime, SimTime)>,
+}
+
+/// The start and the end of each wait that was the oldest at some time. Both ascend.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Waits(Vec<(SimTime, SimTime)>);
+
+impl Sends {
+    pub fn sent(&mut self, time: SimTime, sender: NodeId, record: &SentRecord) {
+        let index = self.index_of(&record.topic);
+        let topic = &mut self.topics[index as usize];
+        topic.senders.insert(sender);
+        topic.has_only_copies &= record.hop.is_some();
+        topic.last_sent = time;
+
+        if self.open.is_empty() {
+            self.first_uid = record.uid.0;
+        }
+        // A send that waited for room in its producer's buffer comes after later uids.
+        while record.uid.0 < self.first_uid {
+            self.open.push_front(None);
+            self.first_uid -= 1;
+        }
+        let slot = (record.uid.0 - self.first_uid) as usize;
+        while self.open.len() <= slot {
+            self.open.push_back(None);
+        }
+        self.open[slot] = Some(OpenSend { time, topic: index });
+    }
+
+    pub fn acked(&mut self, now: SimTime, ok: &SendsOk) {
+        let closed = ok.uids.iter().filter_map(|uid| self.close(*uid));
+        if let Some(oldest) = closed.min_by_key(|send| send.time) {
+            self.topics[oldest.topic as usize].written(oldest.time, now, ok.partition.partition);
+        }
+    }
+
+    pub fn failed(&mut self, now: SimTime, uid: Uid, partition: Option<PartitionIndex>) {
+        if let Some(send) = self.close(uid) {
+            let topic = &mut self.topics[send.topic as usize];
+            topic.failures.count(now, 1);
+            topic.not_written(send.time, now, partition);
+        }
+    }
+
+    /// The sends of each topic. Those that are still open have waited until `end`.
+    pub fn finish(mut self, end: SimTime) -> SortedMap<String, TopicSends> {
+        for send in self.open.into_iter().flatten() {
+            self.topics[send.topic as usize].not_written(send.time, end, None);
+        }
+        let named =
+            |(name, index): (TopicName, u32)| (name.to_string(), core::mem::take(&mut self.topics[index as usize]));
+        self.indexes.into_iter().map(named).collect()
+    }
+
+    fn index_of(&mut self, topic: &TopicName) -> u32 {
+        if let Some(index) = self.indexes.get(topic) {
+            return *index;
+        }
+        let index = self.topics.len() as u32;
+        self.indexes.insert(topic.clone(), index);
+        self.topics.push(TopicSends {
+            has_only_copies: true,
+            ..TopicSends::default()
+        });
+        index
+    }
+
+    fn close(&mut self, uid: Uid) -> Option<OpenSend> {
+        let send = self.open.get_mut(uid.0.checked_sub(self.first_uid)? as usize)?.take();
+        while let Some(None) = self.open.front() {
+            self.open.pop_front();
+            self.first_uid += 1;
+        }
+        send
+    }
+}
+
+impl TopicSends {
+    /// The longest outage in nanoseconds. The wait for the first write counts only from the first fault on.
+    pub fn longest_outage(&self, first_fault: Option<SimTime>) -> u64 {
+        match (self.start_up, first_fault) {
+            (Some((from, until)), Some(fault)) => self.longest_outage.max(until.0.saturating_sub(from.max(fault).0)),
+            _ => self.longest_outage,
+        }
+    }
+
+    fn written(&mut self, sent: SimTime, now: SimTime, partition: PartitionIndex) {
+        self.waits.add(sent, now);
+        let outage = self.partitions.entry(partition).or_default();
+        let is_first = outage.last_write == SimTime(0);
+        let since = outage.end(sent, now).min(self.whole.end(sent, now));
+        let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
+        if is_early || self.start_up.is_some_and(|(_, until)| sent <= until) {
+            self.started = Some(now);
+        }
+        if is_first && is_early {
+            let from = self.start_up.map_or(since, |(from, _)| from.min(since));
+            self.start_up = Some((from, now));
+        } else {
+            self.note_outage(since, now);
+        }
+    }
+
+    fn not_written(&mut self, sent: SimTime, now: SimTime, partition: Option<PartitionIndex>) {
+        self.waits.add(sent, now);
+        let in_partition = match partition {
+            Some(partition) => self.partitions.entry(partition).or_default().extend(sent, now),
+            // The send is taken to have waited for the partition that has been silent longest.
+            None => self
+                .partitions
+                .values()
+                .map(|outage| outage.start(sent, 0))
+                .min()
+                .unwrap_or(sent),
+        };
+        let since = in_partition.min(self.whole.extend(sent, now));
+        self.note_outage(since, now);
+    }
+
+    fn note_outage(&mut self, since: SimTime, now: SimTime) {
+        self.longest_outage = self.longest_outage.max(now.0.saturating_sub(since.0));
+    }
+}
+
+impl Outage {
+    /// A send succeeded. Returns when the outage began.
+    fn end(&mut self, sent: SimTime, now: SimTime) -> SimTime {
+        let start = self.start(sent, 0);
+        *self = Outage {
+            last_write: now,
+            failing: None,
+        };
+        start
+    }
+
+    /// A send failed. Returns when the outage began.
+    fn extend(&mut self, sent: SimTime, now: SimTime) -> SimTime {
+        let start = self.start(sent, IDLE);
+        self.failing = Some((start, now));
+        start
+    }
+
+    /// When the outage of a send began, including the failures up to `idle` nanoseconds before it.
+    fn start(&self, sent: SimTime, idle: u64) -> SimTime {
+        let start = match self.failing {
+            Some((from, until)) if sent.0 <= until.0 + idle => from.min(sent),
+            _ => sent,
+        };
+        start.max(self.last_write)
+    }
+}
+
+impl Waits {
+    /// Adds a wait that ended no earlier than the others.
+    pub fn add(&mut self, from: SimTime, until: SimTime) {
+        while self.0.last().is_some_and(|(start, _)| *start >= from) {
+            self.0.pop();
+        }
+        if self.0.last().is_none_or(|(_, end)| *end < until) {
+            self.0.push((from, until));
+        }
+    }
+
+    /// The age of the oldest wait at every moment.
+    pub fn age(&self) -> Steps {
+        let mut age = Steps::default();
+        for (from, until) in &self.0 {
+            age.set(*from, waiting_since(*from));
+            age.set(*until, 0);
+        }
+        age
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When it was sent and when it ended in seconds, its partition, and whether it was written.
+    type Ended = (u64, u64, i32, bool);
+
+    #[test]
+    fn an_outage_lasts_while_sends_wait_or_fail_without_a_write() {
+        let cases: [(&str, &[Ended], Option<u64>, u64); 9] = [
+            ("start-up", &[], None, 0),
+            ("a late first leader", &[(6, 8, 1, true)], None, 0),
+            ("a fault during start-up", &[], Some(2), 3),
+            ("idle time", &[(100, 101, 0, true)], None, 1),
+            ("one partition", &[(15, 16, 1, true), (10, 22, 0, true)], None, 12),
+            ("a queue that moves", &[(10, 12, 0, true), (10, 14, 0, true)], None, 2),
+            ("a timeout", &[(10, 40, 0, false), (35, 50, 0, true)], None, 40),
+            (
+                "refusals",
+                &[(10, 10, 0, false), (17, 17, 0, false), (90, 90, 0, true)],
+                None,
+                7,
+            ),
+            ("failures far apart", &[(10, 11, 0, false), (90, 92, 0, false)], None, 2),
+        ];
+        let time = |seconds: u64| SimTime(seconds * SECOND);
+        for (name, sends, first_fault, expected) in cases {
+            let mut topic = TopicSends::default();
+            topic.written(time(1), time(5), PartitionIndex(0));
+            for &(sent, ended, partition, is_written) in sends {
+                if is_written {
+                    topic.written(time(sent), time(ended), PartitionIndex(partition));
+                } else {
+                    topic.not_written(time(sent), time(ended), Some(PartitionIndex(partition)));
+                }
+            }
+            assert_eq!(topic.longest_outage(first_fault.map(time)), expected * SECOND, "{name}");
+        }
+    }
+}
