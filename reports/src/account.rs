@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 
 pub use amount::Amount;
 
+/// The checks that see a lost record from another side.
+pub(crate) const ECHOES_OF_A_LOSS: [&str; 3] = ["false-ack-offset", "inconsistent-offset", "R3"];
+
 /// The records of one trial, or the sum of several. Peaks and times are those of the worst trial.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

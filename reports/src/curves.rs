@@ -1,8 +1,12 @@
 //! Throughput and lag of many seeds over time, from which bands are drawn: the contents of `curves.json`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
-use crate::record::RunRecord;
+use crate::account::Count;
+use crate::chart;
+use crate::record::{FaultBand, RunRecord};
 
 /// The most values in a curve.
 const POINTS: usize = 240;
@@ -25,6 +29,24 @@ pub struct Curves {
     pub peak_lag: Option<u64>,
     /// When each fault began, in seconds.
     pub faults: Vec<f64>,
+    /// The same faults with their names and ends. Older files lack this field and those below.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fault_bands: Vec<FaultBand>,
+    /// Records that were processed per second: the mean of each step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub useful_throughput: Vec<f64>,
+    /// Its lowest and its highest rate within each step. Empty if the trial was not thinned.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub useful_range: Vec<(f64, f64)>,
+    /// Its rate while all was well, which sets the scale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub normal_rate: Option<f64>,
+    /// When start-up ended, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_up: Option<f64>,
+    /// When records were first lost, duplicated and so on, in seconds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub anomalies: BTreeMap<Count, f64>,
 }
 
 impl Curves {
@@ -33,16 +55,34 @@ impl Curves {
     pub fn of(record: &RunRecord) -> Curves {
         let committed = &record.throughput.committed;
         let buckets = committed.len().div_ceil(POINTS).max(1);
-        let mean = |rates: &[f64]| (rates.iter().sum::<f64>() / rates.len() as f64 * 1e4).round() / 1e4;
+        let rounded = |rate: f64| (rate * 1e4).round() / 1e4;
+        let mean = |rates: &[f64]| rounded(rates.iter().sum::<f64>() / rates.len() as f64);
         let peak = |lags: &[u64]| lags.iter().copied().max().unwrap_or(0) as f64;
+        let useful = &record.operations.useful_throughput;
+        let mut range = record.operations.useful_range.clone();
+        if range.is_empty() && buckets > 1 {
+            range.extend(useful.iter().map(|rate| (*rate, *rate)));
+        }
+        let widest = |ranges: &[(f64, f64)]| ranges.iter().fold(ranges[0], |a, b| (a.0.min(b.0), a.1.max(b.1)));
+        let normal_rate = chart::normal_rate(record.useful_throughput(), &record.throughput.produced);
+        let anomalies = chart::anomalies(record);
         Curves {
             seed: record.seed,
             replay: String::new(),
             step_seconds: record.bucket_seconds * buckets as f64,
             throughput: committed.chunks(buckets).map(mean).collect(),
             lag: highest_lag(record).chunks(buckets).map(peak).collect(),
-            peak_lag: record.details.figures.trials().first().and_then(|trial| trial.peak_lag),
+            peak_lag: chart::peak_lag(record),
             faults: record.faults.iter().map(|fault| fault.from).collect(),
+            fault_bands: record.faults.clone(),
+            useful_throughput: useful.chunks(buckets).map(mean).collect(),
+            useful_range: range.chunks(buckets).map(widest).collect(),
+            normal_rate: Some(rounded(normal_rate)),
+            start_up: Some(chart::start_up(record)),
+            anomalies: anomalies
+                .iter()
+                .map(|anomaly| (anomaly.kind, anomaly.times[0]))
+                .collect(),
         }
     }
 
@@ -55,7 +95,17 @@ impl Curves {
     /// Whether all numbers are such as a trial can have.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        let mut numbers = self.throughput.iter().chain(&self.lag).chain(&self.faults);
+        let mut numbers = self
+            .throughput
+            .iter()
+            .chain(&self.lag)
+            .chain(&self.faults)
+            .chain(self.fault_bands.iter().flat_map(|fault| [&fault.from, &fault.to]))
+            .chain(&self.useful_throughput)
+            .chain(self.useful_range.iter().flat_map(|(lowest, highest)| [lowest, highest]))
+            .chain(&self.normal_rate)
+            .chain(&self.start_up)
+            .chain(self.anomalies.values());
         (1e-9..1e12).contains(&self.step_seconds) && numbers.all(|number| (0.0..1e20).contains(number))
     }
 
@@ -73,5 +123,5 @@ impl Curves {
 /// For each bucket, the highest total lag of any group, or of consumers without one.
 fn highest_lag(record: &RunRecord) -> Vec<u64> {
     let higher = |one: Vec<u64>, other: Vec<u64>| one.into_iter().zip(other).map(|(a, b)| a.max(b)).collect();
-    record.lag_totals().into_values().reduce(higher).unwrap_or_default()
+    record.lag_peaks().into_values().reduce(higher).unwrap_or_default()
 }

@@ -31,6 +31,8 @@
 
 pub mod account;
 pub mod capacity;
+#[doc(hidden)]
+pub mod chart;
 pub mod checked;
 pub mod curves;
 pub mod details;

@@ -15,6 +15,7 @@ mod groups;
 mod lag;
 mod lanes;
 mod latency;
+mod marks;
 mod miss;
 mod operations;
 mod paint;
@@ -114,7 +115,7 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
     write(scenes, dir)
 }
 
-/// Draws the lag of several runs side by side, in the same scale, into `compare-<name>.svg` and `.png` in the folder
+/// Draws throughput and lag of several runs side by side, in the same scale, into `compare-<name>.svg` and `.png` in the folder
 /// `dir`; each run in a field of its own, the worst first. Up to four runs of which any moved partitions, was throttled
 /// or measures a time get a column each instead, with latency, the load of brokers and the progress of the move below
 /// the lag. So do runs with share groups, with records in flight, retries and dead letters.

@@ -504,6 +504,11 @@ impl RunRecord {
         for rate in self.useful_throughput() {
             proper("useful_throughput", *rate)?;
         }
+        for (lowest, highest) in &self.operations.useful_range {
+            same("useful_range".to_owned(), self.operations.useful_range.len())?;
+            proper("useful_range", *lowest)?;
+            proper("useful_range", *highest)?;
+        }
         for lag in &self.lag {
             same(
                 format!("lag of {} in {}", lag.consumer, lag.partition),

@@ -1,8 +1,13 @@
 //! Throughput and lag over seeds: a median and a band for each set of trials, on shared axes.
 
-use super::scene::{Anchor, Colour, Mark, Point, Scene, Text, WIDTH};
+mod events;
+
+use self::events::Event;
+use super::lanes::{self, Room};
+use super::scene::{Anchor, Colour, Point, Scene, Text, WIDTH};
 use super::sheet::{BAD, INK, LEFT, MARGIN, QUIET, SMALL};
-use super::ticks;
+use super::{marks, text, ticks};
+use crate::chart;
 use crate::curves::Curves;
 use crate::numbers::{counted, decimal, thousands};
 
@@ -16,9 +21,51 @@ const RIGHT: f64 = WIDTH - 2.0 * MARGIN;
 const PANEL_HEIGHT: f64 = 190.0;
 const LEGEND_TOP: f64 = 622.0;
 const LEGEND_ROW: f64 = 42.0;
+const LANE: f64 = 20.0;
+const LANES: usize = 8;
 
-/// Selects one curve of a trial.
-type Curve = fn(&Curves) -> &[f64];
+/// One curve of each trial.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Curve {
+    Processed,
+    Committed,
+    Lag,
+}
+
+impl Curve {
+    fn title(self) -> &'static str {
+        match self {
+            Curve::Processed => "Throughput, records/s processed (or written, if nobody reads them)",
+            Curve::Committed => "Throughput, records/s that passed the high watermark",
+            Curve::Lag => "Lag of the group that is furthest behind, records",
+        }
+    }
+
+    fn of(self, trial: &Curves) -> &[f64] {
+        match self {
+            Curve::Processed => &trial.useful_throughput,
+            Curve::Committed => &trial.throughput,
+            Curve::Lag => &trial.lag,
+        }
+    }
+
+    /// Lag has none, and is never clipped.
+    fn normal_rate(self, trial: &Curves) -> f64 {
+        match self {
+            Curve::Lag => 0.0,
+            _ => chart::normal_rate(self.of(trial), &[]).max(trial.normal_rate.unwrap_or(0.0)),
+        }
+    }
+}
+
+/// What both panels show.
+struct Panels<'a> {
+    sets: &'a [(&'a str, &'a [Curves])],
+    lines: Lines<'a>,
+    events: Vec<Event>,
+    /// The end of the time axis, in seconds.
+    end: f64,
+}
 
 /// The values of all trials at one time.
 #[derive(PartialEq, Debug)]
@@ -49,7 +96,11 @@ pub fn scene(title: &str, sets: &[(&str, &[Curves])]) -> Scene {
         width: 1.2,
     };
     let key = format!("line: median · band: lowest to highest seed{note}");
-    let mut scene = panels(title, &key, sets, lines);
+    // A baseline of an older release has only what was committed.
+    let mut trials = sets.iter().flat_map(|(_, trials)| *trials);
+    let has_work = trials.all(|trial| !trial.useful_throughput.is_empty());
+    let throughput = if has_work { Curve::Processed } else { Curve::Committed };
+    let mut scene = panels(title, &key, sets, lines, throughput);
     for (index, (name, trials)) in sets.iter().enumerate() {
         let Some(worst) = Curves::worst(trials) else { continue };
         let why = match worst.peak_lag {
@@ -72,7 +123,7 @@ pub fn kafka_scene(scenario: &str, version: &str, kafka: &[Curves], model: &[Cur
         colour: KAFKA,
         width: if kafka.len() == 1 { 2.0 } else { 1.2 },
     };
-    let mut scene = panels(&title, key, &[("model", model)], lines);
+    let mut scene = panels(&title, key, &[("model", model)], lines, Curve::Committed);
     let repeat = Curves::worst(kafka).map_or("", |worst| &worst.replay);
     legend_row(
         &mut scene,
@@ -99,20 +150,27 @@ fn peaks(trials: &[Curves]) -> String {
 }
 
 /// Everything above the legend.
-fn panels(title: &str, key: &str, sets: &[(&str, &[Curves])], lines: Lines<'_>) -> Scene {
+fn panels(title: &str, key: &str, sets: &[(&str, &[Curves])], lines: Lines<'_>, throughput: Curve) -> Scene {
     let mut scene = Scene {
         title: title.to_owned(),
         height: LEGEND_TOP,
         ..Scene::default()
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, title).bold());
-    let key = format!("{key} · dashes: a fault begins in every seed");
+    let key = format!("{key} · grey: a fault in every seed");
     scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, key));
-    let throughput = "Throughput, records/s that passed the high watermark";
-    panel(&mut scene, sets, lines, 114.0, throughput, |trial| &trial.throughput);
-    let lag = "Lag of the group that is furthest behind, records";
-    panel(&mut scene, sets, lines, 372.0, lag, |trial| &trial.lag);
-    let axis = Text::new((RIGHT, LEGEND_TOP - 22.0), 13.0, INK, "simulated time");
+    let trials = sets.iter().flat_map(|(_, trials)| *trials).chain(lines.trials);
+    let panels = Panels {
+        sets,
+        lines,
+        events: events::of(sets),
+        end: trials.map(Curves::seconds).fold(1.0, f64::max),
+    };
+    let lanes = panels.name_events(&mut scene, 92.0);
+    scene.height += lanes;
+    panels.paint(&mut scene, 114.0 + lanes, throughput);
+    panels.paint(&mut scene, 372.0 + lanes, Curve::Lag);
+    let axis = Text::new((RIGHT, scene.height - 22.0), 13.0, INK, "simulated time");
     scene.text(axis.bold().anchored(Anchor::End));
     scene
 }
@@ -133,82 +191,129 @@ fn colour(index: usize) -> Colour {
     Colour::hex(COLOURS[index % COLOURS.len()])
 }
 
-fn panel(scene: &mut Scene, sets: &[(&str, &[Curves])], lines: Lines<'_>, top: f64, title: &str, curve: Curve) {
-    let bottom = top + PANEL_HEIGHT;
-    let all_trials = sets.iter().flat_map(|(_, trials)| *trials).chain(lines.trials);
-    let end = all_trials.clone().map(Curves::seconds).fold(1.0, f64::max);
-    let bands: Vec<Vec<Sample>> = sets.iter().map(|(_, trials)| band(trials, curve)).collect();
-    let values = ticks::upto(all_trials.flat_map(curve).copied().fold(1.0, f64::max), 5);
-    let max = *values.last().expect("an axis has ticks");
-    let at = |seconds: f64, value: f64| -> Point {
-        (
-            LEFT + (RIGHT - LEFT) * (seconds / end).min(1.0),
-            bottom - PANEL_HEIGHT * value / max,
-        )
-    };
-    scene.text(Text::new((LEFT, top - 12.0), 15.0, INK, title).bold());
-    for value in values {
-        let (x, y) = at(0.0, value);
-        scene.line(vec![(x, y), (RIGHT, y)], GRID, 1.0);
-        scene.text(Text::new((x - 10.0, y + 4.0), SMALL, QUIET, decimal(value)).anchored(Anchor::End));
+impl Panels<'_> {
+    fn x(&self, seconds: f64) -> f64 {
+        LEFT + (RIGHT - LEFT) * (seconds / self.end).min(1.0)
     }
-    for (seconds, label) in ticks::times(end) {
-        let (x, y) = at(seconds, 0.0);
-        scene.line(vec![(x, y), (x, y + 5.0)], QUIET, 1.0);
-        scene.text(Text::new((x, y + 19.0), SMALL, QUIET, label).anchored(Anchor::Middle));
-    }
-    for seconds in sets.iter().flat_map(|(_, trials)| common_faults(trials)) {
-        scene.dashes(at(seconds, max), at(seconds, 0.0), QUIET, 1.0);
-    }
-    if bands.iter().all(Vec::is_empty) && lines.trials.iter().all(|trial| curve(trial).is_empty()) {
-        scene.text(Text::new(at(end / 2.0, max / 2.0), 17.0, QUIET, "not measured").anchored(Anchor::Middle));
-    }
-    for (index, band) in bands.iter().enumerate().filter(|(_, band)| band.len() > 1) {
-        let upper = band.iter().map(|sample| at(sample.seconds, sample.max));
-        let lower = band.iter().rev().map(|sample| at(sample.seconds, sample.min));
-        scene.marks.push(Mark::Area {
-            points: upper.chain(lower).collect(),
-            colour: colour(index).alpha(0.2),
-        });
-    }
-    for (index, band) in bands.iter().enumerate().rev() {
-        let medians = band.iter().map(|sample| at(sample.seconds, sample.median));
-        scene.line(medians.collect(), colour(index), 2.4);
-    }
-    for trial in lines.trials {
-        let samples = band(std::slice::from_ref(trial), curve);
-        let points = samples.iter().map(|sample| at(sample.seconds, sample.max));
-        scene.line(points.collect(), lines.colour, lines.width);
-    }
-}
 
-/// The times at which a fault begins in all trials.
-fn common_faults(trials: &[Curves]) -> Vec<f64> {
-    let mut times = trials.first().map(|trial| trial.faults.clone()).unwrap_or_default();
-    for trial in trials {
-        times.retain(|time| trial.faults.iter().any(|own| (own - time).abs() < trial.step_seconds));
+    /// Paints a labelled bar for each event, from this baseline down. Returns the height that they take.
+    fn name_events(&self, scene: &mut Scene, top: f64) -> f64 {
+        let mut labels = Vec::new();
+        let mut rooms = Vec::new();
+        for event in &self.events {
+            let name = text::cut(&event.label, SMALL, true, RIGHT - LEFT);
+            let mut label = Text::new((0.0, top), SMALL, event.colour, name).bold();
+            let left = self.x(event.from).min(RIGHT - label.width());
+            label.at.0 = left;
+            rooms.push(Room {
+                left,
+                right: self.x(event.to).max(left + label.width()),
+            });
+            labels.push(label);
+        }
+        let lanes = lanes::place(&rooms, LANES);
+        let mut height: f64 = 0.0;
+        for ((event, mut label), lane) in self.events.iter().zip(labels).zip(&lanes) {
+            let Some(lane) = lane else { continue };
+            label.at.1 += LANE * *lane as f64;
+            let left = self.x(event.from);
+            let right = self.x(event.to).max(left + 3.0);
+            scene.rect((left, label.at.1 + 4.0), (right, label.at.1 + 7.0), event.colour);
+            height = height.max(label.at.1 - top + LANE);
+            scene.text(label);
+        }
+        let left_out = lanes.iter().filter(|lane| lane.is_none()).count();
+        if left_out > 0 {
+            scene.text(Text::new((MARGIN, top), SMALL, QUIET, format!("+ {left_out} more")));
+        }
+        height
     }
-    times
+
+    fn paint(&self, scene: &mut Scene, top: f64, curve: Curve) {
+        let Panels { sets, lines, end, .. } = *self;
+        let bottom = top + PANEL_HEIGHT;
+        let trials = sets.iter().flat_map(|(_, trials)| *trials).chain(lines.trials);
+        let bands: Vec<Vec<Sample>> = sets.iter().map(|(_, trials)| band(trials, curve)).collect();
+        let singles: Vec<Vec<Sample>> = lines.trials.chunks(1).map(|trial| band(trial, curve)).collect();
+        let samples = bands.iter().chain(&singles).flatten();
+        let peak = samples.clone().map(|sample| sample.max).fold(1.0, f64::max);
+        let normal = trials.clone().map(|trial| curve.normal_rate(trial)).fold(0.0, f64::max);
+        let values = ticks::upto(chart::rate_axis(peak, normal), 5);
+        let max = *values.last().expect("an axis has ticks");
+        let at =
+            |seconds: f64, value: f64| -> Point { (self.x(seconds), bottom - PANEL_HEIGHT * value.min(max) / max) };
+        scene.text(Text::new((LEFT, top - 12.0), 15.0, INK, curve.title()).bold());
+        let start_up = trials.filter_map(|trial| trial.start_up).reduce(f64::min);
+        marks::start_up(scene, (LEFT, top), at(start_up.unwrap_or(0.0), 0.0));
+        for value in values {
+            let (x, y) = at(0.0, value);
+            scene.line(vec![(x, y), (RIGHT, y)], GRID, 1.0);
+            scene.text(Text::new((x - 10.0, y + 4.0), SMALL, QUIET, decimal(value)).anchored(Anchor::End));
+        }
+        for (seconds, label) in ticks::times(end) {
+            let (x, y) = at(seconds, 0.0);
+            scene.line(vec![(x, y), (x, y + 5.0)], QUIET, 1.0);
+            scene.text(Text::new((x, y + 19.0), SMALL, QUIET, label).anchored(Anchor::Middle));
+        }
+        for event in &self.events {
+            if event.is_fault {
+                scene.rect(at(event.from, max), at(event.to, 0.0), QUIET.alpha(0.1));
+            }
+            scene.dashes(at(event.from, max), at(event.from, 0.0), event.colour, 1.0);
+        }
+        if samples.clone().next().is_none() {
+            scene.text(Text::new(at(end / 2.0, max / 2.0), 17.0, QUIET, "not measured").anchored(Anchor::Middle));
+        }
+        for (index, band) in bands.iter().enumerate() {
+            let pairs = band
+                .iter()
+                .map(|sample| (at(sample.seconds, sample.min), at(sample.seconds, sample.max)));
+            marks::range(scene, pairs, colour(index).alpha(0.2));
+        }
+        for (index, band) in bands.iter().enumerate().rev() {
+            let medians = band.iter().map(|sample| at(sample.seconds, sample.median));
+            scene.line(medians.collect(), colour(index), 2.4);
+        }
+        for single in &singles {
+            let points = single.iter().map(|sample| at(sample.seconds, sample.median));
+            scene.line(points.collect(), lines.colour, lines.width);
+        }
+        let clipped = samples.filter(|sample| sample.max > max);
+        marks::spikes(
+            scene,
+            clipped.map(|sample| (self.x(sample.seconds), sample.max)).collect(),
+            (RIGHT, top),
+        );
+    }
 }
 
 /// Samples the trials in the middle of each of their steps, so that no peak is missed. A trial counts until it ends.
 fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
     let mut times = Vec::new();
     for trial in trials {
-        times.extend((0..curve(trial).len()).map(|step| (step as f64 + 0.5) * trial.step_seconds));
+        times.extend((0..curve.of(trial).len()).map(|step| (step as f64 + 0.5) * trial.step_seconds));
     }
     times.sort_by(f64::total_cmp);
     times.dedup();
     let sample = |seconds: f64| {
-        let value = |trial: &Curves| curve(trial).get((seconds / trial.step_seconds) as usize).copied();
+        let value = |trial: &Curves| curve.of(trial).get((seconds / trial.step_seconds) as usize).copied();
         let mut values: Vec<f64> = trials.iter().filter_map(value).collect();
         values.sort_by(f64::total_cmp);
-        Some(Sample {
+        let mut sample = Sample {
             seconds,
             min: *values.first()?,
             median: values[(values.len() - 1) / 2].midpoint(values[values.len() / 2]),
             max: *values.last()?,
-        })
+        };
+        if curve == Curve::Processed {
+            for trial in trials {
+                if let Some((lowest, highest)) = trial.useful_range.get((seconds / trial.step_seconds) as usize) {
+                    sample.min = sample.min.min(*lowest);
+                    sample.max = sample.max.max(*highest);
+                }
+            }
+        }
+        Some(sample)
     };
     times.into_iter().filter_map(sample).collect()
 }
@@ -216,6 +321,7 @@ fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plot::scene::Mark;
 
     #[test]
     fn kafka_stays_in_the_panel_when_it_leaves_the_band() {
@@ -246,7 +352,7 @@ mod tests {
             ..Curves::default()
         };
         let trials = [trial(1.0, &[1.0, 90.0]), trial(1.0, &[2.0]), trial(3.0, &[10.0, 4.0])];
-        let samples = band(&trials, |trial| &trial.lag);
+        let samples = band(&trials, Curve::Lag);
         let rows = Vec::from_iter(samples.iter().map(|it| [it.seconds, it.min, it.median, it.max]));
         assert_eq!(
             rows,

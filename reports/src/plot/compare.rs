@@ -1,12 +1,11 @@
-//! Several runs side by side: their lag, and what else tells them apart if they are about more than that.
-
-use std::collections::BTreeMap;
+//! Several runs side by side: their throughput and lag, and what else tells them apart if they are about more than that.
 
 use super::lag::{HOT, OTHERS};
 use super::operations::{self, CROSS_ZONE, Line, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
 use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
-use super::{share, text, ticks};
+use super::{marks, share, text, ticks};
+use crate::chart;
 use crate::latency::Span;
 use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
@@ -18,6 +17,8 @@ const GRID: Colour = Colour::hex(0xe3_e6ea);
 const AXIS: Colour = Colour::hex(0x9a_a1ab);
 /// A partition that is not the worst.
 const OTHER: Colour = Colour::hex(0x8a_9bb5);
+/// The height that throughput adds to a run.
+const STRIP: f64 = 84.0;
 const LABEL: f64 = 11.0;
 /// The most runs that get a column each.
 const COLUMNS: usize = 4;
@@ -43,15 +44,25 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
     let mut fields: Vec<Field<'_>> = records.iter().map(Field::of).collect();
     // The sort is stable: equals stay in the given order.
     fields.sort_by_key(|field| core::cmp::Reverse(field.peak()));
-    let worst = fields.iter().map(Field::peak).max().unwrap_or(0);
+    let drawn = fields
+        .iter()
+        .flat_map(|field| &field.series)
+        .flat_map(|(_, records)| *records);
+    let worst = drawn.copied().max().unwrap_or(0);
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
     let mut scene = Scene {
         title: format!("Lag compared: {name}"),
         ..Scene::default()
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — lag compared")).bold());
-    let said = "lag of each partition, in records: the highest in red; all panels share one scale";
-    scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
+    let said =
+        "above: records/s processed; below: lag of each partition, the highest in red; all runs share their scales";
+    scene.text(Text::new(
+        (MARGIN, 66.0),
+        14.0,
+        QUIET,
+        format!("{said}; dashes: the load ends"),
+    ));
     if fields.is_empty() {
         return scene;
     }
@@ -65,20 +76,37 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
         (WIDTH - 2.0 * MARGIN) / columns as f64,
         (HEIGHT - TOP - 20.0) / rows as f64,
     );
+    // Each field has a strip for its throughput.
+    let height = height + STRIP;
+    scene.height += STRIP * rows as f64;
+    let rates = ticks::upto(throughput_axis(records), 4);
     let values = ticks::upto(worst as f64, if rows > 1 { 4 } else { 6 });
     for (place, field) in fields.iter().enumerate() {
         let (column, row) = ((place % columns) as f64, (place / columns) as f64);
         let panel = Panel {
             left: MARGIN + column * width + 52.0,
             right: MARGIN + (column + 1.0) * width - 14.0,
-            top: TOP + row * height + 44.0,
+            top: TOP + row * height + 44.0 + STRIP,
             bottom: TOP + (row + 1.0) * height - 26.0,
             max: *values.last().expect("an axis has ticks"),
             seconds,
         };
+        let strip = Panel {
+            top: panel.top - STRIP - 12.0,
+            bottom: panel.top - 30.0,
+            max: *rates.last().expect("an axis has ticks"),
+            ..panel
+        };
+        strip.heading(&mut scene, field.record, strip.top - 10.0);
+        strip.throughput(&mut scene, field.record, &rates);
         panel.paint(&mut scene, field, &values);
     }
     scene
+}
+
+fn throughput_axis(records: &[RunRecord]) -> f64 {
+    let axis = |record: &RunRecord| chart::rate_axis_of(record, [record.useful_throughput()]);
+    records.iter().map(axis).fold(0.0, f64::max)
 }
 
 /// Whether the run moved partitions, was throttled, or has a measure of a time.
@@ -135,11 +163,34 @@ fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Sc
         ..Scene::default()
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
-    scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
+    scene.text(Text::new(
+        (MARGIN, 66.0),
+        14.0,
+        QUIET,
+        format!("{said}; dashes: the load ends"),
+    ));
     let (left, top) = (MARGIN + 100.0, TOP + 14.0);
     let width = (WIDTH - MARGIN - left) / records.len() as f64;
     let height = (HEIGHT - top - 24.0) / rows.len() as f64;
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
+    let rates = ticks::upto(throughput_axis(records), 4);
+    scene.text(Text::new((MARGIN, top + STRIP / 2.0), 13.0, INK, "Throughput").bold());
+    scene.text(Text::new((MARGIN, top + STRIP / 2.0 + 17.0), SMALL, QUIET, "records/s"));
+    let panel = |column: usize, top: f64, height: f64, values: &[f64]| Panel {
+        left: left + column as f64 * width + 56.0,
+        right: left + (column + 1) as f64 * width - 8.0,
+        top: top + 14.0,
+        bottom: top + height - 8.0,
+        max: *values.last().expect("an axis has ticks"),
+        seconds,
+    };
+    for (column, record) in records.iter().enumerate() {
+        let strip = panel(column, top, STRIP, &rates);
+        strip.heading(&mut scene, record, strip.top - 12.0);
+        strip.throughput(&mut scene, record, &rates);
+    }
+    scene.height += STRIP;
+    let top = top + STRIP;
     for (row, (title, unit, runs)) in rows.iter().enumerate() {
         let max = runs.iter().flatten().map(operations::peak).fold(0.0, f64::max);
         let (unit, factor) = unit.multiple(max);
@@ -148,18 +199,8 @@ fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Sc
         scene.text(Text::new((MARGIN, middle), 13.0, INK, *title).bold());
         scene.text(Text::new((MARGIN, middle + 17.0), SMALL, QUIET, unit));
         for (column, (record, lines)) in records.iter().zip(runs).enumerate() {
-            let panel = Panel {
-                left: left + column as f64 * width + 56.0,
-                right: left + (column + 1) as f64 * width - 8.0,
-                top: top + row as f64 * height + 14.0,
-                bottom: top + (row + 1) as f64 * height - 8.0,
-                max: *values.last().expect("an axis has ticks"),
-                seconds,
-            };
+            let panel = panel(column, top + row as f64 * height, height, &values);
             panel.grid(&mut scene, record, &values);
-            if row == 0 {
-                panel.heading(&mut scene, record, panel.top - 12.0);
-            }
             if row + 1 == rows.len() {
                 panel.times(&mut scene);
             }
@@ -172,20 +213,10 @@ fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Sc
     scene
 }
 
-/// The lag of each consumer group in all its partitions; without groups, that of each group of plain consumers.
+/// The lag of each group, and of consumers without one, in all their partitions.
 fn total_lag(record: &RunRecord) -> Vec<Line> {
-    let of_groups = record.groups.iter();
-    let of_groups = of_groups.flat_map(|group| group.lag.iter().map(|lag| (&group.group, &lag.records)));
-    let of_consumers = record.lag.iter().filter(|_| record.groups.is_empty());
-    let mut totals: BTreeMap<&String, Vec<u64>> = BTreeMap::new();
-    for (name, records) in of_groups.chain(of_consumers.map(|lag| (&lag.consumer, &lag.records))) {
-        let total = totals.entry(name).or_insert_with(|| vec![0; records.len()]);
-        total
-            .iter_mut()
-            .zip(records)
-            .for_each(|(total, lag)| *total = total.saturating_add(*lag));
-    }
-    totals
+    record
+        .lag_peaks()
         .iter()
         .map(|(name, total)| operations::line(name, total))
         .collect()
@@ -203,17 +234,15 @@ impl<'a> Field<'a> {
                 .map(|lag| (lag.partition.clone(), &lag.records[..]))
                 .collect();
         }
-        series.sort_by_key(|(_, records)| core::cmp::Reverse(peak(records)));
+        series.sort_by_key(|(_, records)| core::cmp::Reverse(chart::peak_after_start_up(record, records)));
         Field { record, series }
     }
 
     fn peak(&self) -> u64 {
-        self.series.first().map_or(0, |(_, records)| peak(records))
+        self.series
+            .first()
+            .map_or(0, |(_, records)| chart::peak_after_start_up(self.record, records))
     }
-}
-
-fn peak(records: &[u64]) -> u64 {
-    records.iter().copied().max().unwrap_or(0)
 }
 
 /// Where a field stands.
@@ -229,10 +258,14 @@ struct Panel {
 impl Panel {
     fn at(&self, seconds: f64, value: f64) -> (f64, f64) {
         let x = self.left + (self.right - self.left) * (seconds / self.seconds).min(1.0);
-        (x, self.bottom - (self.bottom - self.top) * value / self.max)
+        (
+            x,
+            self.bottom - (self.bottom - self.top) * value.min(self.max) / self.max,
+        )
     }
 
     fn grid(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
+        marks::start_up(scene, (self.left, self.top), self.at(chart::start_up(record), 0.0));
         for fault in &record.faults {
             let (left, right) = (self.at(fault.from, 0.0).0, self.at(fault.to, 0.0).0);
             scene.rect(
@@ -241,6 +274,9 @@ impl Panel {
                 Colour::hex(0x6b_7280).alpha(0.1),
             );
         }
+        if let Some(end) = chart::load_end(record) {
+            scene.dashes(self.at(end, self.max), self.at(end, 0.0), AXIS, 1.0);
+        }
         for value in values {
             let (x, y) = self.at(0.0, *value);
             scene.line(vec![(x, y), (self.right, y)], GRID, 1.0);
@@ -248,6 +284,35 @@ impl Panel {
             scene.text(label.anchored(Anchor::End));
         }
         scene.line(vec![(self.left, self.bottom), (self.right, self.bottom)], AXIS, 1.5);
+    }
+
+    fn throughput(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
+        self.grid(scene, record, values);
+        let at = |bucket: usize, rate: f64| self.at((bucket as f64 + 0.5) * record.bucket_seconds, rate);
+        let range = record.operations.useful_range.iter().enumerate();
+        let pairs = range.map(|(bucket, (lowest, highest))| (at(bucket, *lowest), at(bucket, *highest)));
+        marks::range(scene, pairs, OTHERS[0].alpha(0.2));
+        let rates = record.useful_throughput().iter().copied().enumerate();
+        scene.line(
+            rates.clone().map(|(bucket, rate)| at(bucket, rate)).collect(),
+            OTHERS[0],
+            1.5,
+        );
+        let clipped = rates.filter(|(_, rate)| *rate > self.max);
+        let spikes = clipped.map(|(bucket, rate)| (at(bucket, rate).0, rate));
+        marks::spikes(scene, spikes.collect(), (self.right, self.top));
+        if let Some(anomaly) = chart::anomalies(record).first() {
+            let colour = marks::colour_of(anomaly.kind);
+            for time in &anomaly.times {
+                scene.marks.push(Mark::Disc {
+                    at: self.at(*time, 0.0),
+                    radius: 3.0,
+                    colour,
+                });
+            }
+            let label = Text::new((self.right, self.bottom - 6.0), LABEL, colour, anomaly.label.as_str());
+            scene.text(label.bold().anchored(Anchor::End));
+        }
     }
 
     fn times(&self, scene: &mut Scene) {
@@ -272,11 +337,11 @@ impl Panel {
         let (record, room) = (field.record, self.right - self.left);
         self.grid(scene, record, values);
         self.times(scene);
-        self.heading(scene, record, self.top - 24.0);
         let said = match field.series.first() {
-            Some((partition, _)) if field.peak() > 0 => {
-                format!("{partition}: peak lag {}", counted(field.peak(), "record"))
-            }
+            Some((partition, _)) if field.peak() > 0 => match chart::peak_lag(record) {
+                Some(total) => format!("peak lag {}; {partition} lags most", counted(total, "record")),
+                None => format!("{partition}: peak lag {}", counted(field.peak(), "record")),
+            },
             Some(_) => "no lag".to_owned(),
             None => "no consumers".to_owned(),
         };
@@ -292,14 +357,13 @@ impl Panel {
                 colour,
                 width,
             );
-            if let Some((bucket, worst)) = records
-                .iter()
-                .enumerate()
-                .max_by_key(|(bucket, records)| (**records, core::cmp::Reverse(*bucket)))
-                .filter(|(_, worst)| rank == 0 && **worst > 0)
+            let worst = field.peak();
+            if rank == 0
+                && worst > 0
+                && let Some(bucket) = records.iter().rposition(|records| *records == worst)
             {
                 scene.marks.push(Mark::Disc {
-                    at: self.at((bucket + 1) as f64 * record.bucket_seconds, *worst as f64),
+                    at: self.at((bucket + 1) as f64 * record.bucket_seconds, worst as f64),
                     radius: 4.0,
                     colour: HOT,
                 });

@@ -1,9 +1,12 @@
-//! What affected the cluster, named above the plot: faults as bands, recovery, misses and violations as lines.
+//! What affected the cluster, named above the plot: faults as bands, and recovery, misses, findings and lost or
+//! duplicated records as lines.
 
 use super::lanes::{self, Room};
-use super::scene::{Colour, Scene, Text};
+use super::scene::{Colour, Mark, Scene, Text};
 use super::sheet::{BAD, BOTTOM, GOOD, LEFT, LEGEND, RIGHT, SMALL, Timeline};
-use super::text;
+use super::{marks, text};
+use crate::account::{Count, ECHOES_OF_A_LOSS};
+use crate::chart;
 use crate::numbers::{counted, decimal, thousands};
 use crate::record::RunRecord;
 use crate::verdict::titled;
@@ -35,6 +38,8 @@ struct Event {
     label: String,
     colour: Colour,
     is_fault: bool,
+    /// Where records were lost, duplicated and so on.
+    dots: Vec<f64>,
 }
 
 impl Events {
@@ -82,7 +87,9 @@ impl Events {
         let left_out = self.placed.iter().filter(|(_, lane)| lane.is_none()).count();
         if left_out > 0 {
             let baseline = lane_bottom(plot_top, LANES - 1) - 6.0;
-            let said = format!("+ {}", counted(left_out as u64, "more fault"));
+            let has_all_lines = self.placed.iter().all(|(event, lane)| event.is_fault || lane.is_some());
+            let noun = if has_all_lines { "more fault" } else { "more event" };
+            let said = format!("+ {}", counted(left_out as u64, noun));
             scene.text(Text::new((LEGEND, baseline), SMALL, FAULT, said));
         }
     }
@@ -110,7 +117,7 @@ fn depths<'a>(faults: impl Iterator<Item = &'a Event>) -> Vec<(f64, f64, usize)>
     depths
 }
 
-/// The recovery, the missed measures, and where each check that fired did so first.
+/// The recovery, the missed measures, the marked records, and where each other check that fired did so first.
 fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
     let line = |seconds: f64, label: &str, colour| {
         let x = timeline.x(seconds);
@@ -120,6 +127,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
             label: label.to_owned(),
             colour,
             is_fault: false,
+            dots: Vec::new(),
         }
     };
     let mut events = Vec::from_iter(record.recovered_at().map(|at| line(at, "recovered", GOOD)));
@@ -127,13 +135,27 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
         let label = format!("missed at {} s: {}", decimal(miss.at), measured.what);
         events.push(line(miss.at, &text::cut(&label, SMALL, true, RIGHT - LEFT), BAD));
     }
+    events.extend(chart::load_end(record).map(|at| line(at, "load ends", FAULT)));
+    let anomalies = chart::anomalies(record);
+    for anomaly in &anomalies {
+        let mut event = line(anomaly.times[0], &anomaly.label, marks::colour_of(anomaly.kind));
+        event.dots = anomaly.times.iter().map(|time| timeline.x(*time).round()).collect();
+        event.dots.dedup();
+        event.to = event.dots.iter().copied().fold(event.from, f64::max);
+        events.push(event);
+    }
+    let is_marked = |check: &str| {
+        anomalies.iter().any(|anomaly| {
+            anomaly.kind.checks().contains(&check) || anomaly.kind == Count::Lost && ECHOES_OF_A_LOSS.contains(&check)
+        })
+    };
     let fired = |ruling: &'static str| record.findings.iter().filter(move |finding| finding.ruling == ruling);
     let mut named: Vec<&str> = Vec::new();
     for (finding, colour) in fired("violation")
         .map(|it| (it, BAD))
         .chain(fired("allowed").map(|it| (it, ALLOWED)))
     {
-        if named.contains(&finding.check.as_str()) {
+        if named.contains(&finding.check.as_str()) || finding.ruling == "allowed" && is_marked(&finding.check) {
             continue;
         }
         let at = finding.time_ns as f64 / 1e9;
@@ -169,6 +191,7 @@ fn faults(record: &RunRecord, timeline: Timeline) -> impl Iterator<Item = Event>
             label,
             colour: FAULT,
             is_fault: true,
+            dots: Vec::new(),
         }
     })
 }
@@ -215,6 +238,13 @@ impl Event {
             scene.dashes((self.from, bottom - 2.0), (self.from, BOTTOM), self.colour, 1.5);
             label = label.bold();
         }
+        for x in &self.dots {
+            scene.marks.push(Mark::Disc {
+                at: (*x, bottom - 1.0),
+                radius: 3.5,
+                colour: self.colour,
+            });
+        }
         scene.text(label);
     }
 }
@@ -247,6 +277,7 @@ mod tests {
                 label: String::new(),
                 colour: FAULT,
                 is_fault: true,
+                dots: Vec::new(),
             };
             let events: Vec<_> = bands.iter().map(event).collect();
             assert_eq!(depths(events.iter()), expected, "{bands:?}");

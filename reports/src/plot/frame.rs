@@ -3,7 +3,8 @@
 use super::events::Events;
 use super::scene::{Anchor, Colour, HEIGHT, Point, Scene, Text};
 use super::sheet::{BAD, BOTTOM, GOOD, INK, LEFT, LEGEND, LEGEND_END, MARGIN, QUIET, RIGHT, SMALL, Timeline};
-use super::{text, ticks};
+use super::{marks, text, ticks};
+use crate::chart;
 use crate::numbers::{counted, decimal, thousands};
 use crate::record::RunRecord;
 use crate::verdict::Word;
@@ -65,6 +66,7 @@ impl Frame {
             max,
         };
         if let Some(events) = &events {
+            marks::start_up(scene, (LEFT, frame.top), (timeline.x(chart::start_up(record)), BOTTOM));
             events.shade(scene, frame.top);
         }
         match values.rows {

@@ -7,8 +7,8 @@ use super::lag::{self, Totals, Words};
 use super::scene::{Colour, Point, Scene, Text};
 use super::sheet::{BOTTOM, INK, LEGEND, QUIET, SMALL};
 use super::throughput::{CUT, label_peak, mean_while_active};
-use super::ticks;
 use super::{rebalances, share, text};
+use crate::chart;
 use crate::numbers::{counted, decimal, rate, thousands};
 use crate::record::{GroupSeries, LagSeries, OwnerBand, RunRecord};
 
@@ -167,7 +167,8 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
         ),
     ];
     let peak = |rates: &[f64]| rates.iter().copied().fold(0.0, f64::max);
-    let (max, is_cut) = ticks::shown(series.iter().flat_map(|(_, rates, ..)| rates));
+    let drawn = series.iter().map(|(_, rates, ..)| &rates[..]);
+    let max = chart::rate_axis_of(record, drawn.clone());
     let names: Vec<&str> = record.groups.iter().map(|group| &*group.group).collect();
     let subtitle = match names.len() {
         0..=2 => names.join(", "),
@@ -209,13 +210,7 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
         }
         y += 62.0;
     }
-    if is_cut {
-        label_peak(
-            &mut scene,
-            &frame,
-            record,
-            series.iter().map(|(_, rates, ..)| &rates[..]),
-        );
+    if label_peak(&mut scene, &frame, record, drawn) {
         scene.text(Text::new((LEGEND, y - 14.0), SMALL, QUIET, CUT));
         y += 18.0;
     }

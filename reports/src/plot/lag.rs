@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use super::frame::{Frame, Values, title};
 use super::scene::{Anchor, Colour, Mark, Scene, Text};
 use super::sheet::{BAD, BOTTOM, INK, LEFT, LEGEND, LEGEND_END, QUIET, RIGHT};
-use super::{miss, rebalances, text};
+use super::{marks, miss, rebalances, text};
+use crate::chart;
 use crate::numbers::thousands;
 use crate::record::{LagSeries, Measured, Miss, RunRecord};
 
@@ -38,6 +39,8 @@ const LEGEND_TEXT: f64 = 13.0;
 /// The colour of a total that is drawn with its partitions.
 const TOTAL: Colour = Colour::hex(0x11_1827);
 const TOTAL_WIDTH: f64 = 2.6;
+/// What a total has in place of a partition's name.
+const ALL_PARTITIONS: &str = "total";
 
 /// The plot of a run's lag, as exporters and `lag()` mean it.
 pub fn scene(record: &RunRecord) -> Scene {
@@ -64,10 +67,10 @@ pub fn scene(record: &RunRecord) -> Scene {
     };
     let total = |(consumer, records)| LagSeries {
         consumer,
-        partition: "total".to_owned(),
+        partition: ALL_PARTITIONS.to_owned(),
         records,
     };
-    let mut sums: Vec<LagSeries> = record.lag_totals().into_iter().map(total).collect();
+    let mut sums: Vec<LagSeries> = record.lag_peaks().into_iter().map(total).collect();
     if sums.len() > 1 {
         // The partitions of groups have a plot of their own, and would hide the totals here.
         lag.retain(|lag| !record.is_in_group(&lag.consumer));
@@ -75,6 +78,9 @@ pub fn scene(record: &RunRecord) -> Scene {
         lag = sums;
     } else if lag.len() > 1 {
         totals.sum = sums.pop();
+    } else if !record.operations.lag_ranges.is_empty() {
+        // The only partition has the lag of the total, whose peaks are exact.
+        lag = sums;
     }
     scene_of(record, &lag, &totals, &words, &[])
 }
@@ -106,9 +112,9 @@ pub(super) fn scene_of(
     words: &Words,
     rebalances: &[f64],
 ) -> Scene {
-    let ranked = Ranked::of(lag);
-    let max = ranked.lines.first().map_or(0, |line| line.peak);
-    let max = totals.sum.as_ref().map_or(max, peak);
+    let ranked = Ranked::of(lag, |series| peak(record, series));
+    let drawn = lag.iter().chain(&totals.sum).flat_map(|series| &series.records);
+    let max = drawn.copied().max().unwrap_or(0);
     let bounds = totals.misses.iter().flat_map(|(_, miss)| miss::bounds(miss));
     let hot = ranked.lines.first().filter(|line| line.is_hot);
     let empty = match max {
@@ -146,6 +152,14 @@ pub(super) fn scene_of(
             .map(|line| (line.series, line.colour, line.width));
         for (series, colour, width) in totals.sum.iter().map(|sum| (sum, TOTAL, TOTAL_WIDTH)).chain(lines) {
             let at_end = |(bucket, records): (usize, &u64)| at_end_of(&frame, record, bucket, *records);
+            let mut ranges = record.operations.lag_ranges.iter();
+            if series.partition == ALL_PARTITIONS
+                && let Some(range) = ranges.find(|range| range.of == series.consumer)
+            {
+                let lowest = range.lowest.iter().enumerate().map(at_end);
+                let highest = range.highest.iter().enumerate().map(at_end);
+                marks::range(&mut scene, lowest.zip(highest), colour.alpha(0.12));
+            }
             let points = series.records.iter().enumerate().map(at_end);
             scene.line(
                 std::iter::once(frame.at(0.0, 0.0)).chain(points).collect(),
@@ -157,7 +171,7 @@ pub(super) fn scene_of(
     if let Some(hot) = hot {
         point_out(&mut scene, &frame, record, hot, &ranked.name(hot.series));
     }
-    let below = legend(&mut scene, &frame, &ranked, totals);
+    let below = legend(&mut scene, &frame, record, &ranked, totals);
     rebalances::explain(&mut scene, below, rebalances);
     scene
 }
@@ -188,7 +202,7 @@ impl<'a> Ranked<'a> {
         }
     }
 
-    fn of(lag: &'a [LagSeries]) -> Ranked<'a> {
+    fn of(lag: &'a [LagSeries], peak: impl Fn(&LagSeries) -> u64) -> Ranked<'a> {
         let mut ranked: Vec<(u64, &LagSeries)> = lag.iter().map(|series| (peak(series), series)).collect();
         // The sort is stable: equals stay in the record's order.
         ranked.sort_by_key(|(peak, _)| Reverse(*peak));
@@ -223,8 +237,16 @@ fn is_hot(ranked: &[(u64, &LagSeries)]) -> bool {
     *worst >= 100 && *worst / 3 >= median
 }
 
-fn peak(series: &LagSeries) -> u64 {
-    series.records.iter().copied().max().unwrap_or(0)
+/// The highest lag after start-up. That of a total is the figure that the terminal prints.
+fn peak(record: &RunRecord, series: &LagSeries) -> u64 {
+    let group = record.details.account.groups.get(&series.consumer);
+    // Older records have the figure only for the group that was furthest behind.
+    let mut trials = record.details.figures.trials().iter();
+    let headline = trials.find(|trial| trial.peak_lag_group.as_ref() == Some(&series.consumer));
+    match group.and_then(|group| group.peak_lag).or_else(|| headline?.peak_lag) {
+        Some(peak) if series.partition == ALL_PARTITIONS => peak,
+        _ => chart::peak_after_start_up(record, &series.records),
+    }
 }
 
 /// Lag is taken at the end of its bucket.
@@ -251,12 +273,9 @@ fn band(scene: &mut Scene, frame: &Frame, record: &RunRecord, rest: &[&LagSeries
 
 /// Says above its peak which partition is hot: no line is there, and the eye is there already.
 fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_>, name: &str) {
-    let bucket = hot
-        .series
-        .records
-        .iter()
-        .position(|records| *records == hot.peak)
-        .expect("a peak is some bucket's");
+    let Some(bucket) = hot.series.records.iter().rposition(|records| *records >= hot.peak) else {
+        return;
+    };
     let (x, y) = at_end_of(frame, record, bucket, hot.peak);
     let said = format!("{name}: {} records behind", thousands(hot.peak));
     let half = text::width(&said, 14.0, true) / 2.0;
@@ -281,7 +300,7 @@ fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_
 }
 
 /// Returns where it ends.
-fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>, totals: &Totals<'_>) -> f64 {
+fn legend(scene: &mut Scene, frame: &Frame, record: &RunRecord, ranked: &Ranked<'_>, totals: &Totals<'_>) -> f64 {
     let mut y = frame.legend_top();
     if ranked.lines.is_empty() {
         return y;
@@ -295,7 +314,7 @@ fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>, totals: &Totals
         entries.push(Entry {
             y,
             name: format!("{} · total", sum.consumer),
-            figure: thousands(peak(sum)),
+            figure: thousands(peak(record, sum)),
             bold: true,
         });
     }
@@ -320,7 +339,7 @@ fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>, totals: &Totals
     if !ranked.rest.is_empty() {
         y += step;
         scene.rect((LEGEND, y - 11.0), (LEGEND + 22.0, y + 1.0), REST);
-        let peak = ranked.rest.iter().map(|series| peak(series)).max().unwrap_or(0);
+        let peak = ranked.rest.iter().map(|series| peak(record, series)).max().unwrap_or(0);
         let name = format!("range of {} others", ranked.rest.len());
         entries.push(Entry {
             y,
@@ -329,7 +348,12 @@ fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>, totals: &Totals
             bold: false,
         });
     }
-    list(scene, frame, "peak", entries);
+    let header = if chart::start_up(record) > 0.0 {
+        "peak after start-up"
+    } else {
+        "peak"
+    };
+    list(scene, frame, header, entries);
     y
 }
 
@@ -386,7 +410,7 @@ mod tests {
                 records: vec![*records],
             };
             let lag: Vec<_> = peaks.iter().map(series).collect();
-            let ranked = Ranked::of(&lag);
+            let ranked = Ranked::of(&lag, |series| series.records[0]);
             assert_eq!(
                 ranked.lines.iter().filter(|line| line.is_hot).count(),
                 usize::from(hot),
@@ -405,7 +429,7 @@ mod tests {
                 records: vec![number as u64 * 1_000],
             };
             let lag: Vec<_> = (0..count).map(series).collect();
-            let ranked = Ranked::of(&lag);
+            let ranked = Ranked::of(&lag, |series| series.records[0]);
             assert_eq!((ranked.lines.len(), ranked.rest.len()), (lines, rest));
         }
     }

@@ -841,7 +841,7 @@ fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
 
 #[test]
 fn a_peak_beyond_the_axis_has_its_value_beside_it() {
-    for (peak, is_cut) in [(446.0, false), (900.0, true)] {
+    for (peak, is_cut) in [(80.0, false), (900.0, true)] {
         let record = run(
             1,
             |at| [if (20.0..20.5).contains(&at) { peak } else { 30.0 }; 3],
@@ -849,7 +849,7 @@ fn a_peak_beyond_the_axis_has_its_value_beside_it() {
         );
         let scene = throughput::scene(&record);
         let has = |wanted: &str| scene.texts().any(|text| text.text == wanted);
-        assert_eq!((has("up to 900/s"), has("500")), (is_cut, !is_cut));
+        assert_eq!((has("up to 900/s"), has("80")), (is_cut, !is_cut));
     }
 }
 

@@ -33,6 +33,9 @@ pub struct Operations {
     /// Records per second of [useful work](crate::figures::Figures::useful_throughput).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub useful_throughput: Vec<f64>,
+    /// Its lowest and its highest rate within each bucket. Empty unless a bucket is longer than a second.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub useful_range: Vec<(f64, f64)>,
     /// The extremes of each group's lag, which the values at the ends of buckets can miss.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lag_ranges: Vec<LagRange>,

@@ -2,11 +2,9 @@
 
 use super::{AllowedCount, SummaryRow};
 use crate::account::Count;
+use crate::account::ECHOES_OF_A_LOSS;
 use crate::numbers::counted;
 use crate::verdict::titled;
-
-/// The checks that see a lost record from another side.
-const ECHOES_OF_A_LOSS: [&str; 3] = ["false-ack-offset", "inconsistent-offset", "R3"];
 
 /// The records that had one kind of anomaly.
 pub(super) struct Anomaly<'a> {

@@ -217,13 +217,17 @@ impl Series {
             committed: buckets.rates(&exact.total(Quantity::Committed)),
             consumed: buckets.rates(&exact.total(Quantity::Consumed)),
         };
-        let mut useful = vec![0.0; buckets.count()];
-        for (total, divisor) in &exact.useful {
-            for (sum, rate) in useful.iter_mut().zip(buckets.rates(total)) {
-                *sum += rate / *divisor as f64;
+        self.operations.useful_throughput = useful_rates(exact, buckets);
+        // In a long bucket, an outage and its catch-up cancel out. The number of parts bounds the cost.
+        let parts = (buckets.seconds() as usize).min(256);
+        if parts > 1 {
+            let width = buckets.width.div_ceil(parts as u64);
+            for rates in useful_rates(exact, Buckets { width, ..buckets }).chunks(parts) {
+                let lowest = rates.iter().copied().fold(f64::MAX, f64::min);
+                let highest = rates.iter().copied().fold(0.0, f64::max);
+                self.operations.useful_range.push((lowest, highest));
             }
         }
-        self.operations.useful_throughput = useful.into_iter().map(super::rounded).collect();
     }
 
     fn add_lag_totals(&mut self, exact: &Exact, buckets: Buckets) {
@@ -238,6 +242,16 @@ impl Series {
             self.offset_lags.insert(name.clone(), buckets.levels(offsets));
         }
     }
+}
+
+fn useful_rates(exact: &Exact, buckets: Buckets) -> Vec<f64> {
+    let mut useful = vec![0.0; buckets.count()];
+    for (total, divisor) in &exact.useful {
+        for (sum, rate) in useful.iter_mut().zip(buckets.rates(total)) {
+            *sum += rate / *divisor as f64;
+        }
+    }
+    useful.into_iter().map(super::rounded).collect()
 }
 
 /// [`Series::counts`], of exact values that have only running totals so far.

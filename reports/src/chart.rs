@@ -1,0 +1,153 @@
+//! What plots, thumbnails and the HTML report agree on: the scale of rates, start-up, peaks and marked records.
+
+use core::cmp::Reverse;
+
+use serde::Serialize;
+
+use crate::account::Count;
+use crate::figures::Figures;
+use crate::numbers::thousands;
+use crate::record::RunRecord;
+
+/// The records of one kind that a chart marks.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Anomaly {
+    /// What happened to them.
+    pub kind: Count,
+    /// `12 lost`
+    pub label: String,
+    /// Whether the records are gone, and not merely doubled or out of order.
+    pub is_loss: bool,
+    /// When it happened, in seconds, ascending and never empty.
+    pub times: Vec<f64>,
+}
+
+/// What to mark in a trial's charts, worst first.
+#[must_use]
+pub fn anomalies(record: &RunRecord) -> Vec<Anomaly> {
+    let account = &record.details.account;
+    let mut anomalies = Vec::new();
+    for &kind in Count::ANOMALIES {
+        let marks = account.marks().filter(|mark| mark.kind == kind);
+        let mut times: Vec<f64> = marks.map(|mark| mark.at.max(0.0).min(record.sim_seconds)).collect();
+        times.sort_by(f64::total_cmp);
+        if let Some(records @ 1..) = account.total(kind)
+            && !times.is_empty()
+        {
+            anomalies.push(Anomaly {
+                kind,
+                label: format!("{} {}", thousands(records), kind.name()),
+                is_loss: is_loss(kind),
+                times,
+            });
+        }
+    }
+    anomalies
+}
+
+/// Whether such records are gone.
+#[must_use]
+pub fn is_loss(kind: Count) -> bool {
+    matches!(kind, Count::Lost | Count::Skipped)
+}
+
+/// Sorts the worst trial last: by its gravest kind of anomaly, the number of those, and then its peak lag.
+#[must_use]
+pub fn severity(trial: &Figures) -> (Option<Reverse<Count>>, u64, Option<u64>) {
+    let gravest = trial.anomalies.first_key_value();
+    let records = gravest.map_or(0, |(_, counts)| counts.values().copied().fold(0, u64::saturating_add));
+    (gravest.map(|(kind, _)| Reverse(*kind)), records, trial.peak_lag)
+}
+
+/// When start-up ended, in seconds. A group that starts late does not put another group's peak into it.
+#[must_use]
+pub fn start_up(record: &RunRecord) -> f64 {
+    let figures = record.details.figures.trials().first();
+    figures.map_or(0.0, |figures| {
+        figures.from.min(figures.peak_lag_at.unwrap_or(f64::MAX)).max(0.0)
+    })
+}
+
+/// When the load ended, if so much of the trial follows that a draining backlog could pass for a recovery.
+#[must_use]
+pub fn load_end(record: &RunRecord) -> Option<f64> {
+    record.healed_at.filter(|at| *at < 0.9 * record.sim_seconds)
+}
+
+/// The highest of a series' values in the buckets that end after start-up.
+#[must_use]
+pub fn peak_after_start_up(record: &RunRecord, values: &[u64]) -> u64 {
+    let first = (start_up(record) / record.bucket_seconds) as usize;
+    values.iter().skip(first).copied().max().unwrap_or(0)
+}
+
+/// The peak lag that the terminal prints.
+#[must_use]
+pub fn peak_lag(record: &RunRecord) -> Option<u64> {
+    record.details.figures.trials().first()?.peak_lag
+}
+
+/// The rate that a series has while all is well, at the highest load that producers keep up for a few buckets.
+///
+/// `offered` is what they sent. A burst in it is part of the scenario, whereas a spike in `rates` alone is a catch-up.
+#[must_use]
+pub fn normal_rate(rates: &[f64], offered: &[f64]) -> f64 {
+    const SUSTAINED: usize = 4;
+    let lowest = |window: &[f64]| window.iter().copied().fold(f64::MAX, f64::min);
+    let highest_load = offered.windows(SUSTAINED).map(lowest).fold(0.0, f64::max);
+    let burst = usual_rate(offered).map_or(1.0, |usual| (highest_load / usual).max(1.0));
+    usual_rate(rates).unwrap_or(0.0) * burst
+}
+
+/// The upper quartile of the buckets that have records.
+fn usual_rate(rates: &[f64]) -> Option<f64> {
+    let mut active: Vec<f64> = rates.iter().copied().filter(|rate| *rate > 0.0).collect();
+    active.sort_by(f64::total_cmp);
+    active.get(active.len() * 3 / 4).copied()
+}
+
+/// Where an axis of rates ends: at the peak, unless that is a spike which would flatten an outage.
+#[must_use]
+pub fn rate_axis(peak: f64, normal: f64) -> f64 {
+    if normal > 0.0 && peak > 3.0 * normal {
+        2.0 * normal
+    } else {
+        peak
+    }
+}
+
+/// The same for these series of one trial.
+#[must_use]
+pub fn rate_axis_of<'a>(record: &RunRecord, series: impl IntoIterator<Item = &'a [f64]>) -> f64 {
+    let mut peak: f64 = 0.0;
+    let mut normal: f64 = 0.0;
+    for rates in series {
+        peak = rates.iter().copied().fold(peak, f64::max);
+        normal = normal.max(normal_rate(rates, &record.throughput.produced));
+    }
+    rate_axis(peak, normal)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_catch_up_is_clipped_but_a_burst_of_load_is_not() {
+        let with = |middle: &[f64]| [&[100.0; 40], middle, &[100.0; 20]].concat();
+        let steady = with(&[100.0; 6]);
+        let spike = with(&[0.0, 0.0, 0.0, 0.0, 0.0, 600.0]);
+        let burst = with(&[600.0; 6]);
+        let axis = |rates: &[f64], offered: &[f64]| rate_axis(600.0, normal_rate(rates, offered));
+        assert_eq!(axis(&spike, &steady), 200.0);
+        assert_eq!(
+            axis(&spike, &spike),
+            200.0,
+            "the wire shows sends only after the outage"
+        );
+        assert_eq!(axis(&burst, &steady), 200.0);
+        assert_eq!(axis(&burst, &burst), 600.0);
+        assert_eq!(axis(&[], &[]), 600.0);
+    }
+}
