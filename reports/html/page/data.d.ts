@@ -31,6 +31,10 @@ interface ReportData {
   healed_at: number | null;
   /** When clients had recovered from them. Null if they did not, or had no need to. */
   recovered_at: number | null;
+  /** When start-up ended. */
+  start_up: number;
+  /** The records that were lost, duplicated and so on, worst first. */
+  marks: { kind: string; label: string; is_loss: boolean; times: number[] }[];
   /** Delivered events, which steps count. */
   steps: number;
   totals: { sent: number; acked: number; failed: number; unknown: number; committed: number; consumed: number };
@@ -143,6 +147,8 @@ interface Series {
   meaning: string | null;
   /** Whether it is switched off at first. */
   is_detail: boolean;
+  /** How far the axis must reach for a rate. Spikes beyond that may be clipped. */
+  axis_end?: number;
   unit: "records/s" | "records" | "ms" | "bytes" | "bytes/s" | "batches/s" | "partitions";
   /** Value `i` is of the time from `i * step` to `(i + 1) * step`. */
   step: number;

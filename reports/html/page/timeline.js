@@ -89,7 +89,29 @@ function moments(misses, zoom, width) {
     rule(`moment ${what}${shareOf(time, zoom) * width > limit ? " late" : ""}`, time, zoom, html("span", {}, `${what} at ${Number(time.toFixed(3))} s`));
   const room = Math.min(150, width / 2);
   const marks = [...misses.map(({ at }) => moment("missed", at, room)), report.recovered_at !== null && moment("recovered", report.recovered_at, width - room)];
-  return [html("div", { class: "levels" }, marks), html("div", { class: "times" }, axisTicks(zoom, width, ""))];
+  const startUp = report.start_up > 0 && band("start-up", { from: 0, to: report.start_up }, zoom, "start-up");
+  return [html("div", { class: "levels" }, startUp, marks), html("div", { class: "times" }, axisTicks(zoom, width, ""))];
+}
+
+/** A text beside a time, on the side that has room. @param {string} kind @param {number} time @param {Span} zoom @param {string} text */
+function flag(kind, time, zoom, text) {
+  return rule(`flag ${kind}${shareOf(time, zoom) > 0.7 ? " late" : ""}`, time, zoom, html("span", {}, text));
+}
+
+/** The value of the highest point, if the axis cuts it off. @param {{ points: { time: number, value: number | null }[] }[]} lines @param {Scale} scale @param {Span} zoom */
+function spike(lines, { height }, zoom) {
+  const visible = lines.flatMap((line) => line.points).filter(({ time }) => zoom.from <= time && time <= zoom.to);
+  const { time, value } = visible.reduce((one, other) => ((other.value ?? 0) > (one.value ?? 0) ? other : one), { time: 0, value: null });
+  return value !== null && height(value) > 1.001 && html("div", { class: "levels" }, flag("spike", time, zoom, `▲ up to ${formatNumber(value)}/s`));
+}
+
+/** A row of dots for each kind of anomaly. @param {Span} zoom */
+function recordMarks(zoom) {
+  return html("div", { class: "levels record-marks" }, report.marks.map(({ label, is_loss, times }) => {
+    const visible = times.filter((time) => zoom.from <= time && time <= zoom.to);
+    return visible.length > 0 && html("div", { class: is_loss ? "loss" : "disturbed" },
+      visible.map((time) => rule("record-dot", time, zoom)), flag("count", visible[0], zoom, label));
+  }));
 }
 
 /** @param {Series} series */
@@ -118,14 +140,14 @@ function chartTracks(chart, title) {
   const misses = report.measures.flatMap(({ miss }) => (chart === "lag" && miss?.lag_of ? miss : []));
   /** @param {Span} zoom @param {number} width */
   const draw = (zoom, width) => {
-    const lines = shown.map(({ series, tone }) => ({ tone, points: visiblePoints(series, zoom) }));
-    const values = [...lines.flatMap((line) => line.points.map((point) => point.value ?? 0)), ...misses.flatMap(boundsOf)];
+    const lines = shown.map(({ series, tone }) => ({ tone, end: series.axis_end ?? Infinity, points: visiblePoints(series, zoom) }));
+    const values = [...lines.flatMap((line) => line.points.map((point) => Math.min(point.value ?? 0, line.end))), ...misses.flatMap(boundsOf)];
     const scale = (isLogarithmic ? logScale : linearScale)(values, isLarge ? 7 : 3);
     const element = lineChart(lines, scale.height, zoom);
     return [levels(scale, unit, misses, zoom), withTip(element, (event) => {
       const time = timeAt(event, element, zoom);
       return [note(formatTime(time)), ...valuesAt(shown, time)];
-    }), ...(isLarge ? moments(misses, zoom, width) : [])];
+    }), ...(isLarge ? [...moments(misses, zoom, width), spike(lines, scale, zoom)] : []), chart === "throughput" && recordMarks(zoom)];
   };
   const unnamed = all.length > NAMED_SERIES && `and ${all.length - NAMED_SERIES} more`;
   return laneGroup(title, [{ label: isLogarithmic ? "log scale" : axisName(unit), kind: isLarge ? "chart large" : "chart", draw }], ...legend, unnamed);

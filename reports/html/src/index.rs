@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use reports::account::Account;
+use reports::chart;
 use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{file_name, relative_path, xml};
 use reports::numbers::{self, counted, thousands};
@@ -190,19 +191,25 @@ fn cards(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
     format!("{}\n<div class=\"cards\">\n{cards}</div>\n", note(thumbnail::LEGEND))
 }
 
-/// The charts of a failed trial, or else of the lowest seed. A damaged record is reported when its own page is drawn.
+/// The charts of the kept trial that makes the scenario's point. A damaged record is reported with its own page.
 fn card(folder: &Path, ScenarioSummary { row, failures, .. }: &ScenarioSummary) -> Option<String> {
     let trials = folder.join(relative_path(&row.scenario));
     let names = list(&trials).ok()?;
     let seeds = names.iter().filter_map(|name| name.parse::<u64>().ok());
-    let seed = seeds.min_by_key(|seed| (failures.iter().all(|failure| failure.seed != *seed), *seed))?;
+    let seed = seeds.max_by_key(|&seed| {
+        let has_failed = failures.iter().any(|failure| failure.seed == seed);
+        let is_expected = row.expected.iter().any(|expected| expected.first_seed == Some(seed));
+        let figures = row.details.figures.trials().iter().find(|trial| trial.seed == seed);
+        (has_failed, is_expected, figures.map(chart::severity), Reverse(seed))
+    })?;
     let record = reports::record::load(&trials.join(seed.to_string()).join(RECORD)).ok()?;
     let label = format!("seed {seed}");
     Some(format!(
-        "<div class=\"card\"><p><strong>{}</strong> {} {}</p>{}</div>\n",
+        "<div class=\"card\"><p><strong>{}</strong> {} {}<span class=\"teaches\">{}</span></p>{}</div>\n",
         xml(&row.scenario),
         link(folder, &row.scenario, &seed.to_string(), &label).unwrap_or(label),
         badge(record.verdict),
+        xml(&row.teaches),
         thumbnail::charts(&record),
     ))
 }

@@ -166,9 +166,45 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
             Indicator::ProduceRetries => ("retries", "records/s", record.bucket_seconds),
             _ => continue,
         };
-        let mut values = one.values.iter().map(|value| Some(*value as f64 / divisor));
+        let values = if lag == Lag::PerConsumer {
+            one.peaks()
+        } else {
+            &one.values
+        };
+        let mut values = values.iter().map(|value| Some(*value as f64 / divisor));
         let name = if one.of.is_empty() { "other clients" } else { &one.of };
         add(chart, name.to_owned(), unit, &mut values);
+    }
+    all
+}
+
+/// The series as a report draws them, with the extremes that the values of buckets can miss.
+pub(crate) fn drawn(record: &RunRecord) -> Vec<Series> {
+    let mut all = series(record, Lag::PerConsumer);
+    for (reader, peaks) in record.lag_peaks() {
+        let is_group = record
+            .groups
+            .iter()
+            .any(|group| group.group == reader && !group.lag.is_empty());
+        let name = if is_group { format!("group {reader}") } else { reader };
+        if let Some(series) = all
+            .iter_mut()
+            .find(|series| series.chart == "lag" && series.name == name)
+        {
+            series.values = counts(&peaks).collect();
+        }
+    }
+    let (lowest, highest): (Vec<f64>, Vec<f64>) = record.operations.useful_range.iter().copied().unzip();
+    for (name, rates) in [("lowest", lowest), ("highest", highest)] {
+        if !rates.is_empty() {
+            all.push(Series {
+                chart: "throughput",
+                name: format!("{name} rate within an interval"),
+                unit: "records/s",
+                step: record.bucket_seconds,
+                values: rates.into_iter().map(Some).collect(),
+            });
+        }
     }
     all
 }

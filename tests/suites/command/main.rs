@@ -17,6 +17,7 @@ mod acls;
 mod baselines;
 mod capacity;
 mod catalogue;
+mod charts;
 mod ci;
 mod confirm;
 mod diagnosis;
@@ -78,6 +79,7 @@ fn main() -> ExitCode {
         capacity::TESTS,
         grids::TESTS,
         selection::TESTS,
+        charts::TESTS,
         ci::TESTS,
         confirm::TESTS,
         hunts::TESTS,

@@ -1,5 +1,6 @@
 //! The data that a report's scripts read, as `page/data.d.ts` describes it.
 
+use reports::chart::{self, Anomaly};
 use reports::checked::{Checked, Comparison};
 use reports::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use reports::escape::relative_path;
@@ -10,7 +11,7 @@ use reports::verdict::Word;
 use serde::Serialize;
 
 use crate::error::{Error, list, read, read_json};
-use crate::series::{Lag, Series, rounded, series};
+use crate::series::{Series, drawn, rounded};
 use crate::timeline::{self, Command, Purpose, Site, Timeline};
 use crate::trial::{Meaning, RECORD, REPORT, Trial};
 use crate::{page, text};
@@ -39,6 +40,8 @@ pub(crate) struct Data<'a> {
     duration: f64,
     healed_at: Option<f64>,
     recovered_at: Option<f64>,
+    start_up: f64,
+    marks: Vec<Anomaly>,
     steps: u64,
     totals: Totals,
     findings: Vec<Finding<'a>>,
@@ -87,6 +90,8 @@ struct Line {
     series: Series,
     meaning: Option<&'static str>,
     is_detail: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    axis_end: Option<f64>,
 }
 
 #[derive(Serialize)]
@@ -167,6 +172,8 @@ impl<'a> Data<'a> {
             duration: rounded(record.sim_seconds),
             healed_at: record.healed_at.map(rounded),
             recovered_at: record.recovered_at().map(rounded),
+            start_up: rounded(chart::start_up(record)),
+            marks: chart::anomalies(record),
             steps: record.events,
             totals: record.totals,
             findings: findings(record, timeline, meaning),
@@ -175,10 +182,7 @@ impl<'a> Data<'a> {
             missing: missing(trial, scenario_text.is_some()),
             commands: commands(trial, diagnosis.as_ref()),
             links: links(trial, diagnosis.as_ref())?,
-            series: series(record, Lag::PerConsumer)
-                .into_iter()
-                .map(|series| line(record, series))
-                .collect(),
+            series: drawn(record).into_iter().map(|series| line(record, series)).collect(),
             faults: faults.collect(),
             owners: owners.collect(),
             kafka_plot: kafka_plot(trial)?,
@@ -214,7 +218,12 @@ fn line(record: &RunRecord, series: Series) -> Line {
         ("latency", name) => (None, !name.ends_with("p99")),
         _ => (None, false),
     };
+    let axis_end = (series.chart == "throughput").then(|| {
+        let rates: Vec<f64> = series.values.iter().flatten().copied().collect();
+        rounded(chart::rate_axis_of(record, [&rates[..]]))
+    });
     Line {
+        axis_end,
         series,
         meaning,
         is_detail,

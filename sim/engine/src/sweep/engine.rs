@@ -14,6 +14,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use reports::chart::severity;
 use reports::escape::terminal;
 
 use super::executor::{Executor, Finished, Trouble};
@@ -41,7 +42,7 @@ pub struct Engine<'a> {
     pub per_signature: usize,
     /// How many are in total.
     pub at_most: usize,
-    /// Whether the first trial that shows each expected anomaly is rerun for its files too.
+    /// Whether the first trial that shows each expected anomaly is rerun for its files too, or else the worst.
     pub keeps_expected: bool,
     /// Whether every trial keeps its files.
     pub keeps_all: bool,
@@ -198,6 +199,7 @@ impl Engine<'_> {
         let pending: BTreeSet<TrialId> = pending
             .map(|(id, _)| *id)
             .chain(self.expected(&swept, &reruns))
+            .chain(self.worst(&swept))
             .collect();
         let threads = self.threads.min(pending.len());
         in_order(threads, pending.into_iter().map(Job::rerun), work, |job, result| {
@@ -246,6 +248,27 @@ impl Engine<'_> {
         let tallies = swept.tallies.iter().enumerate().filter(|_| self.keeps_expected);
         let first = tallies.flat_map(|(scenario, tally)| tally.first_found.values().map(move |seed| (scenario, *seed)));
         first.filter(|id| !swept.folders.contains_key(id) && !reruns.settled.contains(id))
+    }
+
+    /// The worst trial of each scenario that has nothing else to show, if no kept trial has as grave an anomaly.
+    fn worst(&self, swept: &Swept) -> Vec<TrialId> {
+        let mut chosen = Vec::new();
+        for (scenario, tally) in swept.tallies.iter().enumerate() {
+            if !self.keeps_expected || !tally.failures.is_empty() || !tally.first_found.is_empty() {
+                continue;
+            }
+            let trials = tally.details.figures.trials().iter();
+            let kept = trials
+                .clone()
+                .filter(|trial| swept.folders.contains_key(&(scenario, trial.seed)));
+            let shown = kept.filter_map(|trial| severity(trial).0).max();
+            if let Some(worst) = trials.rev().max_by_key(|trial| severity(trial))
+                && severity(worst).0 > shown
+            {
+                chosen.push((scenario, worst.seed));
+            }
+        }
+        chosen
     }
 
     /// Notes a trial if it failed. Returns its rerun if it is the first of its signature.
