@@ -203,7 +203,7 @@ fn gave_up(
     if let Some(ruling @ Ruling::Allowed(..)) = model.find(fact.partition).map(|partition| partition.excuse(refused)) {
         let shape = "a batch expired while sequence numbers were refused";
         return scene.rule(Check::L5, ruling, shape, &Notes::default(), || {
-            text("the leader only refused a sequence number".to_owned())
+            text("its leader was up: the leader expected another batch first, and refused every retry".to_owned())
         });
     }
     // A recreated topic may lack the partition.

@@ -86,8 +86,9 @@ clauses! {
         "new producer epoch: after a failed batch or a sequence error, the producer renumbers all of the partition's batches, \
         also those that may be in the log";
     SequenceRefused = "sequence-refused", [L5]:
-        "OUT_OF_ORDER_SEQUENCE_NUMBER: the producer retries until delivery.timeout.ms if later batches have overtaken \
-        one (as in KAFKA-19880), an earlier one has ended without a new epoch, or the log has lost its batches";
+        "gap in an idempotent producer's batches: an earlier batch was given up, lost from the log or overtaken \
+        (KAFKA-19880), so the leader refuses the next with OUT_OF_ORDER_SEQUENCE_NUMBER. Its sends fail after \
+        delivery.timeout.ms, and the application must send them again";
     InFlightWithoutIdempotence = "in-flight-without-idempotence", [NonmonotonicSend]:
         "enable.idempotence=false: with several requests in flight, a later batch can overtake a retried one";
     LateRequest = "late-request", [NonmonotonicSend]:
@@ -212,7 +213,8 @@ clauses! {
     ]:
         "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record or had a later one";
     DeposedCoordinator = "deposed-coordinator", [FailedSends]:
-        "deposed coordinator: it refuses requests by its stale state until it learns that it was replaced";
+        "replaced transaction coordinator: a broker that had not yet learned of its replacement refused the producer, from \
+        outdated state. The error is fatal, so the application must create a new producer";
     MissedMarker = "missed-marker", [AbortedRead, FailedSends, R14, X5, X6, X8, L6]:
         "missed marker: compaction removed a marker before a follower had copied it";
     LastEpoch = "last-epoch", [L6]:
