@@ -123,7 +123,8 @@ impl<'a> Settling<'a> {
             if let Some(corrupt) = corrupt_leader(partition, nodes) {
                 return Some(corrupt);
             }
-            let reason = Unavailable::of(partition, nodes)?.describe(partition);
+            let reason = Unavailable::of(model, partition, nodes)?;
+            let reason = reason.describe(partition, reason.quorum_outage(model, nodes, partition));
             Some(format!("{reason} ({})", replicas(model, nodes, partition)))
         });
         let errors = clients

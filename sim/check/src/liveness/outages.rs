@@ -9,6 +9,7 @@ use crate::Finish;
 use crate::deadline::slack;
 use crate::history::At;
 use crate::model::nodes::Nodes;
+use crate::model::quorum::QuorumOutage;
 use crate::model::reads::Stream;
 use crate::model::transactions::ids::Id;
 use crate::model::witness::Evidence;
@@ -25,25 +26,60 @@ pub(super) enum Unavailable {
     /// The controller has not replaced it.
     LeaderAway,
     UnderMinIsr,
+    /// The high watermark waits for a follower that no controller can remove from the ISR.
+    FollowerAway,
 }
 
 impl Unavailable {
-    pub fn of(partition: &Partition, nodes: &Nodes) -> Option<Unavailable> {
+    pub fn of(model: &Model, partition: &Partition, nodes: &Nodes) -> Option<Unavailable> {
         let state = partition.state.as_ref().filter(|_| partition.deleted.is_none())?;
         match state.leader {
             None => Some(Unavailable::NoLeader),
             Some(leader) if !nodes.is_awake(partition.replicas[leader].node) => Some(Unavailable::LeaderAway),
-            Some(_) => (state.isr.len() < partition.effective_min_isr()).then_some(Unavailable::UnderMinIsr),
+            Some(_) if state.isr.len() < partition.effective_min_isr() => Some(Unavailable::UnderMinIsr),
+            Some(_)
+                if state
+                    .isr
+                    .iter()
+                    .all(|slot| nodes.is_awake(partition.replicas[slot].node)) =>
+            {
+                None
+            }
+            Some(_) => model.quorum.outage(nodes).and(Some(Unavailable::FollowerAway)),
+        }
+    }
+
+    /// The outage of the controller quorum, if a controller could have put the partition back into service.
+    pub fn quorum_outage(self, model: &Model, nodes: &Nodes, partition: &Partition) -> Option<QuorumOutage> {
+        let replicas = partition.state.as_ref()?.replicas.iter();
+        let awake = replicas
+            .filter(|slot| nodes.is_awake(partition.replicas[*slot].node))
+            .count();
+        let needed = match self {
+            // Without a controller a broker is not even fenced.
+            Unavailable::LeaderAway | Unavailable::FollowerAway => 0,
+            Unavailable::NoLeader => 1,
+            Unavailable::UnderMinIsr => partition.effective_min_isr(),
+        };
+        if awake < needed as usize {
+            None
+        } else {
+            model.quorum.outage(nodes)
         }
     }
 
     /// A clause such as `orders/0 had no leader`.
-    pub fn describe(self, partition: &Partition) -> String {
+    pub fn describe(self, partition: &Partition, quorum: Option<QuorumOutage>) -> String {
         let label = &partition.label;
-        match self {
+        let state = match self {
             Unavailable::NoLeader => format!("{label} had no leader"),
             Unavailable::LeaderAway => format!("the leader of {label} was down or paused and was not replaced"),
+            Unavailable::FollowerAway => format!("a follower of {label} was down or paused and stayed in the ISR"),
             Unavailable::UnderMinIsr => format!("the ISR of {label} was smaller than min.insync.replicas"),
+        };
+        match quorum {
+            Some(outage) => format!("{state} while {outage}"),
+            None => state,
         }
     }
 }
@@ -56,6 +92,8 @@ struct Outage {
     /// The first and the last tick that saw it.
     first: At,
     last: At,
+    /// The gravest outage of the controller quorum that has prolonged it.
+    quorum: Option<QuorumOutage>,
     /// Written at the first tick at which it has outlasted a failover and a client waits for it.
     report: Option<Report>,
 }
@@ -75,20 +113,27 @@ impl Rule for Outages {
         let (at, nodes) = (scene.at, scene.nodes);
         let failover = millis(model.config.broker_session_timeout_ms) + slack::RECOVERY;
         let mut look_at = |(index, partition): (usize, &Partition)| {
-            let Some(reason) = Unavailable::of(partition, nodes) else {
+            let Some(reason) = Unavailable::of(model, partition, nodes) else {
                 return;
             };
             let outage = self.0.entry(index).or_insert(Outage {
                 first: at,
                 last: at,
+                quorum: None,
                 report: None,
             });
             outage.last = at;
+            outage.quorum = outage.quorum.max(reason.quorum_outage(model, nodes, partition));
             if outage.report.is_none()
                 && at.time.since(outage.first.time) > failover
                 && let Some(harm) = harm(model, nodes, index, reason)
             {
-                let summary = format!("{harm}, because {}", reason.describe(partition));
+                // An earlier election explains a late failover, since a new controller starts every session again.
+                let quorum = match reason {
+                    Unavailable::LeaderAway => outage.quorum,
+                    _ => reason.quorum_outage(model, nodes, partition),
+                };
+                let summary = format!("{harm}, because {}", reason.describe(partition, quorum));
                 outage.report = Some(Report {
                     summary,
                     replicas: replicas(model, nodes, partition),
@@ -96,7 +141,7 @@ impl Rule for Outages {
                 });
             }
         };
-        // An idle partition can only be out of service for want of its leader's process.
+        // An idle partition can only be out of service for want of a replica's process.
         match model.brokers.keys().all(|broker| nodes.is_awake(*broker)) {
             true => model.partitions.active().for_each(&mut look_at),
             false => model.partitions.iter().enumerate().for_each(&mut look_at),
@@ -179,7 +224,7 @@ fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Opti
         .oldest_of_each()
         .any(|(_, send)| *model.sends.topic(&model.sends.sends[send]).0 == **topic);
     (is_read || is_written).then(|| match reason {
-        Unavailable::UnderMinIsr => "no record could be committed".to_owned(),
+        Unavailable::UnderMinIsr | Unavailable::FollowerAway => "no record could be committed".to_owned(),
         Unavailable::NoLeader | Unavailable::LeaderAway => "clients could neither produce nor consume".to_owned(),
     })
 }

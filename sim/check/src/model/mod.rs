@@ -32,7 +32,7 @@ mod partition;
 pub(crate) mod placement;
 pub(crate) mod places;
 pub(crate) mod promise;
-mod quorum;
+pub(crate) mod quorum;
 pub(crate) mod reads;
 mod reassignments;
 pub(crate) mod records;

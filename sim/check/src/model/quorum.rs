@@ -1,5 +1,6 @@
 //! The metadata quorum: each node's log and role, and what is committed.
 
+use core::fmt;
 use core::hash::Hash;
 use core::mem::replace;
 use core::time::Duration;
@@ -33,6 +34,32 @@ pub(crate) struct Quorum {
     records: SortedMap<Offset, u64>,
 }
 
+/// Why there is no active controller, from the milder cause to the graver.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum QuorumOutage {
+    /// Enough voters run. They are electing a leader, or cannot reach each other.
+    NoLeader,
+    NoMajority {
+        away: usize,
+        voters: usize,
+    },
+}
+
+impl fmt::Display for QuorumOutage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            QuorumOutage::NoLeader => write!(f, "the controller quorum had no leader"),
+            QuorumOutage::NoMajority { voters: 1, .. } => write!(f, "the only controller was down or paused"),
+            QuorumOutage::NoMajority { away, voters } => {
+                write!(
+                    f,
+                    "the controller quorum was lost ({away} of {voters} voters were down or paused)"
+                )
+            }
+        }
+    }
+}
+
 /// One node's part in the quorum, voter or observer.
 pub(crate) struct Voter {
     pub mirror: Mirror,
@@ -44,6 +71,8 @@ pub(crate) struct Voter {
     pub hears_leader: Option<SimTime>,
     pub high_watermark: Offset,
     durable_epoch: LeaderEpoch,
+    /// Whether its last role, other than `Unattached`, was not that of an observer.
+    has_voter_role: bool,
 }
 
 impl Voter {
@@ -56,6 +85,7 @@ impl Voter {
             hears_leader: None,
             high_watermark: Offset::ZERO,
             durable_epoch: LeaderEpoch::NONE,
+            has_voter_role: false,
         }
     }
 
@@ -114,6 +144,21 @@ impl Quorum {
         };
         let followers = |epoch| with_role(QuorumRole::Follower).filter(|other| *other == epoch).count();
         with_role(QuorumRole::Leader).any(|epoch| self.is_majority(followers(epoch) + 1))
+    }
+
+    /// Why the quorum cannot commit anything, if it cannot.
+    pub fn outage(&self, nodes: &Nodes) -> Option<QuorumOutage> {
+        let voters = self.nodes.iter().filter(|(_, voter)| voter.has_voter_role);
+        let away = voters.filter(|(node, _)| !nodes.is_awake(**node)).count();
+        if !self.is_majority(self.voters.saturating_sub(away)) {
+            return Some(QuorumOutage::NoMajority {
+                away,
+                voters: self.voters,
+            });
+        }
+        let mut running = self.running(nodes);
+        let has_leader = running.any(|(node, voter)| voter.role == QuorumRole::Leader && nodes.is_awake(node));
+        (!has_leader).then_some(QuorumOutage::NoLeader)
     }
 
     /// Why there is not exactly one active controller, if there is not.
@@ -222,6 +267,9 @@ impl Quorum {
         let epoch_before = replace(&mut voter.epoch, epoch);
         if (replace(&mut voter.role, role), epoch_before) != (role, epoch) {
             (voter.since, voter.hears_leader) = (scene.at.time, None);
+        }
+        if role != QuorumRole::Unattached {
+            voter.has_voter_role = role != QuorumRole::Observer;
         }
         let mut missing = None;
         if role == QuorumRole::Leader {

@@ -83,3 +83,24 @@ fn a_failover_is_no_outage() {
     let fault = r#"for = "25s", kill = "the coordinator of billing""#;
     assert_eq!(outages(3, "replication_factor = 3", fault), []);
 }
+
+#[test]
+fn an_outage_names_a_lost_controller_quorum() {
+    // Each of the three brokers is a voter.
+    for (victims, state) in [
+        ("leader of orders/0 and a follower of orders/0", "was not replaced"),
+        (
+            "a follower of orders/0 and another follower of orders/0",
+            "stayed in the ISR",
+        ),
+    ] {
+        let outages = outages(3, "replication_factor = 3", &format!("for = '25s', kill = '{victims}'"));
+        let cause = format!(
+            "of orders/0 was down or paused and {state} while the controller quorum was lost (2 of 3 voters were down"
+        );
+        assert!(
+            outages.iter().any(|outage| outage.evidence.contains(&cause)),
+            "{outages:#?}"
+        );
+    }
+}
