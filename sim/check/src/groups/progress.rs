@@ -5,6 +5,7 @@ use broker_core::types::{GroupId, TopicPartition};
 use crate::history::At;
 use crate::liveness::settling::finds_position;
 use crate::liveness::wait::{On, Wait};
+use crate::model::groups::work::Progress;
 use crate::model::groups::{Group, Groups};
 use crate::model::nodes::Nodes;
 use crate::model::reads::Stream;
@@ -128,6 +129,10 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             .max()
     };
     if is_end(position) && (owes_no_commit || partition.ledger.versions.is_empty() && is_end(highest())) {
+        return None;
+    }
+    // Nor has one that was reset to the end, as `latest` does after a loss of offsets. The reset has a rule of its own.
+    if is_end(position) && is_end(group.work.of(partition.id).and_then(Progress::last_jump)) {
         return None;
     }
     let (id, label, end) = (&group.id, &partition.label, partition.ledger.end());

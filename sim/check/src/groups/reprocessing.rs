@@ -36,7 +36,9 @@ impl Rule for Reprocessing {
     #[inline]
     fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing) {
         let mark = group.work.mark(processing.partition, processing.offset, processing.uid);
-        if let Some(first) = mark.filter(|mark| mark.flags.is_finished()) {
+        if let Some(first) = mark.filter(|mark| mark.flags.is_finished())
+            && !first.is_retried_by(scene.node, processing.attempt)
+        {
             self.report(scene, model, group, processing, first);
         }
     }

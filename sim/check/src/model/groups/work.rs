@@ -59,6 +59,15 @@ pub(crate) struct Mark {
     /// When processing last finished.
     pub ended: At,
     pub flags: Flags,
+    /// The last attempt failed, and its worker has said that it will try again.
+    awaits_retry: bool,
+}
+
+impl Mark {
+    /// Whether this attempt follows the failed one, so that the record need not have been delivered again.
+    pub fn is_retried_by(&self, node: NodeId, attempt: u32) -> bool {
+        self.awaits_retry && self.node == node && attempt > self.attempt
+    }
 }
 
 /// A set of things that happened to a record.
@@ -103,6 +112,12 @@ impl Progress {
     /// Whether the group legitimately jumped over an offset.
     pub fn was_jumped(&self, offset: Offset) -> bool {
         self.jumps.iter().any(|jump| jump.contains(&offset))
+    }
+
+    /// Where the last change of position led, if it was such a jump.
+    pub fn last_jump(&self) -> Option<Offset> {
+        let (_, position) = *self.moves.last()?;
+        (self.jumps.last()?.end == position).then_some(position)
     }
 
     pub fn marks(&self) -> impl Iterator<Item = &Mark> {
@@ -278,6 +293,7 @@ impl Work {
         let stint = progress.stint;
         let mark = progress.mark_of_mut(processing.offset, processing.uid);
         (mark.attempt, mark.node, mark.stint) = (processing.attempt, node, stint);
+        mark.awaits_retry = false;
         if mark.flags.is_finished() {
             mark.flags.add(Flags::REPROCESSED);
         }
@@ -293,7 +309,12 @@ impl Work {
     ) -> Option<Flags> {
         let flag = match outcome {
             _ if processing.offset < Offset::ZERO => return None,
-            ProcessOutcome::WillRetry => return None,
+            ProcessOutcome::WillRetry => {
+                let progress = self.partitions.get_mut(&processing.partition)?;
+                let mark = progress.mark_of_mut(processing.offset, processing.uid);
+                mark.awaits_retry |= mark.node == node;
+                return None;
+            }
             ProcessOutcome::Processed => Flags::PROCESSED,
             ProcessOutcome::Retried(_) => Flags::RETRIED,
             ProcessOutcome::DeadLettered(_) => Flags::DEAD_LETTERED,
@@ -302,6 +323,7 @@ impl Work {
         let progress = self.progress(processing.partition, Offset::ZERO);
         let mark = progress.mark_of_mut(processing.offset, processing.uid);
         (mark.node, mark.ended) = (node, at);
+        mark.awaits_retry = false;
         mark.flags.add(flag);
         let flags = mark.flags;
         progress.advance(log);

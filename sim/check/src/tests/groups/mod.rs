@@ -4,6 +4,7 @@ mod allowed;
 mod broken;
 mod counts;
 mod good;
+mod near_misses;
 
 use broker_core::config::{AutoOffsetReset, GroupProtocol};
 
