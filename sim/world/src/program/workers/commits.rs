@@ -106,7 +106,9 @@ impl Commits {
 
     /// A poll brought nothing.
     pub(super) async fn without_work(&mut self, consumer: &mut ConsumerClient) {
-        if self.owed || matches!(self.mode, CommitMode::Async | CommitMode::Transaction) {
+        if self.owed {
+            self.commit(consumer).await;
+        } else if matches!(self.mode, CommitMode::Async | CommitMode::Transaction) {
             self.after_work(consumer).await;
         }
     }
