@@ -411,6 +411,10 @@ impl Observer for Checks {
         (!self.model.contract.is_from_wire).then(|| self.model.bytes() as u64)
     }
 
+    fn last_expiry(&self, now: At) -> Option<history::SimTime> {
+        Settling { now, ..self.settling() }.last_expiry(&self.findings)
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         outputs::are_awaited(&self.model, &self.nodes, now)
     }

@@ -840,6 +840,11 @@ pub trait Observer {
         Ok(())
     }
 
+    /// When the last of the timers expires that keep the trial from settling. The default `settle` counts from then.
+    fn last_expiry(&self, _now: At) -> Option<SimTime> {
+        None
+    }
+
     /// Whether real programs that have caught up should keep running, because outputs may still follow.
     fn awaits_outputs(&self, _now: At) -> bool {
         false

@@ -8,5 +8,6 @@ pub(crate) mod settling;
 mod share;
 pub(crate) mod stalls;
 mod stranded;
+mod timers;
 mod transactions;
 pub(crate) mod wait;

@@ -7,6 +7,7 @@ use broker_core::types::{GroupId, NodeId};
 
 use super::outages::held_up_by;
 use super::settling::Settling;
+use super::timers::Timer;
 use super::wait::{Fate, On, Wait};
 use crate::Finish;
 use crate::deadline::slack;
@@ -17,6 +18,9 @@ use crate::verdict::{Check, Count, Finding, Findings, Ruling, Weakness};
 
 /// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
 const BEHIND: Duration = slack::RECOVERY.saturating_mul(3);
+
+/// The most that timers add to the default `settle`. Some users turn a timeout off by setting it to weeks.
+const LONGEST_EXTENSION: Duration = Duration::from_secs(2 * 3600);
 
 /// Why a wait has not ended.
 enum Reason {
@@ -38,6 +42,7 @@ enum Delay {
     /// This limit ended the trial.
     CutOff(String),
     OpenTransaction,
+    Timer(Timer),
     Throttle,
     LateLoad,
     /// At this many records per second.
@@ -65,6 +70,8 @@ struct Earlier {
     /// The first layer with an overdue wait.
     overdue: Option<Layer>,
     has_open_transaction: bool,
+    /// A timer that the cluster waits for.
+    timer: Option<Timer>,
 }
 
 impl Settling<'_> {
@@ -76,7 +83,13 @@ impl Settling<'_> {
         let mut waits = self.waits();
         waits.retain(|wait| !end.settled || wait.check == Check::L5);
         waits.sort_by_key(layer);
-        let reasons = self.classify(&waits, end, scene.findings);
+        let reasons = match &end.cut_off {
+            Some(limit) => waits
+                .iter()
+                .map(|_| Reason::NeedsTime(Delay::CutOff(limit.clone())))
+                .collect(),
+            None => self.classify(&waits, end.settled, scene.findings),
+        };
 
         // A stuck producer keeps the trial from settling without a wait, and has a rule of its own.
         let has_cause = reasons.iter().any(|reason| !matches!(reason, Reason::Recent))
@@ -112,20 +125,40 @@ impl Settling<'_> {
         is_explained
     }
 
+    /// When the last timer that an unexplained wait depends on expires, or a backlog that is shrinking must have drained.
+    pub fn last_expiry(self, findings: &Findings) -> Option<SimTime> {
+        let healed = self.model.external.healed?.time;
+        let mut waits = self.waits();
+        waits.sort_by_key(layer);
+        let mut last = None;
+        for (wait, reason) in waits.iter().zip(self.classify(&waits, false, findings)) {
+            if matches!(reason, Reason::Overdue | Reason::Recent | Reason::NeedsTime(_)) {
+                last = last.max(self.last_timer(wait).map(|timer| timer.expiry));
+            }
+            // Consumers that are faster than the load need less than its duration for all of it.
+            if matches!(reason, Reason::NeedsTime(Delay::CatchingUp(_))) {
+                last = last.max(Some(healed + self.model.contract.duration));
+            }
+        }
+        last.map(|expiry| expiry.min(healed + LONGEST_EXTENSION))
+    }
+
     /// The reason for each of `waits`, which are sorted by layer.
-    fn classify(self, waits: &[Wait], end: &Finish<'_>, findings: &Findings) -> Vec<Reason> {
+    fn classify(self, waits: &[Wait], has_settled: bool, findings: &Findings) -> Vec<Reason> {
         let mut earlier = Earlier::default();
         let mut reasons = Vec::new();
         for wait in waits {
-            let reason = match &end.cut_off {
-                Some(limit) => Reason::NeedsTime(Delay::CutOff(limit.clone())),
-                None if end.settled && self.is_blocked(wait) => Reason::ReportedElsewhere,
-                None if end.settled => Reason::Overdue,
-                None => self.reason(wait, waits, &earlier, findings),
+            let reason = if !has_settled {
+                self.reason(wait, waits, &earlier, findings)
+            } else if self.is_blocked(wait) {
+                Reason::ReportedElsewhere
+            } else {
+                Reason::Overdue
             };
             match reason {
                 Reason::Overdue => _ = earlier.overdue.get_or_insert(layer(wait)),
                 Reason::NeedsTime(Delay::OpenTransaction) => earlier.has_open_transaction = true,
+                Reason::NeedsTime(Delay::Timer(timer)) if layer(wait) == Layer::Cluster => earlier.timer = Some(timer),
                 _ => {}
             }
             reasons.push(reason);
@@ -137,6 +170,11 @@ impl Settling<'_> {
     fn reason(self, wait: &Wait, waits: &[Wait], earlier: &Earlier, findings: &Findings) -> Reason {
         let layer = layer(wait);
         let is_held_up = earlier.overdue.is_some_and(|overdue| overdue < layer);
+        let pending_timer = self.last_timer(wait).filter(|timer| timer.is_pending(self.now.time));
+        let unexplained = match pending_timer.or(earlier.timer) {
+            Some(timer) => Reason::NeedsTime(Delay::Timer(timer)),
+            None => Reason::Overdue,
+        };
         if wait.since.step > 0 && self.now.time.since(wait.since.time) < slack::PROGRESS {
             Reason::Recent
         } else if layer == Layer::Transactions {
@@ -154,16 +192,22 @@ impl Settling<'_> {
             Reason::ReportedElsewhere
         } else if self.is_throttled(wait) {
             Reason::NeedsTime(Delay::Throttle)
-        } else if layer == Layer::Cluster || is_held_up {
+        } else if is_held_up {
             Reason::Overdue
+        } else if layer == Layer::Cluster {
+            unexplained
         } else if self.is_load_late() {
             Reason::NeedsTime(Delay::LateLoad)
         } else {
             match self.fate(wait, waits) {
+                // The timer may have kept the group from starting at all.
+                Some((_, Fate::Found(finding))) if finding.check == Check::IdleGroup && pending_timer.is_some() => {
+                    unexplained
+                }
                 Some((client, Fate::Found(finding))) => Reason::Client(client, finding),
                 Some((_, Fate::CatchingUp(rate))) => Reason::NeedsTime(Delay::CatchingUp(rate)),
                 Some((_, Fate::Gone)) => Reason::ReportedElsewhere,
-                None => Reason::Overdue,
+                None => unexplained,
             }
         }
     }
@@ -278,7 +322,8 @@ impl Delay {
     fn advice(&self) -> String {
         match self {
             Delay::CutOff(limit) => format!("the trial was cut off: {limit}"),
-            Delay::OpenTransaction => "a transaction had not timed out yet: raise `settle`".into(),
+            Delay::OpenTransaction => "a transaction had not reached transaction.timeout.ms yet: raise `settle`".into(),
+            Delay::Timer(timer) => format!("it may have to wait for {timer}: raise `settle`"),
             Delay::Throttle => "a quota or a replication throttle still held it back: raise that, or `settle`".into(),
             Delay::LateLoad => "producers were still behind their schedule: raise `settle`, or lower `rate`".into(),
             Delay::CatchingUp(rate) => format!("it was still catching up, at {rate:.0} records/s: raise `settle`"),

@@ -386,6 +386,10 @@ impl Observer for Between {
         self.1.look(at, awaited, hindered);
     }
 
+    fn last_expiry(&self, now: At) -> Option<crate::history::SimTime> {
+        self.1.last_expiry(now)
+    }
+
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
         self.1.settled()
     }

@@ -21,6 +21,7 @@ mod liveness;
 mod lookalikes;
 mod mutation;
 mod omissions;
+mod ordinary;
 mod outages;
 mod owners;
 mod races;

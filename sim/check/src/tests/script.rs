@@ -406,6 +406,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         teaches: String::new(),
         compare: None,
         duration: ms * 60_000,
+        omits_settle: false,
         settle: ms * 60_000,
         seeds: 0..1,
         cluster: Cluster {

@@ -125,6 +125,10 @@ impl Observer for FanOut {
         findings.any(|finding| finding.ruling == Ruling::Violation && !self.tolerated.contains(&finding.check))
     }
 
+    fn last_expiry(&self, now: At) -> Option<SimTime> {
+        self.checks.last_expiry(now)
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         self.checks.awaits_outputs(now)
     }

@@ -172,6 +172,10 @@ impl Observer for FromWire {
         self.observers.has_failed()
     }
 
+    fn last_expiry(&self, now: At) -> Option<SimTime> {
+        self.observers.last_expiry(now)
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         self.observers.awaits_outputs(now)
     }

@@ -483,7 +483,7 @@ impl<'a> World<'a> {
                 true => self.queue.push((at.time + SETTLE_INTERVAL).0, WorldEvent::Settle),
                 false => self.end = Some(self.unaccepted_load().map_or(End::Settled, End::Limit)),
             }
-        } else if at.time < self.settle_by {
+        } else if at.time < self.settle_by || self.extend_settle() {
             self.ask_later();
         } else {
             if missing.is_empty() {
@@ -491,6 +491,25 @@ impl<'a> World<'a> {
             }
             self.end = Some(End::NotSettled(missing));
         }
+    }
+
+    /// Starts the default `settle` again at the expiry of a timer that holds the trial up. Returns whether time is left.
+    fn extend_settle(&mut self) -> bool {
+        let scenario = self.scenario;
+        if !scenario.waits_for_timers() || self.external.is_some() {
+            return false;
+        }
+        let at = self.at();
+        let Some(expiry) = self.observer.caught_up().last_expiry(at) else {
+            return false;
+        };
+        let deadline = self.settle_by.max(expiry + scenario.settle);
+        let has_default_limit = scenario.limits.sim_time == (scenario.duration + scenario.settle) * 2;
+        if has_default_limit {
+            self.last_moment += deadline.0 - self.settle_by.0;
+        }
+        self.settle_by = deadline;
+        at.time < deadline
     }
 
     /// Schedules the next question, at the end of the settle time at the latest.

@@ -30,6 +30,8 @@ struct Worker {
     /// Its busy time before that.
     busy: Duration,
     polled: SimTime,
+    /// Since when it has been waiting to try a failed record again. That keeps it from other records, as work does.
+    backing_off: Option<SimTime>,
 }
 
 impl Utilization {
@@ -68,14 +70,17 @@ impl Utilization {
     }
 
     pub(super) fn polled(&mut self, node: NodeId, now: SimTime) {
-        self.workers.entry(node).or_default().polled = now;
+        let worker = self.workers.entry(node).or_default();
+        worker.polled = now;
+        worker.backing_off = None;
     }
 
     pub(super) fn begun(&mut self, node: NodeId, now: SimTime) {
         self.has_begun = true;
         let worker = self.workers.entry(node).or_default();
         if worker.in_progress == 0 {
-            worker.since = now;
+            let start = worker.backing_off.take().unwrap_or(now);
+            worker.since = start.max(self.healed.unwrap_or_default());
         }
         worker.in_progress += 1;
     }
@@ -83,6 +88,7 @@ impl Utilization {
     pub(super) fn ended(&mut self, node: NodeId, partition: TopicPartition, now: SimTime, is_finished: bool) {
         let worker = self.workers.entry(node).or_default();
         worker.in_progress = worker.in_progress.saturating_sub(1);
+        worker.backing_off = (!is_finished).then_some(now);
         if worker.in_progress == 0 && self.healed.is_some() {
             worker.busy += now.since(worker.since);
         }
@@ -99,7 +105,10 @@ impl Utilization {
     /// A running member was removed. `max.poll.interval.ms` counts from the start of a poll, which may wait for records
     /// for half of it.
     pub(super) fn evicted(&mut self, node: NodeId, poll_interval: Duration, at: At) {
-        let is_slow = |worker: &Worker| worker.in_progress > 0 && at.time.since(worker.polled) >= poll_interval / 2;
+        let is_slow = |worker: &Worker| {
+            (worker.in_progress > 0 || worker.backing_off.is_some())
+                && at.time.since(worker.polled) >= poll_interval / 2
+        };
         if self.healed.is_some() && self.workers.get(&node).is_some_and(is_slow) {
             self.slow_polls.push(at);
         }

@@ -1,0 +1,209 @@
+//! The timers that Kafka, or a worker, lets expire before a wait can end.
+
+use core::fmt;
+use core::time::Duration;
+
+use broker_core::config::{GroupProtocol, millis};
+use broker_core::protocol::Request;
+use broker_core::types::{GroupId, NodeId};
+
+use super::settling::Settling;
+use super::wait::{On, Wait};
+use crate::deadline::slack;
+use crate::history::SimTime;
+use crate::model::groups::Group;
+use crate::model::{Harm, Partition};
+use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
+use crate::units::show_duration;
+
+/// A timer that the faults or the load have started. No timer starts again by itself, so none excuses a wait for ever.
+#[derive(Clone, Copy)]
+pub(super) struct Timer {
+    setting: &'static str,
+    length: Duration,
+    /// When it has expired at the latest.
+    pub expiry: SimTime,
+}
+
+impl Timer {
+    fn new(setting: &'static str, length: Duration, start: SimTime) -> Timer {
+        let nanos = u64::try_from(length.as_nanos()).unwrap_or(u64::MAX);
+        let expiry = SimTime(start.0.saturating_add(nanos));
+        Timer {
+            setting,
+            length,
+            expiry,
+        }
+    }
+
+    /// Whether it has yet to expire, or has expired too recently for clients to have recovered.
+    pub fn is_pending(&self, now: SimTime) -> bool {
+        now < self.expiry || now.since(self.expiry) < slack::RECOVERY.min(self.length)
+    }
+}
+
+impl fmt::Display for Timer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.setting, show_duration(self.length))
+    }
+}
+
+impl Settling<'_> {
+    /// Of the timers that a wait depends on, the last to expire.
+    pub(super) fn last_timer(self, wait: &Wait) -> Option<Timer> {
+        let model = self.model;
+        let healed = model.external.healed?.time;
+        let (partitions, clients) = self.involved(wait);
+        let mut timers = Vec::new();
+        for client in &clients {
+            timers.extend(self.unanswered_requests(*client, healed));
+        }
+        for partition in &partitions {
+            timers.extend(self.broker_sessions(partition));
+        }
+        match &wait.on {
+            On::Quorum | On::Node(_) | On::Partition(_) | On::Reader(_) => {}
+            On::Send(index) => timers.extend(self.undeliverable_send(*index, healed)),
+            On::Transaction(id) => {
+                let id = &model.transactions.ids[id];
+                let entry = id.current(&model.partitions[id.log])?.entry()?;
+                timers.push(Timer::new("transaction.timeout.ms", millis(entry.timeout_ms), healed));
+            }
+            On::Group(id, _) if model.shares.groups.contains_key(id) => {
+                let settings = model.share_settings(id);
+                timers.push(Timer::new("share.record.lock.duration.ms", settings.lock, healed));
+                if let Some(ended) = self.last_worker_exit(id) {
+                    timers.push(Timer::new("share.session.timeout.ms", settings.session_timeout, ended));
+                }
+            }
+            On::Group(id, _) => {
+                if let Some(group) = model.groups.named(&id.0) {
+                    timers.extend(self.abandoned_sessions(group, healed));
+                }
+                for workers in model.groups.workers.of_group(id) {
+                    timers.extend(self.metadata_refresh(workers, healed));
+                }
+                // The workers' own waits begin once they have their partitions.
+                if !timers.iter().any(|timer| timer.is_pending(self.now.time)) {
+                    let assigned = timers.iter().map(|timer| timer.expiry).fold(healed, SimTime::max);
+                    for workers in model.groups.workers.of_group(id) {
+                        timers.extend(program_timers(workers, assigned));
+                    }
+                }
+            }
+        }
+        timers.into_iter().max_by_key(|timer| timer.expiry)
+    }
+
+    /// A fault may have taken a request or its response without closing the connection.
+    fn unanswered_requests(self, client: NodeId, healed: SimTime) -> impl Iterator<Item = Timer> {
+        let wire = &self.model.wire;
+        let exchanges = wire.connections.of(client).flat_map(|connection| &connection.exchanges);
+        exchanges
+            .filter(move |exchange| exchange.sent <= healed)
+            .filter_map(move |exchange| {
+                let (setting, length) = match exchange.request() {
+                    Some(Request::JoinGroup(join)) => ("max.poll.interval.ms", join.rebalance_timeout),
+                    _ => ("request.timeout.ms", wire.clients.get(client)?.timing.request_timeout),
+                };
+                Some(Timer::new(setting, length, exchange.sent))
+            })
+    }
+
+    /// A broker that has crashed cannot register again until its previous session has expired.
+    fn broker_sessions(self, partition: &Partition) -> impl Iterator<Item = Timer> {
+        let Settling { model, nodes, .. } = self;
+        let session = millis(model.config.broker_session_timeout_ms);
+        let brokers = partition.replicas.iter().map(|replica| replica.node);
+        brokers
+            .filter(move |broker| nodes.life(*broker) > 0)
+            .map(move |broker| Timer::new("broker.session.timeout.ms", session, nodes.started_at(broker).time))
+    }
+
+    /// A producer retries a batch until it expires if its partition is gone, or if the leader refuses its sequence number.
+    fn undeliverable_send(self, index: usize, healed: SimTime) -> Option<Timer> {
+        let model = self.model;
+        let send = &model.sends.sends[index];
+        let producer = model.sends.nodes[send.program as usize];
+        let topic = &model.sends.topic(send).0;
+        let sent = send.invoked.time.min(healed);
+        let is_refused = |partition: &Partition| partition.is_damaged(Harm::RefusedSequence.since(sent).node(producer));
+        if !model.has_lost_partition(topic, producer, sent) && !model.partitions_of(topic).any(is_refused) {
+            return None;
+        }
+        let timeout = millis(model.wire.clients.producer(producer)?.delivery_timeout_ms);
+        Some(Timer::new("delivery.timeout.ms", timeout, sent))
+    }
+
+    fn last_worker_exit(self, id: &GroupId) -> Option<SimTime> {
+        let workers = self.model.groups.workers.members_of(id);
+        let restarted = workers.filter(|(node, _)| self.nodes.life(*node) > 0);
+        restarted.map(|(node, _)| self.nodes.ended_at(node).time).max()
+    }
+
+    /// A member that has gone without leaving keeps its partitions, and holds up rebalances, until its session expires.
+    fn abandoned_sessions(self, group: &Group, healed: SimTime) -> Vec<Timer> {
+        // A static member that returns takes over its session.
+        if group.members.has_static_returned && group.members.may_be_stable() {
+            return Vec::new();
+        }
+        // A new coordinator starts every session again.
+        let replicas = group.log(self.model).into_iter().flat_map(|log| &log.replicas);
+        let elected = replicas
+            .filter_map(|replica| Some(replica.leading.as_ref()?.since))
+            .max();
+        let mut timers = Vec::new();
+        for (member, session) in &group.sessions {
+            if group.owners.is_running(self.nodes, member) || session.last_request > healed + slack::RECOVERY {
+                continue;
+            }
+            let setting = match session.has_left {
+                Some(_) => "group.consumer.session.timeout.ms",
+                None => "session.timeout.ms",
+            };
+            let start = session.last_request.max(elected.unwrap_or_default());
+            timers.push(Timer::new(setting, session.timeout, start));
+        }
+        timers
+    }
+
+    /// Nothing tells a classic group of added partitions. Its leader finds them when it next refreshes its metadata.
+    fn metadata_refresh(self, workers: &WorkerGroup, healed: SimTime) -> Option<Timer> {
+        let has_grown = |topic| {
+            let creations = || {
+                self.model
+                    .partitions_of(topic)
+                    .filter_map(|partition| partition.created)
+            };
+            creations().min() < creations().max()
+        };
+        if workers.consumer.group_protocol != GroupProtocol::Classic || !workers.subscription().any(has_grown) {
+            return None;
+        }
+        // Until the heal, a broker with stale metadata may have answered.
+        Some(Timer::new(
+            "metadata.max.age.ms",
+            millis(workers.consumer.metadata_max_age_ms),
+            healed,
+        ))
+    }
+}
+
+/// The waits that workers add to the last record of the load.
+fn program_timers(workers: &WorkerGroup, start: SimTime) -> Vec<Timer> {
+    let mut timers = Vec::new();
+    if let WorkerProgram::RetryTopic { attempts, backoff, .. }
+    | WorkerProgram::BlockingRetry { attempts, backoff, .. } = workers.program
+    {
+        timers.push(Timer::new(
+            "the `backoff` of all `attempts`",
+            backoff.saturating_mul(attempts),
+            start,
+        ));
+    }
+    if workers.commit == CommitMode::Auto {
+        let interval = millis(workers.consumer.auto_commit_interval_ms);
+        timers.push(Timer::new("auto.commit.interval.ms", interval, start));
+    }
+    timers
+}
