@@ -1,0 +1,102 @@
+//! Generates scenario files as users write them: Kafka's default timers, common settings, and one to four faults.
+//!
+//! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. No file has a mistake that a
+//! check must report, such as an endless retry of a poison record. Rates are low to keep trials cheap.
+
+mod clients;
+mod cluster;
+mod faults;
+mod table;
+
+use broker_core::random::Random;
+
+use table::Table;
+
+/// The text of the file with this number, which is also the seed of its one trial.
+#[must_use]
+pub fn scenario(number: u64) -> String {
+    let mut generator = Generator {
+        random: Random::new(number, "ordinary scenario"),
+        file: Outline::default(),
+        tables: Vec::new(),
+    };
+    let duration = generator.pick(&[30, 45, 60, 60, 60, 90, 120]);
+    generator.file.duration = duration;
+    let cluster = generator.cluster();
+    generator.inputs();
+    generator.readers();
+    generator.faults();
+
+    let mut lines = vec![
+        format!("duration = \"{duration}s\""),
+        format!("seeds = \"{number}..{}\"", number + 1),
+        format!("cluster = {cluster:?}"),
+    ];
+    for list in ["topics", "producers", "consumers", "workers", "services", "faults"] {
+        let tables = generator.tables.iter().filter(|(name, _)| *name == list);
+        let rows: Vec<String> = tables.map(|(_, table)| format!("  {table:?},\n")).collect();
+        if !rows.is_empty() {
+            lines.push(format!("{list} = [\n{}]", rows.concat()));
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
+struct Generator {
+    random: Random,
+    file: Outline,
+    /// Each table with the key of its list.
+    tables: Vec<(&'static str, Table)>,
+}
+
+/// What the file has so far, for later tables to refer to.
+#[derive(Default)]
+struct Outline {
+    /// In seconds.
+    duration: u64,
+    brokers: u64,
+    min_isr: u64,
+    has_spare_broker: bool,
+    has_one_voter: bool,
+    has_zones: bool,
+    has_share_groups: bool,
+    has_service: bool,
+    /// The topics that producers write to.
+    inputs: Vec<Topic>,
+    /// Targets such as `client shop/1`.
+    clients: Vec<String>,
+    /// Each group with its number of workers.
+    groups: Vec<(&'static str, u64)>,
+    transactional_ids: Vec<String>,
+}
+
+#[derive(Clone)]
+struct Topic {
+    name: String,
+    partitions: u64,
+    replicas: u64,
+    allows_deletion: bool,
+}
+
+impl Generator {
+    fn chance(&mut self, probability: f64) -> bool {
+        self.random.chance(probability)
+    }
+
+    fn pick<T: Clone>(&mut self, values: &[T]) -> T {
+        pick(&mut self.random, values)
+    }
+
+    /// One of `values` with this probability.
+    fn sometimes<T: Clone>(&mut self, probability: f64, values: &[T]) -> Option<T> {
+        self.chance(probability).then(|| self.pick(values))
+    }
+
+    fn input(&mut self) -> Topic {
+        pick(&mut self.random, &self.file.inputs)
+    }
+}
+
+fn pick<T: Clone>(random: &mut Random, values: &[T]) -> T {
+    values[random.below(values.len() as u64) as usize].clone()
+}
