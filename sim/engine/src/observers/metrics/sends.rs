@@ -38,6 +38,7 @@ pub(super) struct TopicSends {
     /// Whether it got retries or dead letters, and nothing else.
     pub has_only_copies: bool,
     pub last_sent: SimTime,
+    /// A send that follows failed ones in an outage waits from the start of that outage.
     pub waits: Waits,
     /// The running total of the sends that failed, or ended with an unknown outcome.
     pub failures: Steps,
@@ -145,10 +146,10 @@ impl TopicSends {
     }
 
     fn written(&mut self, sent: SimTime, now: SimTime, partition: PartitionIndex) {
-        self.waits.add(sent, now);
         let outage = self.partitions.entry(partition).or_default();
         let is_first = outage.last_write == SimTime(0);
         let since = outage.end(sent, now).min(self.whole.end(sent, now));
+        self.waits.add(sent.min(since), now);
         let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
         if is_early || self.start_up.is_some_and(|(_, until)| sent <= until) {
             self.started = Some(now);
@@ -162,7 +163,6 @@ impl TopicSends {
     }
 
     fn not_written(&mut self, sent: SimTime, now: SimTime, partition: Option<PartitionIndex>) {
-        self.waits.add(sent, now);
         let in_partition = match partition {
             Some(partition) => self.partitions.entry(partition).or_default().extend(sent, now),
             // The send is taken to have waited for the partition that has been silent longest.
@@ -174,6 +174,7 @@ impl TopicSends {
                 .unwrap_or(sent),
         };
         let since = in_partition.min(self.whole.extend(sent, now));
+        self.waits.add(sent.min(since), now);
         self.note_outage(since, now);
     }
 
@@ -185,7 +186,9 @@ impl TopicSends {
 impl Outage {
     /// A send succeeded. Returns when the outage began.
     fn end(&mut self, sent: SimTime, now: SimTime) -> SimTime {
-        let start = self.start(sent, 0);
+        // A send that was held up shows that the outage had gone on since the last failure.
+        let was_held_up = now.0 > sent.0 + SECOND / 2;
+        let start = self.start(sent, if was_held_up { IDLE } else { 0 });
         *self = Outage {
             last_write: now,
             failing: None,
@@ -240,14 +243,34 @@ mod tests {
     type Ended = (u64, u64, i32, bool);
 
     #[test]
+    fn a_timeout_does_not_end_the_wait_of_an_outage() {
+        let mut topic = TopicSends::default();
+        topic.not_written(SimTime(SECOND), SimTime(5 * SECOND), Some(PartitionIndex(0)));
+        topic.written(SimTime(6 * SECOND), SimTime(9 * SECOND), PartitionIndex(0));
+        assert_eq!(topic.waits.0, [(SimTime(SECOND), SimTime(9 * SECOND))]);
+    }
+
+    #[test]
     fn an_outage_lasts_while_sends_wait_or_fail_without_a_write() {
-        let cases: [(&str, &[Ended], Option<u64>, u64); 9] = [
+        let cases: [(&str, &[Ended], Option<u64>, u64); 11] = [
             ("start-up", &[], None, 0),
             ("a late first leader", &[(6, 8, 1, true)], None, 0),
             ("a fault during start-up", &[], Some(2), 3),
             ("idle time", &[(100, 101, 0, true)], None, 1),
             ("one partition", &[(15, 16, 1, true), (10, 22, 0, true)], None, 12),
             ("a queue that moves", &[(10, 12, 0, true), (10, 14, 0, true)], None, 2),
+            (
+                "held up after a timeout",
+                &[(10, 15, 0, false), (16, 19, 0, true)],
+                None,
+                9,
+            ),
+            (
+                "prompt after a timeout",
+                &[(10, 15, 0, false), (19, 19, 0, true)],
+                None,
+                5,
+            ),
             ("a timeout", &[(10, 40, 0, false), (35, 50, 0, true)], None, 40),
             (
                 "refusals",
