@@ -17,7 +17,7 @@ use reports::record::{
 };
 
 use crate::history::{SimTime, Uid};
-use crate::scenario::measures::Quantity;
+use crate::scenario::measures::{Measure, Quantity};
 
 mod bands;
 mod buckets;
@@ -82,6 +82,10 @@ pub struct Metrics {
     health: Health,
     /// If false, it gathers only what [`Series::figures`] needs.
     is_detailed: bool,
+    /// If false, the series get no buckets.
+    is_drawn: bool,
+    /// Whether time lag and offset lag are wanted.
+    has_all_lags: bool,
     /// What is committed in each data partition.
     committed: SortedMap<TopicPartition, Progress>,
     /// The names of records that only probe: they are nobody's work, and count nowhere.
@@ -174,6 +178,8 @@ impl Metrics {
             pending: Pending::default(),
             health: Health::default(),
             is_detailed: true,
+            is_drawn: true,
+            has_all_lags: true,
             committed: SortedMap::new(),
             probes: SortedSet::new(),
             consumers: SortedMap::new(),
@@ -197,9 +203,15 @@ impl Metrics {
         self
     }
 
-    /// Without details, it gathers only what [`Series::figures`] needs.
-    pub(crate) fn with_details(self, is_detailed: bool) -> Metrics {
-        Metrics { is_detailed, ..self }
+    /// Unless the trial is drawn, it gathers only what [`Series::figures`] and these measures need.
+    pub(crate) fn with_details(self, is_drawn: bool, measures: &[Measure]) -> Metrics {
+        let is_other_lag = |measure: &Measure| matches!(measure.quantity, Quantity::TimeLag | Quantity::OffsetLag);
+        Metrics {
+            is_detailed: is_drawn || !measures.is_empty(),
+            is_drawn,
+            has_all_lags: is_drawn || measures.iter().any(is_other_lag),
+            ..self
+        }
     }
 }
 

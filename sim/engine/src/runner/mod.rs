@@ -400,7 +400,7 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
             Metrics::new(Metrics::BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
-                .with_details(has_series)
+                .with_details(wanted.record, &scenario.measures)
         }),
         journey: None,
     }

@@ -26,8 +26,7 @@ impl Metrics {
 
     /// The same for a trial whose scenario is known.
     pub(crate) fn finish_under(mut self, conditions: Conditions, end: SimTime, times: Times) -> Series {
-        // Without details nothing is drawn, so the series get no buckets.
-        let drawn_until = if self.is_detailed { end } else { SimTime(0) };
+        let drawn_until = if self.is_drawn { end } else { SimTime(0) };
         let buckets = Buckets::covering(drawn_until, self.interval, Metrics::MAX_BUCKETS);
         let mut exact = Exact {
             end,
@@ -47,7 +46,7 @@ impl Metrics {
         series.counts = counts(&exact, buckets);
         self.add_readers(&mut exact, &mut series, buckets);
         self.add_operations(&mut exact, &mut series, buckets);
-        if self.is_detailed {
+        if self.is_drawn {
             series.pending = buckets.levels(&self.pending.total);
             series.stable = self.stable_series(buckets);
             series.latencies = series.times.series(buckets);
@@ -96,7 +95,7 @@ impl Metrics {
             names: &self.names,
             committed: &self.committed,
             buckets,
-            is_detailed: self.is_detailed,
+            has_all_lags: self.has_all_lags,
             strides: SortedMap::new(),
             work: Vec::new(),
         };
@@ -117,10 +116,11 @@ impl Metrics {
         }
         for (program, consumer) in take(&mut self.consumers) {
             let is_plain = !members.contains(&program) && !consumer.positions.is_empty();
-            if !is_plain && !self.is_detailed {
+            let name = &self.names.programs[program];
+            let may_be_measured = self.is_detailed && readers.exact.get(Quantity::Lag, name).is_none();
+            if !is_plain && !self.is_drawn && !may_be_measured {
                 continue;
             }
-            let name = &self.names.programs[program];
             let positions = Vec::from_iter(consumer.positions.iter().map(Position::new));
             let reader = if consumer.reads_committed {
                 Reader::ReadCommitted

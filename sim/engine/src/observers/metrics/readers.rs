@@ -38,7 +38,7 @@ pub(super) struct Readers<'a> {
     pub committed: &'a SortedMap<TopicPartition, Progress>,
     pub buckets: Buckets,
     /// Whether time lag and offset lag are wanted.
-    pub is_detailed: bool,
+    pub has_all_lags: bool,
     /// See [`super::Series::strides`].
     pub strides: SortedMap<String, u64>,
     /// The partitions of each reader, and the running total of the distinct records that it processed.
@@ -68,7 +68,7 @@ impl Readers<'_> {
             let offsets = Vec::from_iter(positions.iter().map(|position| position.offsets));
             self.strides
                 .insert(name.to_owned(), stride(&offsets, self.exact.interval));
-            if self.is_detailed {
+            if self.has_all_lags {
                 self.add_offset_and_time_lag(name, positions, reader);
             }
         }
