@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::recovery::AFTERMATH;
-use super::{Lag, Trial, with_margin};
+use super::{Lag, Trial};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::Curve;
 use crate::observers::metrics::steps::from_seconds;
@@ -46,10 +46,14 @@ impl Trial<'_> {
         if self.falls_behind(lag, start, calm_end) {
             return later.left > 0;
         }
-        // If the group kept up with the same load before the faults, they are why it no longer does.
-        let kept_up = earlier.left <= 0 || self.catches_up(lag, start, calm_end, earlier.arrived);
-        let same_load = with_margin(earlier.arrived) as f64 * after.div_duration_f64(before);
-        (!kept_up || later.arrived as f64 > same_load) && self.falls_behind(lag, calm_again, end)
+        // If the group kept up before the faults, they are why it no longer does, unless only the load has changed.
+        let chance = earlier.arrived.isqrt();
+        let kept_up = earlier.left < -chance || self.catches_up(lag, start, calm_end, earlier.arrived);
+        let scale = after.div_duration_f64(before);
+        let has_more_load = later.arrived as f64 > (earlier.arrived + chance) as f64 * scale;
+        let earlier_work = earlier.arrived - earlier.left.max(0);
+        let is_as_fast = (later.arrived - later.left) as f64 >= 0.95 * earlier_work as f64 * scale;
+        (!kept_up || has_more_load && is_as_fast) && self.falls_behind(lag, calm_again, end)
     }
 
     /// Whether the backlog grew by more than chance, and still grew in the second half although the group was working.
