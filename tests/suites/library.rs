@@ -4,6 +4,7 @@
 
 mod aggregates;
 mod changing_load;
+mod counts;
 mod damage;
 mod dependencies;
 mod guarded;

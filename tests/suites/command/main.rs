@@ -20,6 +20,7 @@ mod catalogue;
 mod charts;
 mod ci;
 mod confirm;
+mod counts;
 mod diagnosis;
 mod earlier;
 mod endings;
@@ -76,6 +77,7 @@ fn main() -> ExitCode {
         warm_start::TESTS,
         acls::TESTS,
         baselines::TESTS,
+        counts::TESTS,
         capacity::TESTS,
         grids::TESTS,
         selection::TESTS,

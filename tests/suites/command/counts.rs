@@ -1,0 +1,153 @@
+//! The counts of records in each output, in baselines and in grids.
+
+use serde_json::Value;
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    every_output_shows_the_same_loss,
+    a_loss_that_appears_or_grows_fails_the_baseline,
+    a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise,
+    fewer_retries_are_not_worse_than_the_baseline,
+    a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group,
+];
+
+const CUT_OFF: &str = r#"duration = "30s"
+topics = [{ name = "audit", replication_factor = 3 }, { name = "orders", config = { "min.insync.replicas" = 2 } }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }, { name = "log", topic = "audit", rate = 1 }]
+consumers = [{ name = "billing", topic = "orders" }]
+faults = [{ at = "5s", for = "15s", partition = [["leader of orders/0"]] }]
+"#;
+const ACKS_1: &str = "--set producers.shop.config.acks=1";
+
+const WORKER: &str = r#"duration = "40s"
+cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders" }, { name = "retry" }, { name = "dlq" }]
+producers = [{ name = "shop", topic = "orders", rate = 10 }]
+[[workers]]
+name = "billing"
+topics = ["orders"]
+"#;
+
+fn lost(result: &Value) -> u64 {
+    result["record_counts"]["topics"]["orders"]["lost"].as_u64().unwrap()
+}
+
+fn every_output_shows_the_same_loss(place: &Place) {
+    place.write("a.toml", CUT_OFF);
+    place.draw_plots();
+    let said = place
+        .real(&format!("run a.toml --seed 0 {ACKS_1} --out out --json"))
+        .ended(0);
+    let trial = &said.json()[0];
+    let acknowledged = &trial["record_counts"]["topics"]["orders"]["acknowledged"];
+    assert!(lost(trial) > 0);
+    let sentence = format!("lost: {} of {acknowledged} records in orders", lost(trial));
+    said.prints(&format!("{sentence} (lost-write: acks=1)"));
+    assert!(!said.err.contains("false-ack-offset"), "one loss is one line");
+    assert!(
+        said.err.find("\n    orders ").unwrap() < said.err.find("\n    audit ").unwrap(),
+        "worst first"
+    );
+    for file in ["summary.md", "index.html", "a/0/report.html"] {
+        assert!(place.text(&format!("out/{file}")).contains(&sentence), "{file}");
+    }
+    let stored = |file| serde_json::from_str::<Value>(&place.text(file)).unwrap();
+    assert_eq!(
+        stored("out/summary.json")["scenarios"][0]["row"]["record_counts"],
+        trial["record_counts"]
+    );
+    assert_eq!(lost(&stored("out/a/0/record.json")), lost(trial));
+    place
+        .real(&format!("run a.toml --seed 0 {ACKS_1} --verbose --no-keep"))
+        .prints("false-ack-offset");
+    let grid = place.real("run a.toml --seed 0 --vary producers.shop.config.acks=all,1 --no-plots");
+    grid.prints("verdict lost")
+        .prints(&format!("1 allowed {} ", lost(trial)));
+}
+
+fn a_loss_that_appears_or_grows_fails_the_baseline(place: &Place) {
+    place.write("a.toml", CUT_OFF);
+    place.real("run a.toml --seeds 0..1 --out safe").ended(0);
+    let lossy = place
+        .real(&format!(
+            "run a.toml --seeds 1..7 {ACKS_1} --baseline safe --out lossy --json"
+        ))
+        .ended(1);
+    let total: u64 = lossy.json().iter().map(lost).sum();
+    assert!(
+        place
+            .text("lossy/baseline.md")
+            .contains(&format!("| **lost in orders** | **0** | **{total}** |"))
+    );
+    assert!(
+        place
+            .text("lossy/index.html")
+            .contains("<strong>lost in orders</strong>")
+    );
+
+    let again = format!("run a.toml --seeds 7..13 {ACKS_1} --baseline lossy");
+    place.real(&again).ended(0).prints("lost in orders");
+    let longer = format!("{again} --set faults.0.for=24s --tolerance 1000% --annotations");
+    place
+        .real(&longer)
+        .ended(1)
+        .prints("::error title=a::lost in orders is");
+
+    // A summary of 0.9.0 has no counts.
+    for (folder, exit, text) in [("safe", 1, "lost in orders 0"), ("lossy", 0, "before 0.10.0")] {
+        let summary = place.text(&format!("{folder}/summary.json"));
+        place.write("old/summary.json", &summary.replace("record_counts", "absent"));
+        place
+            .real("report lossy --baseline old")
+            .ended(exit)
+            .prints(text)
+            .prints("throughput (all writes)");
+    }
+}
+
+fn a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise(place: &Place) {
+    place.write("a.toml", WORKER);
+    place.real("run a.toml --seeds 0..5 --out main").ended(0);
+    for (seeds, exit) in [("5..10", 0), ("4..9", 1)] {
+        place.real(&format!("run a.toml --seeds {seeds} --out new")).ended(0);
+        let mut summary: Value = serde_json::from_str(&place.text("new/summary.json")).unwrap();
+        let row = &mut summary["scenarios"][0]["row"];
+        row["record_counts"]["topics"]["orders"]["lost"] = 1.into();
+        row["figures"][0]["anomalies"]["lost"]["orders"] = 1.into();
+        place.write("new/summary.json", &summary.to_string());
+        place
+            .real("report new --baseline main")
+            .ended(exit)
+            .prints("lost in orders 0 1");
+    }
+}
+
+fn fewer_retries_are_not_worse_than_the_baseline(place: &Place) {
+    let retries = "program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.3";
+    place.write("a.toml", &format!("{WORKER}{retries}"));
+    place.real("run a.toml --seeds 0..5 --out main").ended(0);
+    place
+        .real("run a.toml --seeds 0..5 --baseline main --set workers.billing.failure=0.01")
+        .ended(0)
+        .prints("a throughput");
+}
+
+fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place) {
+    place.write("a.toml", WORKER);
+    let grid = "run a.toml --seeds 0..2 --vary workers.billing.processing=20ms,150ms --out out";
+    let said = place.real(grid).ended(0);
+    said.prints("2 settings, with no bounds to keep");
+    let markdown = place.text("out/summary.md");
+    assert!(
+        !markdown.contains("kept") && markdown.contains("| 20ms | pass |"),
+        "{markdown}"
+    );
+    assert!(
+        markdown.contains("| 150ms | pass; billing cannot keep up |"),
+        "{markdown}"
+    );
+    place.write("a.toml", &format!("forbid = ['lost-write']\n{WORKER}"));
+    place.real(grid).ended(0).prints("2 of 2 settings kept all bounds");
+}

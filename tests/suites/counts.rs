@@ -1,0 +1,140 @@
+//! The counts of records, compared with a count from what the clients themselves report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc;
+
+use reports::account::{Account, Amount, Count};
+use sim::history::Uid;
+use sim::trial::{History, Keep, Trial};
+
+const SHOP: &str = r#"duration = "30s"
+cluster = { version = "4.4", config = { "offsets.topic.num.partitions" = 1, "share.coordinator.state.topic.num.partitions" = 1 } }
+topics = [{ name = "orders", config = { "min.insync.replicas" = 2 } }, { name = "retry" }, { name = "dlq" }]
+consumers = [{ name = "audit", topic = "orders" }]
+"#;
+const CUT_OFF: &str = r#"{ at = "8s", for = "15s", partition = [["leader of orders/0"]] }"#;
+const NO_RESPONSES: &str =
+    r#"{ at = "8s", for = "5s", one_way = { from = "leader of orders/0", to = "client shop/1" } }"#;
+/// The worker falls behind, and is killed in the middle of a long poll.
+const WORKER_DIES: &str = r#"{ at = "8s", for = "10s", stuck_poll = "client billing/1" }, { at = "19s", for = "1s", kill = "client billing/1" }"#;
+
+fn run(producer: &str, workers: &str, faults: &str) -> (Account, History) {
+    let text = format!(
+        "{SHOP}faults = [{faults}]\n\
+         [[producers]]\nname = 'shop'\ntopic = 'orders'\nrate = 10\n{producer}\n\
+         [[workers]]\nname = 'billing'\ntopics = ['orders']\nprocessing = '30ms'\n{workers}"
+    );
+    let (sender, histories) = mpsc::channel();
+    let keep_history = move |history: &History| sender.send(history.clone()).map_err(|error| error.to_string());
+    let run = Trial::from_toml(&text)
+        .keep(Keep::Nothing)
+        .check("history", keep_history)
+        .run(0);
+    (run.details.account.clone(), histories.recv().unwrap())
+}
+
+/// The distinct records in the order in which they first came, and how many came again.
+fn first_and_again(uids: impl Iterator<Item = Uid>) -> (Vec<Uid>, usize) {
+    let mut first = Vec::new();
+    let mut again = BTreeSet::new();
+    for uid in uids {
+        if first.contains(&uid) {
+            again.insert(uid);
+        } else {
+            first.push(uid);
+        }
+    }
+    (first, again.len())
+}
+
+/// The log is what `audit` has read.
+fn count(history: &History) -> BTreeMap<Count, usize> {
+    let audited = history.polled().filter(|(event, _)| event.who.starts_with("audit"));
+    let (log, duplicated) = first_and_again(audited.map(|(_, record)| record.uid));
+    let (processed, repeated) = first_and_again(history.processed().map(|(_, record)| record.uid));
+    let overtaken = (0..log.len()).filter(|&index| log[..index].iter().any(|earlier| *earlier > log[index]));
+    BTreeMap::from([
+        (Count::Acknowledged, history.acked().count()),
+        (Count::Failed, history.sent().count() - history.acked().count()),
+        (
+            Count::Lost,
+            history.acked().filter(|record| !log.contains(&record.uid)).count(),
+        ),
+        (Count::Duplicated, duplicated),
+        (Count::Reordered, overtaken.count()),
+        (Count::Processed, processed.len()),
+        (
+            Count::Skipped,
+            log.iter().filter(|uid| !processed.contains(uid)).count(),
+        ),
+        (Count::Repeated, repeated),
+    ])
+}
+
+#[test]
+fn each_anomaly_is_counted_as_the_clients_saw_it() {
+    for (anomaly, producer, workers, faults) in [
+        (Count::Lost, "config.acks = 1", "", CUT_OFF),
+        (Count::Lost, "config.acks = 0", "", CUT_OFF),
+        (
+            Count::Failed,
+            "config = { request.timeout.ms = 2000, delivery.timeout.ms = 3000 }",
+            "",
+            CUT_OFF,
+        ),
+        (
+            Count::Duplicated,
+            "config = { enable.idempotence = false, request.timeout.ms = 2000 }",
+            "",
+            NO_RESPONSES,
+        ),
+        (
+            Count::Reordered,
+            "config = { enable.idempotence = false, metadata.max.age.ms = 1000 }",
+            "",
+            CUT_OFF,
+        ),
+        (Count::Repeated, "", "", WORKER_DIES),
+        (Count::Skipped, "", "commit = 'before'", WORKER_DIES),
+        (Count::Skipped, "", "failure = 0.1", ""),
+        (
+            Count::Skipped,
+            "",
+            "start = '9s'\nconsumer.auto.offset.reset = 'latest'",
+            "",
+        ),
+        (Count::Skipped, "", "failure = 0.1\nshare.on_failure = 'reject'", ""),
+    ] {
+        let (account, history) = run(producer, workers, faults);
+        let expected = count(&history);
+        assert!(expected[&anomaly] > 0, "`{producer}{workers}` shows no {anomaly:?}");
+        for (count, records) in expected {
+            let counted = account.topics["orders"]
+                .get(count)
+                .or(account.groups["billing"].get(count));
+            assert_eq!(
+                counted,
+                Some(Amount::exact(records as u64)),
+                "{count:?} with `{producer}{workers}`"
+            );
+        }
+        if anomaly != Count::Failed {
+            let marked = account
+                .marks()
+                .filter(|mark| mark.kind == anomaly)
+                .map(|mark| mark.records);
+            assert_eq!(Some(marked.sum()), account.total(anomaly));
+        }
+    }
+}
+
+#[test]
+fn a_retry_counts_for_its_original_record() {
+    let workers = "program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.5";
+    let (account, history) = run("keys = { distribution = 'uniform', count = 2 }", workers, "");
+    let billing = &account.groups["billing"];
+    assert_eq!(billing.processed.records, history.processed().count() as u64);
+    assert_eq!(billing.dead_lettered, account.topics["dlq"].acknowledged);
+    assert_eq!(billing.records(), account.topics["orders"].acknowledged.records);
+    assert_eq!(Vec::from_iter(account.anomalies().into_keys()), [Count::OutOfOrder]);
+}
