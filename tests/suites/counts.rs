@@ -6,6 +6,7 @@ use std::sync::mpsc;
 use reports::account::{Account, Amount, Count};
 use sim::history::Uid;
 use sim::trial::{History, Keep, Trial};
+use sim::verdict::Check;
 
 const SHOP: &str = r#"duration = "30s"
 cluster = { version = "4.4", config = { "offsets.topic.num.partitions" = 1, "share.coordinator.state.topic.num.partitions" = 1 } }
@@ -137,4 +138,28 @@ fn a_retry_counts_for_its_original_record() {
     assert_eq!(billing.dead_lettered, account.topics["dlq"].acknowledged);
     assert_eq!(billing.records(), account.topics["orders"].acknowledged.records);
     assert_eq!(Vec::from_iter(account.anomalies().into_keys()), [Count::OutOfOrder]);
+}
+
+/// The reader has fetched the first records, and is still busy with them when retention has deleted all.
+#[test]
+fn a_reader_that_retention_overtakes_is_followed_until_it_notices() {
+    let cluster = r#"duration = "10s"
+        cluster.config = { log.initial.task.delay.ms = 500, log.retention.check.interval.ms = 500, offsets.topic.num.partitions = 1 }
+        topics = [{ name = "orders", config = { retention.ms = 8000, segment.ms = 1000 } }]
+        producers = [{ name = "shop", topic = "orders", rate = 20 }]"#;
+    for reader in [
+        "workers = [{ name = 'billing', topics = ['orders'], processing = '400ms', consumer.max.poll.records = 1 }]",
+        "consumers = [{ name = 'billing', topic = 'orders', start = '5s', processing = '400ms', config.max.poll.records = 1 }]",
+    ] {
+        let run = Trial::from_toml(&format!("{cluster}\n{reader}"))
+            .keep(Keep::Nothing)
+            .run(0);
+        let skipped = run.assert_pass().details.account.groups["billing"].skipped;
+        assert!(skipped.records > 0, "{reader}");
+        assert_eq!(
+            skipped,
+            Amount::exact(run.findings.allowed(Check::DeletedUnread)),
+            "{reader}"
+        );
+    }
 }

@@ -109,6 +109,13 @@ fn inputs<'a>(model: &'a Model, workers: &'a WorkerGroup) -> impl Iterator<Item 
 fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, partition: &Partition) -> Option<String> {
     let is_end = |offset: Option<_>| offset.is_some_and(|offset| partition.is_worked_off(offset, group.work.isolation));
     let committed = group.position(partition.id);
+    if finds_position(workers.consumer.auto_offset_reset) && stream.is_some_and(|stream| stream.is_overtaken(partition))
+    {
+        let start = partition.deleted_below;
+        return Some(format!(
+            "group {id} has not reached offset {start}, at which {label} now starts"
+        ));
+    }
     if is_end(committed) {
         return None;
     }

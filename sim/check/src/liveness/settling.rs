@@ -206,4 +206,5 @@ fn is_drained(stream: &Stream, partition: &Partition) -> bool {
     stream
         .next()
         .is_some_and(|next| partition.is_drained(next, stream.isolation))
+        && (stream.is_paused || !stream.is_overtaken(partition))
 }

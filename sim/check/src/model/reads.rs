@@ -90,6 +90,15 @@ impl Stream {
         !self.cursor.has_records
     }
 
+    /// Whether records ahead of it were deleted. It may have fetched them in time, so only its next polls show which
+    /// of them it misses.
+    pub fn is_overtaken(&self, partition: &Partition) -> bool {
+        self.next().is_some_and(|next| {
+            let mut deleted = partition.ledger.records.between(next, partition.deleted_below);
+            deleted.any(|record| record.is_for_programs(self.isolation))
+        })
+    }
+
     pub fn is_seeking(&self) -> bool {
         self.cursor.lookup.is_some()
     }
