@@ -1,6 +1,9 @@
 //! Adds to an outcome what is compared between seeds and between runs.
 
-use reports::figures::MeasureValue;
+use core::mem::take;
+
+use reports::account::Account;
+use reports::figures::{Figures, MeasureValue};
 use reports::summary::MeasuredRange;
 
 use super::outcome::Outcome;
@@ -22,8 +25,31 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, measures: &[Me
         compared.is_higher_better = is_higher_better(measure);
         figures.measures.insert(MeasuredRange::of(measured).0, compared);
     }
-    figures.anomalies = outcome.details.account.anomalies();
+    join(&mut figures, &mut outcome.details.account);
     outcome.details.figures = figures.into();
+}
+
+/// Moves the figures of topics and groups to the account. That is summed over seeds, so the figures keep what a baseline
+/// needs of each seed.
+fn join(figures: &mut Figures, account: &mut Account) {
+    for (name, measured) in take(&mut figures.topics) {
+        if let Some(topic) = account.topics.get_mut(&name) {
+            topic.longest_outage = measured.longest_outage;
+        }
+    }
+    for (name, measured) in take(&mut figures.groups) {
+        let group = account.groups.entry(name).or_default();
+        group.peak_lag = measured.peak_lag;
+        group.recovery = measured.recovery;
+        group.unrecovered_trials = u64::from(measured.recovery.is_some() && !measured.is_recovered);
+        group.overloaded_trials = u64::from(measured.is_overloaded);
+    }
+    figures.anomalies = account.anomalies();
+    figures.longest_outage = account
+        .topics
+        .values()
+        .filter_map(|topic| topic.longest_outage)
+        .reduce(f64::max);
 }
 
 /// A single bound says which direction is wanted. Without one, more is better only for rates of records.
