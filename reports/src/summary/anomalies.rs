@@ -78,15 +78,17 @@ impl AllowedCount {
         titled(&self.check, self.name.as_deref()).to_string()
     }
 
-    /// The first few reasons. Some clauses give one for each partition.
+    /// As many reasons as fit a line. Some clauses give one for each partition.
     pub(super) fn reasons_text(&self) -> String {
-        const NAMED: usize = 3;
-        let mut reasons = Vec::from_iter(self.reasons.iter().take(NAMED).map(String::as_str));
-        if reasons.is_empty() {
-            reasons.push(AllowedCount::reason(&self.clause));
-        } else if self.reasons.len() > NAMED {
-            reasons.push("and others");
+        const WIDTH: usize = 100;
+        let mut reasons = self.reasons.iter().map(String::as_str);
+        let mut text = reasons.next().unwrap_or(AllowedCount::reason(&self.clause)).to_owned();
+        for reason in reasons {
+            if text.len() + reason.len() > WIDTH {
+                return text + " · and others";
+            }
+            text.extend([" · ", reason]);
         }
-        reasons.join(" · ")
+        text
     }
 }
