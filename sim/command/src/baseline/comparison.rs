@@ -93,6 +93,14 @@ impl Comparison {
             quantities.remove(&Quantity::Outage);
             quantities.insert(Quantity::Writes);
         }
+        if baseline.row.details.account.is_empty() != row.details.account.is_empty()
+            && quantities.remove(&Quantity::Figure(Figure::PeakLag))
+        {
+            self.note(
+                scenario,
+                "peak lag is not compared: runs before 0.10.0 sampled it, and missed short peaks",
+            );
+        }
         let is_recovered = !quantities.contains(&Quantity::NotRecovered);
         for quantity in quantities {
             let before = quantity.values(stored);
