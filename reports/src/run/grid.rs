@@ -70,6 +70,7 @@ impl<'a> Grid<'a> {
         let mut lines = vec![escape::terminal(&self.title())];
         lines.extend(self.table().lines().iter().map(|line| format!("  {line}")));
         lines.push(self.legend());
+        lines.extend(self.advice());
         lines.push("replay each cell's first failure, or else its first seed:".to_owned());
         lines.extend(
             self.rows
@@ -85,6 +86,9 @@ impl<'a> Grid<'a> {
         let mut text = format!("### {}\n\n", escape::markdown(&self.title()));
         text += &self.table().markdown();
         let _ = writeln!(text, "\n{}\n", escape::markdown(&self.legend()));
+        if let Some(advice) = self.advice() {
+            let _ = writeln!(text, "{}\n", escape::markdown(&advice));
+        }
         for row in &self.rows {
             let _ = writeln!(text, "- {}", escape::markdown_code(row.replay()));
         }
@@ -109,6 +113,12 @@ impl<'a> Grid<'a> {
             legend += "; + marks a lower bound, because some seeds had not recovered";
         }
         legend
+    }
+
+    /// How to see the whole recovery of a group that can keep up.
+    fn advice(&self) -> Option<String> {
+        let mut rows = self.rows.iter().filter(|row| row.account().overload().is_none());
+        rows.find_map(|row| row.summary.row.details.figures.recovery_advice())
     }
 
     /// The varied keys. Merged runs may have different ones.

@@ -94,6 +94,8 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
             lines.extend(row.details.figures.headline());
             if !is_brief {
                 lines.extend(row.details.figures.recovery_lines());
+            } else if let Some(advice) = row.details.figures.recovery_advice() {
+                lines.push(format!("  {advice}"));
             }
             columns.below(&mut text, &detail, lesson, lines);
             if !is_brief {

@@ -89,7 +89,7 @@ fn figures_of_latency_and_rebalances_leave_out_start_up(place: &Place) {
     );
     assert!(figures(&calm).p99_ms[&Span::EndToEnd] < 1_000.0, "{calm}");
     let said = place.real("run shop.toml --seed 0 --no-keep").ended(0);
-    said.prints("· 0 rebalances after start-up");
+    said.prints("groups: 0 rebalances after start-up");
     said.prints("ms (after start-up)");
 
     let restarted = figures(&run(place, &format!("{SHOP}{}", PAUSE.replace("pause", "stop")), 0));
