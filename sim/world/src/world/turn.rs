@@ -437,8 +437,10 @@ impl World<'_> {
             _ => self.nodes[index].halted(),
         };
         // The fault that asked for its end may be over already, or there was none.
-        let starts_again = matches!(end, Environment::Ended | Environment::DamageFound)
-            || self.faults.healed && *reason == HaltReason::RegistrationTimeout;
+        let starts_again = matches!(
+            end,
+            Environment::Ended | Environment::DamageFound | Environment::DiskFailed { .. }
+        ) || self.faults.healed && *reason == HaltReason::RegistrationTimeout;
         self.end_shutdown(index, *reason == HaltReason::Stopped);
         self.die(index, State::Dead);
         self.note(index, end);
