@@ -245,7 +245,8 @@ fn gave_up(
             let ruling = if last.is_some_and(|transaction| model.sends_to_stranded(transaction)) {
                 Weakness::DroppedReplicaEligible.into()
             } else {
-                Ruling::Violation
+                let id = last.and_then(|transaction| model.transactions.ids.get(&transaction.id));
+                Ruling::any(id.map(|id| model.ruling_of_refused_markers(id)))
             };
             let shape = "a producer gave up on a batch without a cause";
             scene.rule(Check::L5, ruling, shape, &Notes::default(), || {

@@ -72,7 +72,7 @@ clauses! {
         Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,
         ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, ExactlyOnceCount, UnstableOffset,
         ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6, MissingOutput,
-        DuplicateOutput, WrongAggregate, FinishedRedelivered, DeadWorker, L8
+        DuplicateOutput, WrongAggregate, FinishedRedelivered, DeadWorker, L8, L5
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 

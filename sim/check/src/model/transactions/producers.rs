@@ -9,7 +9,7 @@ use super::ids::{Id, Write};
 use crate::history::SimTime;
 use crate::kafka::Change;
 use crate::model::sends::{Outcome, Send};
-use crate::model::{Harm, Model, Nodes};
+use crate::model::{Extent, Harm, Model, Nodes};
 use crate::verdict::{Clause, Ruling};
 
 impl Model {
@@ -112,17 +112,32 @@ impl Model {
             .filter(|of| self.may_reuse_sequences(of))
     }
 
+    /// The damage that would keep a decided transaction of this id from completing: a partition refuses the markers of a
+    /// coordinator that has lost its newest epochs.
+    fn lost_epochs(&self, id: &Id) -> Option<Extent> {
+        let decided = id
+            .current(&self.partitions[id.log])
+            .filter(|write| write.decision().is_some())?;
+        Some(
+            Harm::LostTransactionState
+                .ongoing()
+                .producer(decided.entry()?.producer_id),
+        )
+    }
+
+    /// The ruling on a send that has waited for the previous transaction of this id to complete.
+    pub fn ruling_of_refused_markers(&self, id: &Id) -> Ruling {
+        Ruling::any(
+            self.lost_epochs(id)
+                .map(|extent| self.partitions[id.log].excuse(extent)),
+        )
+    }
+
     /// Whether a flaw of Kafka or an allowed loss may keep a transactional producer from ever committing again.
     pub fn has_stuck_producer(&self, nodes: &Nodes) -> bool {
-        // A partition refuses the markers of a coordinator that has lost its newest epochs.
         let is_refused = |id: &Id| {
-            let log = &self.partitions[id.log];
-            let decided = id
-                .current(log)
-                .filter(|write| write.decision().is_some())
-                .and_then(Write::entry);
-            decided
-                .is_some_and(|entry| log.is_damaged(Harm::LostTransactionState.ongoing().producer(entry.producer_id)))
+            self.lost_epochs(id)
+                .is_some_and(|extent| self.partitions[id.log].is_damaged(extent))
         };
         let mut ids = self.transactions.ids.values();
         ids.any(|id| self.is_exhausted(nodes, id) || is_refused(id)) || self.refused_transactions().next().is_some()

@@ -5,7 +5,7 @@ use broker_core::trace::Event;
 use broker_core::types::Offset;
 
 use super::{History, Kind, Pair};
-use crate::history::What;
+use crate::history::{Environment, What};
 use crate::tests::altered::Altered;
 use crate::verdict::{Check, Clause};
 
@@ -34,6 +34,13 @@ const OUTAGE: &str = r#"duration = "35s"
     producers = [{ name = "shop", topic = "orders", rate = 2 }]
     faults = [{ at = "5s", for = "25s", kill = "the leader of orders/0" }]"#;
 
+/// The partitions keep the producer epochs that the coordinator loses, and then refuse its markers.
+const LOST_EPOCHS: &str = r#"duration = "40s"
+    cluster = { brokers = 1, config = { "transaction.state.log.replication.factor" = 1, "transaction.state.log.min.isr" = 1 } }
+    topics = [{ name = "orders", partitions = 6, config = { "flush.messages" = 1 } }]
+    producers = [{ name = "shop", topic = "orders", count = 20, rate = 1, transactions = { duration = "1s" }, config = { "transactional.id" = "shop" } }]
+    faults = [{ at = "8s", for = "2s", stop = "broker 1" }, { at = "20s", for = "1s", power_loss = "broker 1" }]"#;
+
 fn trial(scenario: &str) -> History {
     History::new(Kind::Trial(Altered::Nothing), scenario)
 }
@@ -56,7 +63,15 @@ pub(super) fn pairs() -> Vec<Pair> {
         }
     });
     let without_acks = Altered::Missing(|what| matches!(what, What::SendsOk(_)));
+    let without_power_loss = Altered::Entries(|what| {
+        if let What::Environment(event @ Environment::PowerLost { .. }) = what {
+            *event = Environment::Killed;
+        }
+    });
     vec![
+        trial(LOST_EPOCHS)
+            .allows(Clause::AfterLoss, Check::L5)
+            .unless_under(Kind::Trial(without_power_loss)),
         trial(MISSED_MARKER)
             .allows(Clause::MissedMarker, Check::X6)
             .unless_under(Kind::Trial(on_another_node)),
