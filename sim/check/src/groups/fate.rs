@@ -1,29 +1,39 @@
 //! Why a group lags when the cluster is not to blame: overload, slow-poll and idle-group. One such finding takes the place
 //! of the L7, L8 and L9 that it explains.
 
+use core::time::Duration;
+
 use broker_core::config::millis;
-use broker_core::sorted::SortedSet;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId};
 
 use crate::Finish;
 use crate::deadline::slack;
 use crate::history::{At, Entry, Environment, SimTime, What};
-use crate::liveness::flow::Flow;
+use crate::liveness::flow::{Flow, may_be_one_turn};
 use crate::liveness::wait::{Fate, On, Wait};
-use crate::model::clients::BUSY;
 use crate::model::groups::{Group, Groups};
 use crate::model::nodes::Nodes;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
+use crate::scenario::WorkerProgram;
 use crate::units::show_duration;
 use crate::verdict::{Check, Clause, Finding, Unit, Worded, with_way_out};
 
 const IDLE: &str = "a group processes nothing";
 
 impl Groups {
-    /// Why these waits, all of one group, were never met, if the cluster is not to blame.
-    pub fn fate(&self, id: &GroupId, waits: &[&Wait], (model, nodes): (&Model, &Nodes), now: At) -> Option<Fate> {
+    /// Why these waits, all of one group, were never met, if the cluster is not to blame. A wait that `is_young`
+    /// needs no explanation, as when a busy member keeps feeding the retry partition of an idle one.
+    pub fn fate(
+        &self,
+        id: &GroupId,
+        waits: &[&Wait],
+        is_young: impl Fn(&Wait) -> bool,
+        (model, nodes): (&Model, &Nodes),
+        now: At,
+    ) -> Option<Fate> {
         let is_deserted = |wait: &&Wait| {
             let topic = match wait.on {
                 On::Group(_, Some(partition)) => {
@@ -97,20 +107,25 @@ impl Groups {
             .flat_map(|topic| model.partitions_of(topic))
             .collect();
         // A busy member shares its time between all of its partitions. Those of other members do not count.
-        let busy: SortedSet<NodeId> = waits
-            .iter()
-            .map(|wait| busy_owner(group, wait, nodes, now.time))
-            .collect::<Option<_>>()?;
+        let mut busy = SortedMap::new();
+        for wait in waits {
+            match busy_member(model, nodes, group, wait, now.time) {
+                Some((node, rate)) => _ = busy.insert(node, rate),
+                None if is_young(wait) => {}
+                None => return None,
+            }
+        }
+        if busy.is_empty() {
+            return None;
+        }
         let is_theirs = |of: &&Partition| {
             group
                 .owners
                 .owner(nodes, of.id)
-                .is_some_and(|owner| busy.contains(&owner))
+                .is_some_and(|owner| busy.contains_key(&owner))
         };
         let theirs: Vec<&Partition> = all.iter().copied().filter(is_theirs).collect();
-        let rate = group
-            .utilization
-            .rate(theirs.iter().map(|partition| partition.id), now.time);
+        let rate = busy.values().sum();
         let flow = Flow::to(theirs.iter().copied());
         if flow.rate() <= rate {
             return Some(Fate::CatchingUp(rate));
@@ -118,7 +133,7 @@ impl Groups {
         let who = match theirs.len() == all.len() {
             true => id.to_string(),
             false => busy
-                .iter()
+                .keys()
                 .map(|node| nodes.named(*node).to_string())
                 .collect::<Vec<_>>()
                 .join(", "),
@@ -127,15 +142,36 @@ impl Groups {
     }
 }
 
-/// The owner of the partition that is waited for, if it works all the time and makes progress.
-fn busy_owner(group: &Group, wait: &Wait, nodes: &Nodes, now: SimTime) -> Option<NodeId> {
-    let (On::Group(_, Some(partition)), Check::L8 | Check::L9) = (&wait.on, wait.check) else {
-        return None;
+/// The member whose work a wait is for, with its records per second, if it works all the time and makes progress.
+fn busy_member(model: &Model, nodes: &Nodes, group: &Group, wait: &Wait, now: SimTime) -> Option<(NodeId, f64)> {
+    let workers = &model.groups.workers;
+    let with_rate = |node| {
+        let retrying = match workers.of(node)?.program {
+            WorkerProgram::BlockingRetry { attempts, backoff, .. } => backoff.saturating_mul(attempts),
+            _ => Duration::ZERO,
+        };
+        Some((node, group.utilization.busy_rate(node, retrying, now)?))
     };
-    let (owner, utilization) = (group.owners.owner(nodes, *partition)?, &group.utilization);
-    let makes_progress = utilization.makes_progress(*partition, now)
-        || (group.owners.all(nodes)).any(|(other, of)| of.node == owner && utilization.may_be_in_one_fetch(other, now));
-    (makes_progress && utilization.share(owner, now) >= BUSY).then_some(owner)
+    let owned = match wait.on {
+        On::Group(_, Some(partition)) if wait.check != Check::L7 => {
+            group.owners.owner(nodes, partition).zip(Some(partition))
+        }
+        _ => None,
+    };
+    let Some((owner, partition)) = owned else {
+        // A rebalance waits for each member's next poll. So does a new assignment of the consumer protocol.
+        let delays_assignment = |node: &NodeId| {
+            group.rebalance().is_some() || !group.members.is_classic && group.utilization.is_in_long_poll(*node, now)
+        };
+        let members = workers.members_of(&group.id).map(|(node, _)| node);
+        return members.filter(delays_assignment).find_map(with_rate);
+    };
+    let (current, records) = group.utilization.run(owner)?;
+    let fetch_bytes = workers.of(owner)?.consumer.max_partition_fetch_bytes;
+    if current != partition && !may_be_one_turn(model.find(current)?, records, fetch_bytes) {
+        return None;
+    }
+    with_rate(owner)
 }
 
 /// A group of user-defined programs need not drain its topics, but it polls something of what is written to its

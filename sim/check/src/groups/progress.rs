@@ -2,6 +2,7 @@
 
 use broker_core::types::{GroupId, TopicPartition};
 
+use crate::deadline::slack;
 use crate::history::At;
 use crate::liveness::settling::finds_position;
 use crate::liveness::wait::{On, Wait};
@@ -59,9 +60,12 @@ impl Groups {
                     let text = format!("{} has {owners} owners in group {id}", partition.label);
                     waits.push(wait(Check::L7, Some(partition.id), text));
                 }
-                waits.extend(
-                    lag(model, nodes, group, workers, partition).map(|text| wait(check, Some(partition.id), text)),
-                );
+                if let Some(text) = lag(model, nodes, group, workers, partition) {
+                    waits.push(Wait {
+                        since: late_input(model, group, partition).unwrap_or_default(),
+                        ..wait(check, Some(partition.id), text)
+                    });
+                }
             }
             // An application that is stuck on a record takes no part in rebalances either. Its lag says it all, as long
             // as every partition has an owner.
@@ -105,10 +109,24 @@ fn inputs<'a>(model: &'a Model, workers: &'a WorkerGroup) -> impl Iterator<Item 
     partitions.filter(|(_, partition)| model.exists(partition))
 }
 
+/// When the first record of a group's lag arrived, if that was well after the load: workers with a backlog go on writing.
+fn late_input(model: &Model, group: &Group, partition: &Partition) -> Option<At> {
+    let ledger = &partition.ledger;
+    let arrived = ledger
+        .commits
+        .get(ledger.count_below(group.position(partition.id)?))?
+        .at;
+    (arrived.time > model.external.healed?.time + slack::RECOVERY).then_some(arrived)
+}
+
 /// Where a group is in a partition, unless it has processed and committed everything.
 fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, partition: &Partition) -> Option<String> {
     let is_end = |offset: Option<_>| offset.is_some_and(|offset| partition.is_worked_off(offset, group.work.isolation));
     let committed = group.position(partition.id);
+    let owner = group.owners.owner(nodes, partition.id);
+    let stream = owner.and_then(|owner| model.reads.find(owner, model.place_of(partition.id)?));
+    let position = stream.and_then(Stream::next);
+    let (id, label, end) = (&group.id, &partition.label, partition.ledger.end());
     if finds_position(workers.consumer.auto_offset_reset) && stream.is_some_and(|stream| stream.is_overtaken(partition))
     {
         let start = partition.deleted_below;
@@ -117,11 +135,14 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
         ));
     }
     if is_end(committed) {
-        return None;
+        // An offset may have been committed before processing, or before the log lost the records below it.
+        let is_processing = workers.commit != CommitMode::Transaction
+            && owner.is_some_and(|owner| group.utilization.is_processing(owner, partition.id));
+        let has_lost_records = !partition.ledger.versions.is_empty();
+        let is_rereading = has_lost_records && position.is_some() && (position > Some(end) || !is_end(position));
+        return (is_processing || is_rereading)
+            .then(|| format!("group {id} has yet to process the last records of {label}"));
     }
-    let owner = group.owners.owner(nodes, partition.id);
-    let stream = owner.and_then(|owner| model.reads.find(owner, model.place_of(partition.id)?));
-    let position = stream.and_then(Stream::next);
     // A group that has received nothing has nothing to commit.
     let owes_no_commit =
         committed.is_none() && stream.is_none_or(Stream::is_unread) || workers.commit == CommitMode::None;
@@ -142,7 +163,6 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
     if is_end(position) && is_end(group.work.of(partition.id).and_then(Progress::last_jump)) {
         return None;
     }
-    let (id, label, end) = (&group.id, &partition.label, partition.ledger.end());
     let state = match (committed.filter(|_| !owes_no_commit), position) {
         (Some(committed), _) => format!("has committed offset {committed}"),
         (None, Some(position)) => format!("is at offset {position}"),

@@ -265,10 +265,10 @@ fn check_outcome(
     };
     let is_pending = |copy: &&Copied| {
         let is_open = |(log, offset): (usize, _)| {
-            !group
-                .work
-                .flags(model.partitions[log].id, offset, copy.uid)
-                .is_finished()
+            let retries = model.partitions[log].id;
+            // An attempt in a transaction counts only once its offset is committed.
+            let may_be_undone = workers.commit == CommitMode::Transaction && group.position(retries) <= Some(offset);
+            may_be_undone || !group.work.flags(retries, offset, copy.uid).is_finished()
         };
         !copy.hop.dead_letter && place(copy).is_some_and(is_open)
     };

@@ -45,7 +45,7 @@ impl Flow {
         self.records as f64 / seconds.max(1e-3)
     }
 
-    /// `who` processes `work` records a second, without a pause since the heal, and that is too few.
+    /// `who` processes `work` records a second, without a pause, and that is too few.
     pub fn overload(&self, who: &str, work: f64, waits_for: &str, now: At) -> Finding {
         let (come, go) = (two_digits(self.rate()), two_digits(work));
         let said = format!("{come} records/s come in for {who} and {go}/s are processed");
@@ -60,10 +60,20 @@ impl Flow {
             witness: shown(vec![
                 line(self.first, format!("the first of {} records came in", self.records)),
                 line(self.last, format!("the last of them came in: {come}/s")),
-                line(now, format!("{who} had worked without a pause since the heal: {go}/s")),
+                line(now, format!("{who} was still working without a pause: {go}/s")),
             ]),
         }
     }
+}
+
+/// Whether a consumer may get so many records of a partition while its other partitions wait. It drains one fetch at a
+/// time, and the next may be there by then.
+pub(crate) fn may_be_one_turn(partition: &Partition, records: u64, fetch_bytes: u32) -> bool {
+    partition.ledger.batches.iter().any(|batch| {
+        // A fetch returns at least one batch, however large it is.
+        let batches_per_fetch = u64::from(fetch_bytes / batch.size.max(1)).max(1);
+        records <= 2 * batches_per_fetch * (batch.next.0 - batch.base.0) as u64
+    })
 }
 
 /// When each batch for programs was committed, and how many records it has.

@@ -125,7 +125,7 @@ impl Settling<'_> {
         is_explained
     }
 
-    /// When the last timer that an unexplained wait depends on expires, or a backlog that is shrinking must have drained.
+    /// When the last timer that an unexplained wait depends on expires. Catching up counts as one.
     pub fn last_expiry(self, findings: &Findings) -> Option<SimTime> {
         let healed = self.model.external.healed?.time;
         let mut waits = self.waits();
@@ -135,9 +135,12 @@ impl Settling<'_> {
             if matches!(reason, Reason::Overdue | Reason::Recent | Reason::NeedsTime(_)) {
                 last = last.max(self.last_timer(wait).map(|timer| timer.expiry));
             }
-            // Consumers that are faster than the load need less than its duration for all of it.
             if matches!(reason, Reason::NeedsTime(Delay::CatchingUp(_))) {
+                // Consumers that are faster than the load need less than its duration for all of it, unless they retry.
                 last = last.max(Some(healed + self.model.contract.duration));
+                if let On::Group(id, _) = &wait.on {
+                    last = last.max(self.model.groups.named(&id.0).map(|group| group.utilization.advanced));
+                }
             }
         }
         last.map(|expiry| expiry.min(healed + LONGEST_EXTENSION))
@@ -170,17 +173,19 @@ impl Settling<'_> {
     fn reason(self, wait: &Wait, waits: &[Wait], earlier: &Earlier, findings: &Findings) -> Reason {
         let layer = layer(wait);
         let is_held_up = earlier.overdue.is_some_and(|overdue| overdue < layer);
-        let pending_timer = self.last_timer(wait).filter(|timer| timer.is_pending(self.now.time));
+        let pending_timer = self.pending_timer(wait);
         let unexplained = match pending_timer.or(earlier.timer) {
             Some(timer) => Reason::NeedsTime(Delay::Timer(timer)),
             None => Reason::Overdue,
         };
-        if wait.since.step > 0 && self.now.time.since(wait.since.time) < slack::PROGRESS {
+        if self.is_recent(wait) {
             Reason::Recent
         } else if layer == Layer::Transactions {
             // `open_transactions` reports one that has outlasted its timeout.
             if is_held_up || self.is_stranded(wait) || findings.found(Check::L6) > 0 {
                 Reason::ReportedElsewhere
+            } else if self.is_worker_transacting(wait) {
+                Reason::Recent
             } else {
                 Reason::NeedsTime(Delay::OpenTransaction)
             }
@@ -210,6 +215,28 @@ impl Settling<'_> {
                 None => unexplained,
             }
         }
+    }
+
+    fn is_recent(self, wait: &Wait) -> bool {
+        wait.since.step > 0 && self.now.time.since(wait.since.time) < slack::PROGRESS
+    }
+
+    fn pending_timer(self, wait: &Wait) -> Option<Timer> {
+        self.last_timer(wait).filter(|timer| timer.is_pending(self.now.time))
+    }
+
+    /// Whether a wait is for a transaction that a worker has begun since the heal. One with a backlog always has one open.
+    fn is_worker_transacting(self, wait: &Wait) -> bool {
+        let model = self.model;
+        let On::Transaction(id) = &wait.on else { return false };
+        let last = model
+            .transactions
+            .begun
+            .values()
+            .rfind(|transaction| transaction.id == *id);
+        last.is_some_and(|last| {
+            Some(last.begun) > model.external.healed && model.groups.workers.of(last.node).is_some()
+        })
     }
 
     /// The ruling on a wait that can never end, for a known cause.
@@ -294,6 +321,7 @@ impl Settling<'_> {
             )),
             On::Group(id, _) => {
                 let is_of_group = |wait: &&Wait| matches!(&wait.on, On::Group(group, _) if group == id);
+                let is_young = |wait: &Wait| self.is_recent(wait) || self.pending_timer(wait).is_some();
                 let group_waits: Vec<&Wait> = waits
                     .iter()
                     .filter(is_of_group)
@@ -301,7 +329,7 @@ impl Settling<'_> {
                     .collect();
                 Some((
                     Client::Group(id.clone()),
-                    model.groups.fate(id, &group_waits, (model, nodes), now)?,
+                    model.groups.fate(id, &group_waits, is_young, (model, nodes), now)?,
                 ))
             }
             _ => None,

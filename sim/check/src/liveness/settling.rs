@@ -4,7 +4,7 @@
 use broker_core::config::AutoOffsetReset;
 use broker_core::types::NodeId;
 
-use super::flow::Flow;
+use super::flow::{Flow, may_be_one_turn};
 use super::wait::{Fate, On, Wait};
 use crate::history::At;
 use crate::model::nodes::Nodes;
@@ -172,7 +172,13 @@ impl<'a> Settling<'a> {
         let rates = lagging.map(|&Stream { node, .. }| {
             let reader = self.readers().find(|reader| nodes.is_of(node, &reader.name))?;
             let rate = model.clients.busy_rate(node, reader.processing, now)?;
-            model.clients.gets_on(node, partition.id, now).then_some((rate, node))
+            let fetch_bytes = reader.config.max_partition_fetch_bytes;
+            let awaits_turn = model.clients.received(node).all(|(other, records)| {
+                model
+                    .find(other)
+                    .is_some_and(|other| may_be_one_turn(other, records, fetch_bytes))
+            });
+            (awaits_turn || model.clients.gets_on(node, partition.id, now)).then_some((rate, node))
         });
         let (rate, node) = rates
             .collect::<Option<Vec<_>>>()?

@@ -5,7 +5,8 @@ use core::time::Duration;
 
 use broker_core::config::{GroupProtocol, millis};
 use broker_core::protocol::Request;
-use broker_core::types::{GroupId, NodeId};
+use broker_core::trace::RemovalCause;
+use broker_core::types::{GroupId, NodeId, TopicPartition};
 
 use super::settling::Settling;
 use super::wait::{On, Wait};
@@ -15,6 +16,7 @@ use crate::model::groups::Group;
 use crate::model::{Harm, Partition};
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::units::show_duration;
+use crate::verdict::Check;
 
 /// A timer that the faults or the load have started. No timer starts again by itself, so none excuses a wait for ever.
 #[derive(Clone, Copy)]
@@ -69,25 +71,33 @@ impl Settling<'_> {
                 let entry = id.current(&model.partitions[id.log])?.entry()?;
                 timers.push(Timer::new("transaction.timeout.ms", millis(entry.timeout_ms), healed));
             }
-            On::Group(id, _) if model.shares.groups.contains_key(id) => {
+            On::Group(id, partition) if model.shares.groups.contains_key(id) => {
                 let settings = model.share_settings(id);
-                timers.push(Timer::new("share.record.lock.duration.ms", settings.lock, healed));
+                if let Some(acquired) = partition.and_then(|partition| self.locked_since(id, partition)) {
+                    timers.push(Timer::new("share.record.lock.duration.ms", settings.lock, acquired));
+                }
                 if let Some(ended) = self.last_worker_exit(id) {
                     timers.push(Timer::new("share.session.timeout.ms", settings.session_timeout, ended));
                 }
             }
             On::Group(id, _) => {
-                if let Some(group) = model.groups.named(&id.0) {
-                    timers.extend(self.abandoned_sessions(group, healed));
+                let group = model.groups.named(&id.0)?;
+                timers.extend(self.abandoned_sessions(group, healed));
+                if let Some(interval) = group.futile_auto_commits(model, self.nodes).into_values().max() {
+                    let start = group
+                        .members
+                        .status
+                        .map_or(healed, |status| status.state_since.max(healed));
+                    timers.push(Timer::new("max.poll.interval.ms", interval, start));
                 }
                 for workers in model.groups.workers.of_group(id) {
                     timers.extend(self.metadata_refresh(workers, healed));
                 }
-                // The workers' own waits begin once they have their partitions.
+                // The workers' own waits begin once they have their partitions, and again with each new record.
                 if !timers.iter().any(|timer| timer.is_pending(self.now.time)) {
                     let assigned = timers.iter().map(|timer| timer.expiry).fold(healed, SimTime::max);
                     for workers in model.groups.workers.of_group(id) {
-                        timers.extend(program_timers(workers, assigned));
+                        timers.extend(program_timers(workers, wait, assigned.max(group.utilization.advanced)));
                     }
                 }
             }
@@ -114,9 +124,11 @@ impl Settling<'_> {
     fn broker_sessions(self, partition: &Partition) -> impl Iterator<Item = Timer> {
         let Settling { model, nodes, .. } = self;
         let session = millis(model.config.broker_session_timeout_ms);
+        // Otherwise the broker gives up and halts.
+        let can_wait = session < millis(model.config.initial_broker_registration_timeout_ms);
         let brokers = partition.replicas.iter().map(|replica| replica.node);
         brokers
-            .filter(move |broker| nodes.life(*broker) > 0)
+            .filter(move |broker| can_wait && nodes.life(*broker) > 0)
             .map(move |broker| Timer::new("broker.session.timeout.ms", session, nodes.started_at(broker).time))
     }
 
@@ -133,6 +145,17 @@ impl Settling<'_> {
         }
         let timeout = millis(model.wire.clients.producer(producer)?.delivery_timeout_ms);
         Some(Timer::new("delivery.timeout.ms", timeout, sent))
+    }
+
+    /// When a share group's first unfinished record of a partition was last acquired.
+    fn locked_since(self, id: &GroupId, partition: TopicPartition) -> Option<SimTime> {
+        let model = self.model;
+        let share = model.shares.find(id, partition)?;
+        let record = share.record(model.first_unfinished(id, share.log(model))?)?;
+        let members = model.groups.workers.members_of(id);
+        members
+            .filter_map(|(node, _)| Some(record.last_acquired(node, self.now.time)?.time))
+            .max()
     }
 
     fn last_worker_exit(self, id: &GroupId) -> Option<SimTime> {
@@ -152,16 +175,27 @@ impl Settling<'_> {
         let elected = replicas
             .filter_map(|replica| Some(replica.leading.as_ref()?.since))
             .max();
+        let workers = || self.model.groups.workers.members_of(&group.id);
+        let has_extra_members = group.member_count() > Some(workers().count());
+        let poll_intervals = workers().map(|(_, workers)| workers.consumer.max_poll_interval_ms);
+        let rebalance_timeout = millis(poll_intervals.max().unwrap_or_default());
         let mut timers = Vec::new();
         for (member, session) in &group.sessions {
-            if group.owners.is_running(self.nodes, member) || session.last_request > healed + slack::RECOVERY {
+            let removal = group.members.traced(member).and_then(|member| member.removed);
+            let is_gone = removal.is_some_and(|cause| cause != RemovalCause::SessionTimeout);
+            if is_gone || group.owners.is_running(self.nodes, member) || session.last_request > healed + slack::RECOVERY
+            {
                 continue;
             }
             let setting = match session.has_left {
                 Some(_) => "group.consumer.session.timeout.ms",
                 None => "session.timeout.ms",
             };
-            let start = session.last_request.max(elected.unwrap_or_default());
+            let mut start = session.last_request.max(elected.unwrap_or_default());
+            // The session of a member that went while it was joining starts only when that rebalance ends.
+            if has_extra_members && session.has_left.is_none() && !session.is_synced {
+                start = start + rebalance_timeout;
+            }
             timers.push(Timer::new(setting, session.timeout, start));
         }
         timers
@@ -190,18 +224,25 @@ impl Settling<'_> {
 }
 
 /// The waits that workers add to the last record of the load.
-fn program_timers(workers: &WorkerGroup, start: SimTime) -> Vec<Timer> {
+fn program_timers(workers: &WorkerGroup, wait: &Wait, start: SimTime) -> Vec<Timer> {
     let mut timers = Vec::new();
-    if let WorkerProgram::RetryTopic { attempts, backoff, .. }
-    | WorkerProgram::BlockingRetry { attempts, backoff, .. } = workers.program
+    if let (WorkerProgram::RetryTopic { attempts, backoff, .. }, Check::L9)
+    | (WorkerProgram::BlockingRetry { attempts, backoff, .. }, _) = (&workers.program, wait.check)
     {
         timers.push(Timer::new(
             "the `backoff` of all `attempts`",
-            backoff.saturating_mul(attempts),
+            backoff.saturating_mul(*attempts),
             start,
         ));
     }
-    if workers.commit == CommitMode::Auto {
+    if let Some(transactions) = &workers.transactions {
+        timers.push(Timer::new(
+            "the `duration` of a transaction",
+            transactions.duration,
+            start,
+        ));
+    }
+    if matches!(workers.commit, CommitMode::Auto | CommitMode::AsyncPool { .. }) {
         let interval = millis(workers.consumer.auto_commit_interval_ms);
         timers.push(Timer::new("auto.commit.interval.ms", interval, start));
     }

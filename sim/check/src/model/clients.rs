@@ -17,6 +17,8 @@ pub(crate) struct Clients {
     pub failed: SortedMap<NodeId, Failed>,
     /// How many records each consumer received from each partition, and when the last.
     read: SortedMap<NodeId, SortedMap<TopicPartition, (u64, SimTime)>>,
+    /// When each consumer last received records, and how many.
+    last_polls: SortedMap<NodeId, (SimTime, u32)>,
     healed: Option<SimTime>,
 }
 
@@ -67,6 +69,11 @@ impl Clients {
 
     /// A poll returned this run of records of one partition.
     pub fn polled(&mut self, node: NodeId, records: &[PolledRecord], now: SimTime) {
+        let poll = self.last_polls.entry(node).or_default();
+        if poll.0 != now {
+            *poll = (now, 0);
+        }
+        poll.1 += records.len() as u32;
         if self.healed.is_some() {
             let (count, last) = self
                 .read
@@ -84,9 +91,19 @@ impl Clients {
 
     /// How many records a consumer reads per second, if it spends most of its time processing them.
     pub fn busy_rate(&self, node: NodeId, processing: Duration, now: At) -> Option<f64> {
+        let (polled, records) = *self.last_polls.get(&node)?;
+        if now.time.since(polled) < processing.saturating_mul(records) {
+            return Some(1.0 / processing.as_secs_f64());
+        }
         let read = self.read.get(&node)?.values().map(|(count, _)| count).sum::<u64>() as f64;
         let seconds = now.time.since(self.healed?).as_secs_f64();
         (read * processing.as_secs_f64() >= BUSY * seconds).then_some(read / seconds)
+    }
+
+    /// How many records a consumer has received from each partition since the faults ended.
+    pub fn received(&self, node: NodeId) -> impl Iterator<Item = (TopicPartition, u64)> {
+        let partitions = self.read.get(&node).into_iter().flatten();
+        partitions.map(|(partition, (records, _))| (*partition, *records))
     }
 
     /// Whether a consumer has received records from a partition in the later half of the time since the faults ended.

@@ -1,6 +1,7 @@
 //! Whole trials under Kafka's default timers that must not fail, and near misses that must.
 
 use super::altered::{Altered, findings};
+use crate::history::What;
 use crate::verdict::{Check, Findings, Worded};
 
 /// A worker with these keys reads a light load.
@@ -74,14 +75,18 @@ fn a_retry_topic_has_the_time_of_all_attempts_to_drain() {
         "",
     );
     assert_waits_for(&scenario, "the `backoff` of all `attempts` (5m)");
-    assert_violates(&scenario, Altered::Scenario("60s", "1s"), Check::L9);
+    assert_violates(
+        &format!("settle = '200s'\n{scenario}"),
+        Altered::Scenario("60s", "1s"),
+        Check::L9,
+    );
 }
 
 #[test]
 fn a_worker_that_backs_off_all_the_time_is_overloaded_unless_it_is_stuck() {
     let worker = |attempts| {
         format!(
-            "program = 'blocking-retry', poison = 1.0, backoff = '5s', attempts = {attempts}, consumer = {{ 'max.poll.records' = 1 }}"
+            "program = 'blocking-retry', poison = 1.0, backoff = '20s', attempts = {attempts}, consumer = {{ 'max.poll.records' = 1 }}"
         )
     };
     assert_eq!(assert_passes(&shop(&worker(2), "")).allowed(Check::Overload), 1);
@@ -98,4 +103,127 @@ fn a_worker_that_commits_before_processing_repeats_its_last_failed_commit() {
     assert_passes(&scenario);
     let never_commits = scenario.replace("before", "none");
     assert_violates(&never_commits, Altered::Scenario("none", "before"), Check::L8);
+}
+
+/// Sixty records a second arrive for 30 s.
+fn flood(worker: &str, faults: &str) -> String {
+    shop(worker, faults).replace("rate = 2,", "rate = 60,")
+}
+
+#[test]
+fn the_partitions_of_a_slow_consumer_wait_for_one_fetch_but_not_for_many() {
+    let workers = flood(
+        "processing = '400ms', consumer = { 'max.partition.fetch.bytes' = 999999 }, start = '29s'",
+        "",
+    );
+    let consumers = workers
+        .replace("workers", "consumers")
+        .replace("topics = [\"orders\"]", "topic = 'orders'")
+        .replace("consumer =", "config =");
+    for scenario in [workers, consumers] {
+        assert_eq!(assert_passes(&scenario).allowed(Check::Overload), 1);
+        let scenario = scenario.replace("999999", "999999, 'max.poll.records' = 50");
+        assert_passes(&scenario);
+        assert_violates(&scenario, Altered::Scenario("999999", "999"), Check::L8);
+    }
+}
+
+#[test]
+fn an_overload_is_recognised_after_a_rebalance_and_in_every_program() {
+    let transform = "program = 'transform', output_topic = 'dead'";
+    let retries = "program = 'retry-topic', retry_topic = 'retry', dead_letter_topic = 'dead', failure = 0.3";
+    let transactions = "commit = 'transaction', consumer = { 'max.poll.records' = 50 }";
+    for (worker, faults) in [
+        ("count = 1", "{ at = '29s', kill = 'client billing/1' }"),
+        (transform, ""),
+        (&format!("{transform}, {transactions}"), ""),
+        (&format!("{retries}, count = 2"), ""),
+    ] {
+        let findings = assert_passes(&flood(&format!("processing = '400ms', {worker}"), faults));
+        assert_eq!(findings.allowed(Check::Overload), 1, "{worker}");
+    }
+}
+
+#[test]
+fn a_record_whose_retries_were_all_aborted_is_still_pending() {
+    // The retries fall due together, and take longer than a transaction may.
+    let scenario = shop(
+        "program = 'retry-topic', retry_topic = 'retry', dead_letter_topic = 'dead', poison = 1.0, backoff = '40s', \
+         processing = '300ms', commit = 'transaction', producer = { 'transaction.timeout.ms' = 3000 }",
+        "{ at = '35s', stuck_poll = 'client billing/1' }",
+    );
+    let scenario = scenario
+        .replace("\"30s\"", "'75s'\nsettle = '40s'")
+        .replace("rate = 2,", "rate = 2, start = '10s', stop = '33s',");
+    let findings = findings(&scenario, Altered::Nothing);
+    assert!(findings.found(Check::TimedOutTransaction) > 0, "{findings:#?}");
+    assert_eq!(findings.violations(Check::TerminalOutcome), 0);
+    assert_violates(
+        &scenario,
+        Altered::Scenario("commit = 'transaction'", "commit = 'after'"),
+        Check::TerminalOutcome,
+    );
+}
+
+#[test]
+fn a_trial_waits_for_the_records_that_were_committed_before_processing() {
+    let worker = "commit = 'before', processing = '1s'";
+    assert_eq!(assert_passes(&shop(worker, "")).found(Check::SkippedProcessing), 0);
+    let killed = assert_passes(&shop(worker, "{ at = '10s', kill = 'client billing/1' }"));
+    assert!(killed.allowed(Check::SkippedProcessing) > 0);
+}
+
+#[test]
+fn a_trial_waits_for_the_records_that_took_the_offsets_of_lost_ones() {
+    let scenario = shop(
+        "program = 'blocking-retry', dead_letter_topic = 'dead', processing = '80ms', \
+         consumer = { 'retry.backoff.ms' = 5000, 'retry.backoff.max.ms' = 5000 }",
+        "{ at = '27s', wipe = 'leader of orders/0' }",
+    );
+    let scenario = scenario
+        .replace("rate = 2", "rate = 10")
+        .replace("partitions = 2", "replication_factor = 1")
+        .replace(
+            "count = 50 }",
+            "count = 50 }, config = { 'enable.idempotence' = false }",
+        );
+    assert!(assert_passes(&scenario).allowed(Check::LostWrite) > 0);
+    let unprocessed = Altered::Missing(|what| matches!(what, What::ProcessBegun(_) | What::ProcessEnded(_)));
+    assert_violates(&scenario, unprocessed, Check::TerminalOutcome);
+}
+
+#[test]
+fn a_broker_restarts_if_it_learns_of_a_disk_error_after_the_fault() {
+    let faults = "{ at = '11s', stuck_disk = 'broker 1' }, { at = '12s', for = '15s', disk_full = 'broker 1' }";
+    assert_passes(&shop("count = 1", faults));
+}
+
+#[test]
+fn the_auto_commit_of_a_deleted_partition_holds_up_a_rebalance_for_one_poll_interval() {
+    // The producer has the topic created again, with one partition. The second worker starts a rebalance.
+    let scenario = shop(
+        "commit = 'auto', count = 2, stagger = '25s'",
+        "{ at = '15s', delete_topic = 'orders' }",
+    );
+    assert_passes(&scenario);
+    for check in [Check::L7, Check::StalledConsumer] {
+        assert_violates(
+            &scenario,
+            Altered::Consumer(|config| config.max_poll_interval_ms = 30_000),
+            check,
+        );
+    }
+}
+
+#[test]
+fn the_session_of_a_member_that_was_killed_while_joining_starts_after_that_rebalance() {
+    let scenario = shop(
+        "count = 2, consumer = { 'session.timeout.ms' = 240000, 'max.poll.interval.ms' = 300000 }",
+        "{ at = '15s', restart = 'client billing/1' }, { at = '25s', restart = 'client billing/1' }",
+    );
+    let scenario = scenario.replace("partitions = 2", "partitions = 3");
+    assert_passes(&scenario);
+    let scenario = format!("settle = '6m'\n{scenario}");
+    assert!(findings(&scenario, Altered::Nothing).is_clean());
+    assert_violates(&scenario, Altered::Scenario("300000", "3000"), Check::L7);
 }

@@ -128,12 +128,7 @@ fn a_shrunk_failure_to_settle_passes_without_its_bug() {
         ..TRIALS
     };
     let original = document::read("restart", RESTART, &[]).unwrap();
-    let Shrinking {
-        signature,
-        shrunk,
-        scenario,
-        ..
-    } = shrink(trials, &original, 0, &|count| count < 60).unwrap();
+    let Shrinking { shrunk, scenario, .. } = shrink(trials, &original, 0, &|count| count < 60).unwrap();
     assert!(
         shrunk.after.faults == 1 && scenario.duration < original.duration / 2,
         "{shrunk:?}"
@@ -145,8 +140,8 @@ fn a_shrunk_failure_to_settle_passes_without_its_bug() {
         ..scenario
     };
     assert_eq!(
-        run(&hurried, shrunk.seed, Wanted::default()).judgement.signature,
-        Some(signature)
+        run(&hurried, shrunk.seed, Wanted::default()).judgement.word,
+        Word::Inconclusive
     );
 }
 

@@ -251,10 +251,17 @@ impl Survey<'_, '_, Owed> {
                 (Some(rack), Some(_)) if !rack.is_empty() => millis(model.config.replica_fetch_wait_max_ms),
                 _ => Duration::ZERO,
             };
+            // A member that is about to join fetches nothing while its auto-commit keeps failing.
+            let delayed_join = match (membership, client.last_error) {
+                (Some(group), Some((failed, ..))) if failed.time > self.scene.ago(slack::RECOVERY) => {
+                    group.futile_auto_commits(model, nodes).remove(&node)
+                }
+                _ => None,
+            };
             self.owe(
                 Owed::Records(node, index, next, skipped),
                 who,
-                client.timing.backoffs + lag,
+                client.timing.backoffs + lag + delayed_join.unwrap_or_default(),
             );
         }
     }

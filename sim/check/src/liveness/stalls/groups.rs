@@ -91,6 +91,11 @@ impl Rule for GroupStalls {
                     let delay =
                         millis(model.config.group_initial_rebalance_delay_ms).saturating_mul(members.len() as u32 + 1);
                     let mut budget = group.longest_session() + delay + backoffs;
+                    budget += group
+                        .futile_auto_commits(model, survey.scene.nodes)
+                        .into_values()
+                        .max()
+                        .unwrap_or_default();
                     if Change::AssignmentsSpaced.applies(&model.config) && !group.members.is_classic {
                         // The group may have an interval of its own, up to the maximum.
                         budget += millis(model.config.group_consumer_max_assignment_interval_ms);

@@ -14,6 +14,7 @@ use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, Topic
 use super::Groups;
 use super::coordinators::Term;
 use super::offsets::OffsetCommit;
+use super::work::Flags;
 use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought};
 use crate::model::names::error_text;
 use crate::model::witness::{Noted, OfGroup};
@@ -261,9 +262,10 @@ impl Model {
             ProcessOutcome::Skipped => totals.skipped += 1,
         }
         let flags = group.work.ended((scene.at, scene.node), log, processing, *outcome);
-        group
-            .utilization
-            .ended(scene.node, processing.partition, scene.at.time, flags.is_some());
+        group.utilization.ended(scene.node, scene.at.time, flags.is_some());
+        if flags.is_some_and(|flags| !flags.has(Flags::REPROCESSED)) {
+            group.utilization.advanced = scene.at.time;
+        }
         if let Some((uid, flags)) = processing.uid.zip(flags) {
             self.groups.copies.finished(index, uid, flags);
         }
@@ -368,7 +370,9 @@ impl Model {
 impl Groups {
     pub fn process_begun(&mut self, scene: &Scene<'_>, index: usize, processing: &Processing) {
         let group = &mut self.list[index];
-        group.utilization.begun(scene.node, scene.at.time);
+        group
+            .utilization
+            .begun(scene.node, processing.partition, processing.attempt, scene.at.time);
         group.work.begun(scene.node, processing);
     }
 

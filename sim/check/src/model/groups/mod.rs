@@ -16,8 +16,9 @@ pub(crate) mod work;
 pub(crate) mod workers;
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
-use broker_core::config::{GroupProtocol, MigrationPolicy};
+use broker_core::config::{GroupProtocol, MigrationPolicy, millis};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{GroupState, OffsetCommitted};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
@@ -219,6 +220,19 @@ impl Group {
             && self.members.last_state == Some(GroupState::Assigning)
             && consumers.peek().is_some()
             && consumers.all(|consumer| consumer.config.group_protocol == GroupProtocol::Classic)
+    }
+
+    /// How long members may put off joining. A classic consumer first auto-commits, and retries that for
+    /// `max.poll.interval.ms` if one of its partitions no longer exists (KAFKA-16235).
+    pub fn futile_auto_commits(&self, model: &Model, nodes: &Nodes) -> BTreeMap<NodeId, Duration> {
+        let exists = |id| model.find(id).is_some_and(|partition| model.exists(partition));
+        let delays = self.owners.all(nodes).filter_map(|(partition, owner)| {
+            let config = &model.wire.clients.consumer(owner.node)?.config;
+            let commits_first = config.enable_auto_commit && config.group_protocol == GroupProtocol::Classic;
+            (commits_first && !model.namesakes(partition).any(exists))
+                .then(|| (owner.node, millis(config.max_poll_interval_ms)))
+        });
+        delays.collect()
     }
 
     /// Its epoch, while it is rebalancing.

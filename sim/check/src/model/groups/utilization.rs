@@ -9,15 +9,17 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{At, SimTime};
+use crate::model::clients::BUSY;
+use crate::model::disturbances::slack;
 
 #[derive(Default)]
 pub(crate) struct Utilization {
     workers: SortedMap<NodeId, Worker>,
-    /// How many records of each partition were finished, and when the last one was.
-    finished: SortedMap<TopicPartition, (u64, SimTime)>,
     healed: Option<SimTime>,
     /// Whether processing of any record ever started.
     pub has_begun: bool,
+    /// When a record was last finished for the first time.
+    pub advanced: SimTime,
     /// When members were evicted while they were still processing their last poll.
     pub slow_polls: Vec<At>,
 }
@@ -27,75 +29,122 @@ struct Worker {
     in_progress: u32,
     /// Since when it has had records in progress.
     since: SimTime,
-    /// Its busy time before that.
-    busy: Duration,
+    /// When an attempt last ended.
+    ended: SimTime,
+    /// It waits to try a failed record again. That keeps it from other records, as work does.
+    is_backing_off: bool,
     polled: SimTime,
-    /// Since when it has been waiting to try a failed record again. That keeps it from other records, as work does.
-    backing_off: Option<SimTime>,
+    /// The partition of its latest record, and how many of its records it has started in a row since the heal.
+    run: Option<(TopicPartition, u64)>,
+    period: Period,
 }
 
-impl Utilization {
-    /// The share of the time that a worker was busy, from 0 to 1.
-    pub fn share(&self, node: NodeId, now: SimTime) -> f64 {
-        let Some((worker, healed)) = self.workers.get(&node).zip(self.healed) else {
-            return 0.0;
-        };
-        let open = if worker.in_progress > 0 {
-            now.since(worker.since)
+/// A worker's work since the heal, or since a later long pause, such as the wait for a rebalance.
+#[derive(Default)]
+struct Period {
+    start: SimTime,
+    /// Without the records in progress.
+    busy: Duration,
+    /// Starts show progress better than ends: a `transform` finishes the records of a poll together.
+    started: u64,
+    last_started: SimTime,
+}
+
+impl Period {
+    fn starting(start: SimTime) -> Period {
+        Period {
+            start,
+            ..Period::default()
+        }
+    }
+}
+
+impl Worker {
+    fn is_occupied(&self) -> bool {
+        self.in_progress > 0 || self.is_backing_off
+    }
+
+    /// The share of its period in which it was busy, from 0 to 1.
+    fn share(&self, now: SimTime) -> f64 {
+        let open = if self.is_occupied() {
+            now.since(self.since)
         } else {
             Duration::ZERO
         };
-        (worker.busy + open).as_secs_f64() / now.since(healed).as_secs_f64().max(1e-9)
+        (self.period.busy + open).as_secs_f64() / now.since(self.period.start).as_secs_f64().max(1e-9)
+    }
+}
+
+impl Utilization {
+    /// How many records a worker processes per second, if it is busy nearly all the time and not stuck at one record.
+    /// `retrying` is how long it may back off for one record.
+    pub fn busy_rate(&self, node: NodeId, retrying: Duration, now: SimTime) -> Option<f64> {
+        let worker = self.workers.get(&node)?;
+        let period = &worker.period;
+        if period.started <= 5 || worker.share(now) < BUSY {
+            return None;
+        }
+        // The records of a batch start together.
+        let pace = period.last_started.since(period.start).div_f64(period.started as f64);
+        let patience = (pace * (9 + worker.in_progress.max(1))).max(slack::TICK) + retrying;
+        let rate = (period.started - 1) as f64 / now.since(period.start).as_secs_f64().max(1e-9);
+        (now.since(period.last_started) <= patience).then_some(rate)
     }
 
-    /// Whether several records of a partition were finished, and the last one recently for that pace.
-    pub fn makes_progress(&self, partition: TopicPartition, now: SimTime) -> bool {
-        let Some((&(count, last), healed)) = self.finished.get(&partition).zip(self.healed) else {
-            return false;
-        };
-        count >= 5 && now.0 - last.0 <= (10 * ((last.0 - healed.0) / count)).max(1_000_000_000)
+    /// The partition of a worker's latest record, and how many of its records the worker has started in a row.
+    pub fn run(&self, node: NodeId) -> Option<(TopicPartition, u64)> {
+        self.workers.get(&node)?.run
     }
 
-    /// Whether progress is so slow that all of it may have come from one fetch, which a consumer drains before it turns
-    /// to its other partitions.
-    pub fn may_be_in_one_fetch(&self, partition: TopicPartition, now: SimTime) -> bool {
-        self.makes_progress(partition, now) && self.finished[&partition].0 < 100
+    /// Whether a worker has been working on its last poll for a while.
+    pub fn is_in_long_poll(&self, node: NodeId, now: SimTime) -> bool {
+        let worker = self.workers.get(&node);
+        worker.is_some_and(|worker| worker.is_occupied() && now.since(worker.polled) > slack::TICK)
     }
 
-    /// How many records of these partitions were finished per second.
-    pub fn rate(&self, partitions: impl Iterator<Item = TopicPartition>, now: SimTime) -> f64 {
-        let Some(healed) = self.healed else { return 0.0 };
-        let finished: u64 = partitions.filter_map(|of| Some(self.finished.get(&of)?.0)).sum();
-        finished as f64 / now.since(healed).as_secs_f64().max(1e-9)
+    /// Whether a worker is in the middle of a record of this partition.
+    pub fn is_processing(&self, node: NodeId, partition: TopicPartition) -> bool {
+        let is_at_partition = self.run(node).is_some_and(|(current, _)| current == partition);
+        is_at_partition && self.workers[&node].is_occupied()
     }
 
     pub(super) fn polled(&mut self, node: NodeId, now: SimTime) {
         let worker = self.workers.entry(node).or_default();
         worker.polled = now;
-        worker.backing_off = None;
+        worker.is_backing_off = false;
     }
 
-    pub(super) fn begun(&mut self, node: NodeId, now: SimTime) {
+    pub(super) fn begun(&mut self, node: NodeId, partition: TopicPartition, attempt: u32, now: SimTime) {
         self.has_begun = true;
         let worker = self.workers.entry(node).or_default();
-        if worker.in_progress == 0 {
-            let start = worker.backing_off.take().unwrap_or(now);
-            worker.since = start.max(self.healed.unwrap_or_default());
+        if !worker.is_occupied() {
+            worker.since = now;
+            if now.since(worker.ended) > slack::PROGRESS {
+                worker.period = Period::starting(now);
+            }
+        }
+        if worker.run.is_none_or(|(current, _)| current != partition) {
+            worker.run = Some((partition, 0));
         }
         worker.in_progress += 1;
+        let is_retry = worker.is_backing_off && attempt > 1;
+        if self.healed.is_some() && !is_retry {
+            worker.period.started += 1;
+            worker.period.last_started = now;
+            worker.run = worker.run.map(|(partition, count)| (partition, count + 1));
+        }
     }
 
-    pub(super) fn ended(&mut self, node: NodeId, partition: TopicPartition, now: SimTime, is_finished: bool) {
+    pub(super) fn ended(&mut self, node: NodeId, now: SimTime, is_finished: bool) {
         let worker = self.workers.entry(node).or_default();
         worker.in_progress = worker.in_progress.saturating_sub(1);
-        worker.backing_off = (!is_finished).then_some(now);
-        if worker.in_progress == 0 && self.healed.is_some() {
-            worker.busy += now.since(worker.since);
+        worker.is_backing_off = !is_finished;
+        worker.ended = now;
+        if self.healed.is_none() {
+            return;
         }
-        if is_finished && self.healed.is_some() {
-            let (count, last) = self.finished.entry(partition).or_default();
-            (*count, *last) = (*count + 1, now);
-        }
+        worker.period.busy += now.since(worker.since);
+        worker.since = now;
     }
 
     pub(super) fn stopped(&mut self, node: NodeId) {
@@ -105,10 +154,7 @@ impl Utilization {
     /// A running member was removed. `max.poll.interval.ms` counts from the start of a poll, which may wait for records
     /// for half of it.
     pub(super) fn evicted(&mut self, node: NodeId, poll_interval: Duration, at: At) {
-        let is_slow = |worker: &Worker| {
-            (worker.in_progress > 0 || worker.backing_off.is_some())
-                && at.time.since(worker.polled) >= poll_interval / 2
-        };
+        let is_slow = |worker: &Worker| worker.is_occupied() && at.time.since(worker.polled) >= poll_interval / 2;
         if self.healed.is_some() && self.workers.get(&node).is_some_and(is_slow) {
             self.slow_polls.push(at);
         }
@@ -118,47 +164,48 @@ impl Utilization {
         self.healed = Some(now);
         for worker in self.workers.values_mut() {
             worker.since = worker.since.max(now);
+            worker.period = Period::starting(now);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use broker_core::types::TopicId;
+    use broker_core::types::{PartitionIndex, TopicId};
 
     use super::*;
 
     const NODE: NodeId = NodeId(301);
+    const ORDERS: TopicPartition = TopicPartition {
+        topic: TopicId(100),
+        partition: PartitionIndex(0),
+    };
 
     fn at(seconds: u64) -> SimTime {
         SimTime(seconds * 1_000_000_000)
     }
 
+    /// A worker begins a record at each of these seconds, and takes one second for it. The heal is at 10 s.
+    fn rate(starts: &[u64], now: u64) -> Option<f64> {
+        let mut utilization = Utilization::default();
+        utilization.begun(NODE, ORDERS, 1, at(1));
+        utilization.ended(NODE, at(9), true);
+        utilization.healed(at(10));
+        for start in starts {
+            utilization.begun(NODE, ORDERS, 1, at(*start));
+            utilization.ended(NODE, at(start + 1), true);
+        }
+        utilization.begun(NODE, ORDERS, 1, at(starts[starts.len() - 1] + 1));
+        utilization.busy_rate(NODE, Duration::ZERO, at(now))
+    }
+
     #[test]
-    fn work_counts_from_the_heal_on() {
-        let partition = TopicPartition::new(TopicId(100), 0);
-        let mut busy = Utilization::default();
-        busy.begun(NODE, at(1));
-        busy.ended(NODE, partition, at(5), true);
-        busy.begun(NODE, at(8));
-        busy.healed(at(10));
-        busy.begun(NODE, at(11));
-        busy.ended(NODE, partition, at(12), true);
-        busy.ended(NODE, partition, at(14), true);
-        busy.begun(NODE, at(18));
-        assert!((busy.share(NODE, at(20)) - 0.6).abs() < 1e-9, "four seconds, then two");
-        let rate = |partition| busy.rate(core::iter::once(partition), at(20));
-        assert!((rate(partition) - 0.2).abs() < 1e-9);
-        assert_eq!(rate(TopicPartition::new(TopicId(100), 1)), 0.0);
-        assert_eq!(busy.finished.get(&partition).map(|of| of.0), Some(2));
-        busy.ended(NODE, partition, at(20), false);
-        assert_eq!(
-            busy.finished.get(&partition).map(|of| of.1),
-            Some(at(14)),
-            "it will be tried again"
-        );
-        busy.stopped(NODE);
-        assert_eq!(busy.share(NODE, at(20)), 0.0);
+    fn work_counts_from_the_heal_or_the_last_long_pause() {
+        assert_eq!(rate(&[10, 11, 12, 13, 14], 15), Some(1.0));
+        assert_eq!(rate(&[10, 60, 61, 62, 63, 64], 65), Some(1.0));
+        assert_eq!(rate(&[10, 11, 12, 13], 14), None, "too few records");
+        assert_eq!(rate(&[10, 13, 16, 19, 22], 23), None, "mostly idle");
+        assert_eq!(rate(&[10, 11, 12, 13, 14], 30), None, "stuck");
     }
 
     #[test]
@@ -168,7 +215,7 @@ mod tests {
             busy.healed(at(healed));
             busy.polled(NODE, at(10));
             if begun {
-                busy.begun(NODE, at(10));
+                busy.begun(NODE, ORDERS, 1, at(10));
             }
             busy.evicted(NODE, Duration::from_secs(5), At { step: 1, time: at(now) });
             busy.slow_polls.len()

@@ -597,6 +597,8 @@ pub(in crate::tests) const BROKEN: &[GroupStory] = &[
          member w1 1 0,r
          w1 joins r -
          heal
+         wait 1
+         w1 asks 0 4
          unsettled",
         "L9",
     ),
