@@ -1,5 +1,7 @@
 //! Properties of [generated ordinary files](tests::ordinary). `command/ordinary.rs` has those that need the command.
 
+use std::time::Duration;
+
 use sim::scenario::Scenario;
 use sim::scenario::parse::parse;
 use sim::trial::{Wanted, run};
@@ -19,6 +21,20 @@ fn assert_no_violation(seed: u64) {
     outcome.assert_pass();
 }
 
+/// Every fault has its own end, so the two trials are the same until the load of the shorter one ends.
+fn assert_longer_trial_keeps_peak(seed: u64) {
+    let scenario = load(&ordinary::scenario(seed));
+    let figures = |seconds| {
+        let mut scenario = scenario.clone();
+        scenario.duration = Duration::from_secs(seconds);
+        scenario.limits.sim_time = (scenario.duration + scenario.settle) * 2;
+        run(&scenario, seed, Wanted::default()).details.figures.trials()[0].clone()
+    };
+    let short = figures(180);
+    let long = figures(450);
+    assert!(long.peak_lag >= short.peak_lag, "{short:?}\n{long:?}");
+}
+
 #[test]
 fn files_load() {
     for_seeds(100, |seed| _ = load(&ordinary::scenario(seed)));
@@ -33,4 +49,15 @@ fn a_few_files_have_no_violation() {
 #[ignore = "long"]
 fn many_files_have_no_violation() {
     for_seeds(100, assert_no_violation);
+}
+
+#[test]
+fn a_longer_duration_lowers_no_peak_of_a_few_files() {
+    for_seeds(2, assert_longer_trial_keeps_peak);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_longer_duration_lowers_no_peak_of_many_files() {
+    for_seeds(20, assert_longer_trial_keeps_peak);
 }

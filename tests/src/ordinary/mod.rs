@@ -1,7 +1,7 @@
 //! Generates scenario files as users write them: Kafka's default timers, common settings, and one to four faults.
 //!
-//! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. No file has a mistake that a
-//! check must report, such as an endless retry of a poison record. Rates are low to keep trials cheap.
+//! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. About one file in 750 has
+//! a true violation, such as a poll that outlasts its transaction. Rates are low to keep trials cheap.
 
 mod clients;
 mod cluster;

@@ -31,6 +31,7 @@ mod judging;
 mod live;
 mod names;
 mod operations;
+mod ordinary;
 mod output;
 mod place;
 mod released;
@@ -38,6 +39,8 @@ mod releases;
 mod replays;
 mod report;
 mod runs;
+#[path = "../seeded.rs"]
+mod seeded;
 mod selection;
 mod stand_in;
 mod sweeps;
@@ -94,6 +97,7 @@ fn main() -> ExitCode {
         output::TESTS,
         names::TESTS,
         operations::TESTS,
+        ordinary::TESTS,
         live::admin::TESTS,
         #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
         live::checked::TESTS,
