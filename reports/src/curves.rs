@@ -29,7 +29,7 @@ pub struct Curves {
     pub peak_lag: Option<u64>,
     /// When each fault began, in seconds.
     pub faults: Vec<f64>,
-    /// The same faults with their names and ends. Older files lack this field and those below.
+    /// The faults with their names and ends. Older files lack this field and those below.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault_bands: Vec<FaultBand>,
     /// Records that were processed per second: the mean of each step.
@@ -74,7 +74,7 @@ impl Curves {
             lag: highest_lag(record).chunks(buckets).map(peak).collect(),
             peak_lag: chart::peak_lag(record),
             faults: record.faults.iter().map(|fault| fault.from).collect(),
-            fault_bands: record.faults.clone(),
+            fault_bands: record.all_faults().cloned().collect(),
             useful_throughput: useful.chunks(buckets).map(mean).collect(),
             useful_range: range.chunks(buckets).map(widest).collect(),
             normal_rate: Some(rounded(normal_rate)),

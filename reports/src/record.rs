@@ -438,6 +438,11 @@ impl RunRecord {
         }
     }
 
+    /// The faults to draw.
+    pub fn all_faults(&self) -> impl Iterator<Item = &FaultBand> {
+        self.faults.iter().chain(&self.operations.other_faults)
+    }
+
     /// The missed measures whose values were kept.
     pub fn misses(&self) -> impl Iterator<Item = (&Measured, &Miss)> {
         let misses = self.operations.misses.iter();
@@ -464,7 +469,7 @@ impl RunRecord {
             proper("healed_at", healed_at)?;
         }
         self.validate_series()?;
-        for FaultBand { name, from, to } in &self.faults {
+        for FaultBand { name, from, to } in self.all_faults() {
             proper(&format!("faults.{name}.from"), *from)?;
             proper(&format!("faults.{name}.to"), *to)?;
             if from > to {

@@ -151,8 +151,8 @@ fn round_up(rate: f64) -> f64 {
         return 1.0;
     }
     let least = 1.1 * rate;
-    let mut step = 5e-6;
-    while 20.0 * step < least {
+    let mut step = 2e-6;
+    while 50.0 * step < least {
         step *= 10.0;
     }
     (least / step).ceil() * step
@@ -197,7 +197,7 @@ impl Chart<'_> {
         };
         chart.path("start", &format!("M0 0H{}v200H0z", chart.x(chart::start_up(record))));
         let mut shades = String::new();
-        for fault in &record.faults {
+        for fault in record.all_faults() {
             let _ = write!(shades, "M{} 0H{}v200H{0}z", chart.x(fault.from), chart.x(fault.to));
         }
         let moves = &record.operations.moves;
@@ -209,7 +209,7 @@ impl Chart<'_> {
         }
         chart.path("faults", &shades);
         let mut onsets = String::new();
-        for fault in &record.faults {
+        for fault in record.all_faults() {
             let _ = write!(onsets, "M{} 0v200", chart.x(fault.from));
         }
         chart.path("onsets", &onsets);

@@ -266,7 +266,7 @@ impl Panel {
 
     fn grid(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
         marks::start_up(scene, (self.left, self.top), self.at(chart::start_up(record), 0.0));
-        for fault in &record.faults {
+        for fault in record.all_faults() {
             let (left, right) = (self.at(fault.from, 0.0).0, self.at(fault.to, 0.0).0);
             scene.rect(
                 (left, self.top),

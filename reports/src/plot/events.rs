@@ -180,7 +180,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
 
 /// The faults in order of their beginnings; of two that begin together the longer one is nearer to the plot.
 fn faults(record: &RunRecord, timeline: Timeline) -> impl Iterator<Item = Event> {
-    let mut faults: Vec<_> = record.faults.iter().collect();
+    let mut faults: Vec<_> = record.all_faults().collect();
     faults.sort_by(|a, b| a.from.total_cmp(&b.from).then(b.to.total_cmp(&a.to)));
     faults.into_iter().map(move |fault| {
         let (from, to) = (timeline.x(fault.from), timeline.x(fault.to));

@@ -27,6 +27,9 @@ pub struct Operations {
     /// The measures that were not kept. Their points carry their own times.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub misses: Vec<Miss>,
+    /// The faults that took effect and are not among the record's `faults`, such as stops and reassignments.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_faults: Vec<super::FaultBand>,
     /// What operators set alerts on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub indicators: Vec<IndicatorSeries>,

@@ -13,6 +13,7 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     charts_have_the_peak_of_the_terminal,
     charts_of_a_long_trial_keep_a_short_hang,
+    charts_have_each_fault_once_with_its_end,
     charts_in_the_index_show_the_seed_with_the_anomaly,
 ];
 
@@ -37,6 +38,7 @@ fn run(place: &Place, keys: &str) -> RunRecord {
 }
 
 fn charts_have_the_peak_of_the_terminal(place: &Place) {
+    place.draw_plots();
     let record = run(place, "duration = '15s'");
     let peak = chart::peak_lag(&record).expect("a group");
     assert!(
@@ -64,6 +66,7 @@ fn charts_of_a_long_trial_keep_a_short_hang(place: &Place) {
 }
 
 fn charts_in_the_index_show_the_seed_with_the_anomaly(place: &Place) {
+    place.draw_plots();
     let write = |keys: &str| {
         let scenario = format!(
             "{keys}
@@ -89,4 +92,15 @@ config = {{ 'enable.idempotence' = {{ choose = [true, false] }}, 'request.timeou
         assert!(text(place, &format!("{jobs}/index.html")).contains(&format!("● {label}")));
         assert!(text(place, &format!("{jobs}/shop/{seed}/throughput.svg")).contains(&label));
     }
+}
+
+fn charts_have_each_fault_once_with_its_end(place: &Place) {
+    let keys = "duration = '20s'
+faults = [{ at = '8s', for = '1s', pause = 'broker 1' }, { at = '10s', for = '3s', stop = 'client billing/1' }]";
+    let bands = Curves::of(&run(place, keys)).fault_bands;
+    let bands = Vec::from_iter(bands.iter().map(|band| (&*band.name, band.from, band.to)));
+    assert_eq!(
+        bands,
+        [("pause broker 1", 8.0, 9.0), ("stop client billing/1", 10.0, 13.0)]
+    );
 }

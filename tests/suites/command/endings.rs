@@ -153,9 +153,7 @@ fn a_run_warns_of_a_limit_that_it_will_hit(place: &Place) {
 topics = [{ name = 'orders' }]
 producers = [{ name = 'shop', topic = 'orders', rate = 20, record_size = 20000 }]",
     );
-    let said = place
-        .real("run large.toml --seed 0 --no-plots --set limits.memory=1MiB")
-        .ended(2);
+    let said = place.real("run large.toml --seed 0 --set limits.memory=1MiB").ended(2);
     assert!(said.err.starts_with("warning: large: the logs grow to"), "{}", said.err);
     assert!(said.out.contains("more than 1 MiB of logs"), "{}", said.out);
     let said = place.real("run large.toml --seed 0 --no-keep").ended(0);

@@ -173,7 +173,11 @@ fn shards_run_different_trials_and_merge(place: &Place) {
     assert_ne!(orders("s1"), orders("s2"));
     assert_eq!(orders("whole"), &orders("s1") | &orders("s2"));
 
-    let next = hunt(place, "--trials 8 --json --corpus whole --out next").ended(0);
+    let next = hunt(
+        place,
+        "--trials 8 --json --corpus whole --out next --set self_test=true",
+    )
+    .ended(0);
     assert!(next.json().iter().any(|line| line["mutated"] == true));
     assert_eq!(trials_in(place, "next"), 8);
 }

@@ -28,7 +28,7 @@ topics = ['orders']
 {workers}"
     );
     place.write("shop.toml", &scenario);
-    let said = place.real(format!("run shop.toml --seed 0 --no-plots --verify-every 0 --out out {flags}").trim());
+    let said = place.real(format!("run shop.toml --seed 0 --verify-every 0 --out out {flags}").trim());
     let record = record::load(&place.0.join("out/shop/0/record.json"));
     (said.out, record.expect(&said.err))
 }

@@ -125,7 +125,7 @@ impl<'a> Data<'a> {
         let scenario_text = read(&trial.folder.join(SCENARIO))?;
         let diagnosis: Option<Diagnosis> = read_json(&trial.folder.join(diagnosis::FILE), diagnosis::FORMAT)?;
         let nodes = timeline.map_or(&[][..], |timeline| &timeline.nodes);
-        let faults = record.faults.iter().map(|fault| Fault {
+        let faults = record.all_faults().map(|fault| Fault {
             text: &fault.name,
             from: rounded(fault.from),
             to: rounded(fault.to),

@@ -1,6 +1,6 @@
 //! Builds the [`RunRecord`] of a trial.
 
-use reports::record::{GroupSeries, NodeUsage, RunRecord, SCHEMA_VERSION, Totals};
+use reports::record::{FaultBand, GroupSeries, NodeUsage, RunRecord, SCHEMA_VERSION, Totals};
 
 use super::outcome::{Outcome, Signature};
 use crate::observers::metrics::Series;
@@ -17,6 +17,7 @@ pub(super) fn record_of(
     mut series: Series,
 ) -> RunRecord {
     series.operations.misses = series.misses(scenario, &outcome.measures, report.sim_time);
+    series.operations.other_faults = other_faults(outcome, report, &series.faults);
     let judgement = &outcome.judgement;
     RunRecord {
         schema_version: SCHEMA_VERSION,
@@ -53,6 +54,23 @@ pub(super) fn record_of(
         disk_size: scenario.cluster.hardware.disk_size,
         latencies: series.latencies,
     }
+}
+
+/// The faults that took effect, but at whose beginning the history shows no band.
+fn other_faults(outcome: &Outcome, report: &Report, bands: &[FaultBand]) -> Vec<FaultBand> {
+    let mut others = Vec::new();
+    for (fault, planned) in report.faults.iter().zip(&outcome.plan) {
+        let from = fault.from.seconds();
+        if fault.fired && bands.binary_search_by(|band| band.from.total_cmp(&from)).is_err() {
+            let is_instant = planned.fault.takes_no_time().is_some();
+            others.push(FaultBand {
+                name: fault.name.clone(),
+                from,
+                to: if is_instant { from } else { fault.to.seconds().max(from) },
+            });
+        }
+    }
+    others
 }
 
 /// What the nodes' hardware did, as shares of the time from the first record until load and faults ended.
