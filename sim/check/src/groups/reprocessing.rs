@@ -3,7 +3,8 @@
 use broker_core::config::GroupProtocol;
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedMap;
-use broker_core::types::{NodeId, TopicPartition};
+use broker_core::trace::PositionReset;
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{after_record_loss, after_state_loss};
 use crate::deadline::{Deadline, Excuses, Who, slack};
@@ -22,6 +23,8 @@ use crate::verdict::{Check, Clause, Count, Ruling};
 pub(crate) struct Reprocessing {
     /// The error with which each consumer's commit of each partition last failed.
     errors: SortedMap<(NodeId, TopicPartition), ErrorCode>,
+    /// The highest commit that had been acknowledged when each consumer last took a position in each partition.
+    acked_at_move: SortedMap<(NodeId, TopicPartition), Offset>,
 }
 
 impl Rule for Reprocessing {
@@ -30,6 +33,14 @@ impl Rule for Reprocessing {
     fn commit_ended(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Group, commit: &CommitEnded) {
         for (partition, _) in commit.offsets.iter().filter(|_| !commit.error.is_ok()) {
             self.errors.insert((scene.node, *partition), commit.error);
+        }
+    }
+
+    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
+        let group = model.groups.of_member(scene.node);
+        if let Some(progress) = group.and_then(|group| group.work.of(fact.partition)) {
+            self.acked_at_move
+                .insert((scene.node, fact.partition), progress.acked.0);
         }
     }
 
@@ -94,7 +105,11 @@ impl Reprocessing {
             pairs.any(|pair| pair[0].offset > Some(offset) && pair[1].offset.is_some_and(|later| later <= offset))
         };
         let was_committed = match mode {
-            Some(CommitMode::Before) => offset < progress.acked.0 && cause != Clause::OffsetExpired,
+            // The commit that precedes this second processing does not count.
+            Some(CommitMode::Before) => {
+                let acked = self.acked_at_move.get(&(node, partition));
+                offset < progress.acked.0 && acked.is_none_or(|acked| offset < *acked) && cause != Clause::OffsetExpired
+            }
             // These commit what they have processed when they revoke a partition.
             Some(CommitMode::After | CommitMode::Auto)
                 if is_calm && !revokes_uncommitted && between.was_handed_over() =>

@@ -96,6 +96,14 @@ impl Rule for PositionResets {
                 .flatten()
                 .any(|(offset, _)| *offset == Some(fact.to))
         };
+        let namesake_had_no_offset = || {
+            let mut answers = model
+                .namesakes(partition)
+                .filter_map(|other| self.fetched.get(&(scene.node, other))?.last());
+            fetched.is_empty()
+                && model.may_be_confused(partition, scene.ago(slack::RECOVERY))
+                && answers.any(|answer| *answer == (None, true))
+        };
         let why = match (fact.cause, group) {
             (ResetCause::OutOfRange | ResetCause::Truncated, _)
                 if model
@@ -112,7 +120,7 @@ impl Rule for PositionResets {
             (ResetCause::Committed, Some(_)) if !fetched.iter().any(|(offset, _)| *offset == Some(fact.to)) => {
                 "as the committed offset, which no coordinator had returned".to_owned()
             }
-            (ResetCause::NoPosition, Some(group)) if fetched.contains(&(None, true)) => {
+            (ResetCause::NoPosition, Some(group)) if fetched.contains(&(None, true)) || namesake_had_no_offset() => {
                 return report_skipped(scene, model, group, fact);
             }
             (ResetCause::NoPosition, Some(_)) => match fetched.last() {

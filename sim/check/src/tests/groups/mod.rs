@@ -8,9 +8,10 @@ mod near_misses;
 
 use broker_core::config::{AutoOffsetReset, GroupProtocol};
 
-use super::script::{Contract, PLAIN, Program, WORK, Work, steps, watch};
+use super::script::{Contract, PLAIN, Program, WORK, Work, judge, steps, watch};
 use super::{BEGIN, Story, check_stories};
 use crate::scenario::CommitMode;
+use crate::verdict::Check;
 pub(super) use allowed::{COPY_LOST, FORGOTTEN, OVERLOAD};
 pub(super) use broken::BROKEN;
 
@@ -232,4 +233,32 @@ fn check_scripts(stories: &[(&'static str, Contract, &str, &'static str)]) {
         })
         .collect();
     check_stories(&stories);
+}
+
+#[test]
+fn committing_first_repeats_a_record_only_if_the_first_commit_failed() {
+    for (commit, violations) in [
+        ("w1 asks 0 2; w1 answered 0 2 NotCoordinator", 0),
+        ("w1 commits 0 2 1", 1),
+    ] {
+        let script = format!(
+            "{BEGIN}{ONE}; {commit}; w1 does a@0; w1 loses 0
+            w1 joins 0 -; w1 polls a@0 b@1; w1 commits 0 2 1; w1 does a@0"
+        );
+        let found = judge(&script.replace(';', "\n"), BEFORE).findings;
+        assert_eq!(found.found(Check::Reprocessed), 1, "{commit}");
+        assert_eq!(found.violations(Check::Reprocessed), violations, "{commit}");
+    }
+}
+
+#[test]
+fn a_coordinator_may_answer_for_the_recreated_partition_that_it_has_no_offset() {
+    for (answer, violations) in [("n -", 0), ("n 1", 1), ("m -", 1)] {
+        let script = format!(
+            "{BEGIN}{ONE}; w1 gives 0; delete; recreate; keep n x; keep m y
+            w1 owns 0; w1 fetched {answer}; w1 begins 0 0"
+        );
+        let found = judge(&script.replace(';', "\n"), AFTER).findings;
+        assert_eq!(found.violations(Check::UnexplainedReset), violations, "{answer}");
+    }
 }
