@@ -42,13 +42,17 @@ impl Rule for RetentionLimits {
         let grown = (partition.cleaned_by.0 - to.0).max(0).cast_unsigned() * GROWTH;
         let has_room = |keeps| bytes(log.kept()) + grown < keeps;
         let mut peers = partition.replicas.iter().filter(|peer| peer.node != replica.node);
+        // A response can outlive its leader's log.
+        let was_sent = |(epoch, start)| epoch >= replica.epoch && start >= to;
         let (check, shape) = match cause {
             _ if from != before || to <= before => (
                 Check::LogStartRegression,
                 "a log start offset did not move forward from its last value",
             ),
             _ if to > high_watermark => (Check::C1, "retention deleted what was not committed"),
-            StartCause::Leader if peers.all(|peer| peer.mirror.start < to) => {
+            StartCause::Leader
+                if peers.all(|peer| peer.mirror.start < to && !peer.start_as_leader.is_some_and(was_sent)) =>
+            {
                 (Check::C1, "a follower's log starts later than its leader's")
             }
             StartCause::Leader | StartCause::Request => return,

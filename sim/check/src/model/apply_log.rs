@@ -10,6 +10,7 @@ use broker_core::trace::{
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 
 use super::change::{Append, Restart, Truncation, Update};
+use super::format::segment_bases;
 use super::{Batch, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
 use crate::verdict::{Clause, Weakness};
 
@@ -33,7 +34,7 @@ impl<'a> Partition {
         };
         (replica.active, replica.leading) = (None, None);
         let segments = fact.iter().flat_map(|fact| {
-            let bases = fact.files.iter().map(|file| file.base_offset);
+            let bases = segment_bases(&fact.files).into_iter();
             bases.filter(|base| *base < fact.log_end_offset)
         });
         replica.mirror.segments_found(segments.collect());
@@ -229,7 +230,11 @@ impl<'a> Partition {
 
     pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {
         let &LogStartRaised { from, to, .. } = fact;
-        let mirror = &mut self.replicas[slot].mirror;
+        let replica = &mut self.replicas[slot];
+        if replica.leading.is_some() {
+            replica.start_as_leader = Some((replica.epoch, to));
+        }
+        let mirror = &mut replica.mirror;
         mirror.start_raised = scene.at.time;
         self.deleted_below = self.deleted_below.max(to);
         scene.note(&mut self.notes, Noted::StartRaised { from, to });

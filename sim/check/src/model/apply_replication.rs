@@ -91,6 +91,7 @@ impl<'a> Partition {
             leading.continue_from(previous);
         }
         replica.leading = Some(leading);
+        replica.start_as_leader = Some((epoch, replica.mirror.start));
         let epoch_before = replace(&mut replica.epoch, epoch);
         (replica.high_watermark, replica.is_removed) = (high_watermark, false);
         self.adopt_replicas(scene, slot, fact.partition_epoch);

@@ -189,6 +189,22 @@ pub(crate) fn longest_prefix(files: &[FoundSegment]) -> (Vec<Intact>, u64) {
     (found, left)
 }
 
+/// The base offsets of the files that do not start within an earlier one. Recovery removes the others, which a power loss
+/// has left of a compaction or of an undone truncation.
+pub(crate) fn segment_bases(files: &[FoundSegment]) -> Vec<Offset> {
+    let mut bases = Vec::new();
+    let mut end = Offset::ZERO;
+    for file in files {
+        if file.base_offset < end {
+            continue;
+        }
+        bases.push(file.base_offset);
+        let (batches, _) = longest_prefix(core::slice::from_ref(file));
+        end = batches.last().map_or(file.known_end, |last| last.next);
+    }
+    bases
+}
+
 #[cfg(test)]
 mod tests {
     use broker_core::protocol::BatchBuilder;

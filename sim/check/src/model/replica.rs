@@ -24,6 +24,8 @@ pub(crate) struct Replica {
     /// The epoch in which it leads or follows.
     pub epoch: LeaderEpoch,
     pub leading: Option<Leading>,
+    /// The last epoch in which it led, and its last log start offset in that epoch.
+    pub start_as_leader: Option<(LeaderEpoch, Offset)>,
     /// Its log directory was replaced, for a new disk or for damage, since it was last in sync.
     pub has_new_folder: bool,
     /// Since when a reassignment has taken it from the partition's replicas.

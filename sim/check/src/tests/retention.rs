@@ -1,12 +1,12 @@
 //! Histories in which retention deletes records: C1, L10, log-start-regression and deleted-unread.
 
 use broker_core::config::Limit;
-use broker_core::trace::{Event, TruncationCause};
+use broker_core::trace::{Event, FoundSegment, TruncationCause};
 use broker_core::types::Offset;
 
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
-use super::script::{Contract, PLAIN, judge};
+use super::script::{Contract, PLAIN, Step, judge, steps, watch};
 use super::{BEGIN, Story, check_stories};
 use crate::verdict::{Check, Finding};
 
@@ -323,6 +323,49 @@ fn a_follower_owes_no_flush_below_its_log_start_offset() {
         let script = format!("{BEGIN}send a b; 1 appends a; 1 appends b; 3 copies; 3 deletes {start}; 3 fetches");
         let found = judge(&script.replace(';', "\n"), contract).findings;
         assert_eq!(found.violations(Check::D5), violations, "{start}");
+    }
+}
+
+#[test]
+fn a_follower_may_take_the_log_start_offset_of_a_leader_that_has_since_deleted_its_replica() {
+    for (start, violations) in [(1, 0), (2, 1)] {
+        let script = format!("{BEGIN}{FOUR}; 1 deletes 1 by request; 1 removes; 3 deletes {start} by leader");
+        let found = judge(&script.replace(';', "\n"), MINUTE).findings;
+        assert_eq!(found.violations(Check::C1), violations, "{start}");
+    }
+}
+
+#[test]
+fn a_file_that_recovery_discards_does_not_end_an_expired_segment() {
+    let contract = Contract {
+        keeps_ms: Limit::at(3_600_000),
+        ..PLAIN
+    };
+    let script = "send a; commit a; now; send b; commit b; ok a@0 b@1; poll a@0 b@1
+        power 3; start 3; 3 recovers; 3 follows; 3 hw 2; wait 100; wait 700";
+    let script = format!("{BEGIN}{}", with_ticks(&script.replace(';', "\n")));
+    // Only `a` has expired. A second file starts at `b`, which an undone truncation may have put back into the first.
+    for is_undone in [true, false] {
+        let mut steps = steps(&script, contract);
+        for step in &mut steps {
+            if let Step::Fact(_, Event::LogRecovered(fact)) = step {
+                let first = &mut fact.files[0].bytes;
+                let kept = if is_undone {
+                    first.len()
+                } else {
+                    fact.batches[0].bytes().len()
+                };
+                let bytes = first.split_off(kept);
+                fact.files.push(FoundSegment {
+                    base_offset: Offset(1),
+                    known_end: Offset(1),
+                    known_bytes: 0,
+                    bytes,
+                });
+            }
+        }
+        let overdue = watch(&steps, contract).findings().violations(Check::L10);
+        assert_eq!(overdue == 0, is_undone);
     }
 }
 
