@@ -15,6 +15,7 @@ pub(super) fn excludes_append(error: ErrorCode) -> bool {
             | E::UnknownTopicOrPartition
             | E::UnknownTopicId
             | E::MessageTooLarge
+            | E::RecordListTooLarge
             | E::InvalidTopic
             | E::NotEnoughReplicas
             | E::InvalidRequiredAcks

@@ -177,8 +177,8 @@ fn a_follower_takes_what_continues_its_log() {
     assert_eq!(entries, [(3, 0), (5, 4)]);
 }
 
-/// A segment of 10 batches less one byte each, and 11 appends (Kafka: 2 segments), then one that fits nowhere: Kafka refuses
-/// it, but its segments hold a megabyte at least.
+/// A segment of 10 batches less one byte each, and 11 appends (Kafka: 2 segments), then one that fits nowhere: refusing
+/// that is up to the replica.
 #[test]
 fn segments_roll_when_full() {
     let size = batch(1, 10).size();

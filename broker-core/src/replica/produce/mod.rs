@@ -97,6 +97,7 @@ impl Replicas {
                 error,
                 ErrorCode::NotLeaderOrFollower
                     | ErrorCode::MessageTooLarge
+                    | ErrorCode::RecordListTooLarge
                     | ErrorCode::KafkaStorageError
                     | ErrorCode::InvalidTopic
             );
@@ -372,6 +373,9 @@ pub(super) fn append(
     };
     if batch.size() > partition.max_message_bytes() {
         return Err(ErrorCode::MessageTooLarge);
+    }
+    if batch.size() > partition.config().segment_bytes {
+        return Err(ErrorCode::RecordListTooLarge);
     }
     // Retention goes by what the records say, whatever the producer wrote into the header.
     if (batch.timestamp_type(), batch.max_timestamp()) != (TimestampType::CreateTime, newest) {

@@ -267,3 +267,22 @@ fn the_limit_after_decompression_applies_to_each_compressed_record() {
         assert_eq!(send(&config, batch).map(drop), expected);
     }
 }
+
+#[test]
+fn a_batch_must_fit_into_a_segment_as_it_is_stored() {
+    let batch = batch(&[("a", at(0))]);
+    let too_large = Err(ErrorCode::RecordListTooLarge);
+    for (compression_type, segment_bytes, expected) in [
+        (TopicCompression::Producer, batch.size(), Ok(())),
+        (TopicCompression::Producer, batch.size() - 1, too_large),
+        // These codecs add two bytes.
+        (TopicCompression::Gzip, batch.size() + 1, too_large),
+    ] {
+        let config = TopicConfig {
+            compression_type,
+            segment_bytes,
+            ..TopicConfig::default()
+        };
+        assert_eq!(send(&config, &batch).map(drop), expected, "{segment_bytes}");
+    }
+}

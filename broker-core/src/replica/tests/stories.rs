@@ -435,7 +435,7 @@ fn a_damaged_log_keeps_the_cleaner_from_no_other() {
     let config = TopicConfig {
         cleanup_policy: CleanupPolicy::Compact,
         // A segment for each batch.
-        segment_bytes: 1,
+        segment_bytes: 120,
         ..min_isr(1)
     };
     let mut trio = Trio::new(config, Quirks::default());

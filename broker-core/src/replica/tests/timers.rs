@@ -102,7 +102,7 @@ fn an_isr_proposal_is_sent_at_once_and_again_until_it_is_decided() {
 #[test]
 fn every_replica_flushes_a_segment_when_it_rolls() {
     let config = TopicConfig {
-        segment_bytes: 1,
+        segment_bytes: 120,
         ..min_isr(1)
     };
     let mut trio = Trio::new(config, Quirks::NONE);

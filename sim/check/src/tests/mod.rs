@@ -16,6 +16,7 @@ mod groups;
 mod idle;
 mod independence;
 mod kinds;
+mod large_batches;
 mod late_expansion;
 mod liveness;
 mod lookalikes;

@@ -75,6 +75,7 @@ pub fn way_out_of(error: ErrorCode) -> Option<&'static str> {
         ErrorCode::MessageTooLarge => {
             "raise max.request.size and the topic's max.message.bytes, or send smaller records"
         }
+        ErrorCode::RecordListTooLarge => "keep batch.size and each record below the topic's segment.bytes",
         ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
             "lower the topic's min.insync.replicas, or keep that many replicas in sync"
         }
@@ -99,6 +100,7 @@ pub fn cause_of(error: ErrorCode) -> Option<&'static str> {
              message.timestamp.before.max.ms allows"
         }
         E::MessageTooLarge => "the record or batch exceeds max.request.size, buffer.memory or max.message.bytes",
+        E::RecordListTooLarge => "the batch exceeds the topic's segment.bytes",
         E::InvalidRecord => "the broker rejected a record, such as one without a key in a compacted topic",
         E::CorruptMessage => "the batch failed the broker's validation",
         E::NotEnoughReplicas => "the ISR is smaller than min.insync.replicas",

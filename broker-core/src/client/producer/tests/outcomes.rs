@@ -49,7 +49,7 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         E::InvalidTxnState => (O::Fail, O::Fail, true),
         E::ConcurrentTransactions => (O::Retry, O::Retry, true),
         E::InvalidProducerIdMapping | E::TransactionAbortable => (O::Fail, O::Fail, true),
-        E::RecordListTooLarge => (O::Fail, O::Fail, false),
+        E::RecordListTooLarge => (O::Fail, O::Fail, true),
         // Only coordinators and their peers get these.
         E::InvalidTransactionTimeout
         | E::TransactionCoordinatorFenced
