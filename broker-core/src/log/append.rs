@@ -170,6 +170,9 @@ impl Log {
         };
         let is_due = is_full || active.is_aged_at(time, self.config.segment_ms);
         if active.may_have_cut_bytes || is_due && self.may_roll() {
+            if is_due && active.size > 0 {
+                self.flush(ctx);
+            }
             self.begin_file(ctx, role);
         } else if is_due {
             ctx.out.reached(Branch::RollPutOff);
@@ -202,24 +205,28 @@ impl Log {
     }
 
     /// Lets the next batch stand at the front of a file: that of the next segment, and the active one is closed, or that
-    /// of the active one, if it is empty. As in Kafka, a closed segment is flushed then.
+    /// of the active one, if it is empty.
     ///
     /// Unlike Kafka, it does so behind a cut that may not be durable. In the same file a power loss could leave a sector
     /// of the new batch beside one of the old: the new base offset and leader epoch, which lie outside the CRC, and the
-    /// old records.
+    /// old records. Kafka would not have closed the segment, so that is no reason to flush it.
     fn begin_file(&mut self, ctx: &mut Context<'_>, role: ReplicaRole) {
         let active = self.segments.last_mut().expect("a log has an active segment");
         if active.size > 0 {
-            self.begin_segment(ctx, role);
+            self.push_segment(ctx, role);
         } else if core::mem::take(&mut active.may_have_cut_bytes) {
             let file = active.file(self.partition);
             ctx.out.disk(DiskOp::Remove { file });
         }
     }
 
-    /// Closes the active segment.
+    /// Closes the active segment, and flushes it as Kafka does.
     pub(super) fn begin_segment(&mut self, ctx: &mut Context<'_>, role: ReplicaRole) {
         self.flush(ctx);
+        self.push_segment(ctx, role);
+    }
+
+    fn push_segment(&mut self, ctx: &mut Context<'_>, role: ReplicaRole) {
         let base_offset = self.log_end_offset();
         let mut segment = Segment::new(base_offset);
         let jitter = self.config.segment_jitter_ms.min(self.config.segment_ms);

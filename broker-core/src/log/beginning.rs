@@ -21,6 +21,8 @@ pub(super) struct Beginning {
     pub(super) epoch: Option<LeaderEpoch>,
     /// The producers as the deleted batches left them.
     pub(super) producers: ProducerStates,
+    /// The [checkpoint](super::epoch_checkpoint) of the epoch cache; empty if the batches imply it.
+    pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,6 +48,9 @@ impl Beginning {
             producers: self.producers.entries().collect(),
         };
         let transactions: Transactions = content.producers.iter().map(|(_, entry)| entry.transaction).collect();
+        if !self.epochs.is_empty() {
+            return checksummed::encode(&(content, transactions, &self.epochs));
+        }
         match transactions.iter().all(|of| *of == ProducerTransaction::default()) {
             true => checksummed::encode(&content),
             false => checksummed::encode(&(content, transactions)),
@@ -54,8 +59,9 @@ impl Beginning {
 
     /// The arguments of [`Beginning::encode`] that gave this file; `None` if it is missing or damaged.
     pub(super) fn decode(bytes: &[u8]) -> Option<(Beginning, Offset, Offset)> {
-        let (mut content, transactions): (Content, Transactions) =
-            checksummed::decode(bytes).or_else(|| Some((checksummed::decode(bytes)?, Vec::new())))?;
+        let (mut content, transactions, epochs): (Content, Transactions, Vec<_>) = checksummed::decode(bytes)
+            .or_else(|| checksummed::decode(bytes).map(|(content, transactions)| (content, transactions, Vec::new())))
+            .or_else(|| Some((checksummed::decode(bytes)?, Vec::new(), Vec::new())))?;
         for ((_, entry), transaction) in content.producers.iter_mut().zip(transactions) {
             entry.transaction = transaction;
         }
@@ -67,6 +73,7 @@ impl Beginning {
             base: content.base,
             epoch: content.epoch,
             producers: content.producers.into_iter().collect(),
+            epochs,
         };
         Some((beginning, content.start, content.cleaned_end))
     }
@@ -84,7 +91,7 @@ mod tests {
         let mut beginning = Beginning {
             base: Offset(40),
             epoch: Some(LeaderEpoch(2)),
-            producers: ProducerStates::default(),
+            ..Beginning::default()
         };
         beginning.producers.update(&ProducerBatch {
             producer_id: ProducerId(7),

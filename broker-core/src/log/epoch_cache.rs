@@ -1,7 +1,7 @@
 //! Which leader epoch begins at which offset of a log (KIP-101; `LeaderEpochFileCache.java`).
 //!
-//! It answers the question on which truncation rests: where does this epoch end in this log? It lies in memory
-//! only and is rebuilt from the batches, which all carry their epoch.
+//! It answers the question on which truncation rests: where does this epoch end in this log? It is rebuilt from
+//! the batches, which all carry their epoch, and from what `epoch_checkpoint` has stored.
 
 use alloc::vec::Vec;
 
@@ -120,7 +120,7 @@ mod tests {
     /// epoch e ends in a log that ends at o · `epoch of o` the epoch that holds offset o.
     ///
     /// Left out: cuts at an undefined offset, because who knows no offset does not cut; the next and the previous epoch,
-    /// because only remote storage asks for them; the checkpoint file, because the batches say it all.
+    /// because only remote storage asks for them; the checkpoint file, which is not part of the cache.
     const CASES: &[(&str, &str)] = &[
         (
             "the latest epoch ends at the log's end",

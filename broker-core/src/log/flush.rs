@@ -6,14 +6,14 @@
 //! A cut needs proof, too: if the cut end of a file came back after a power loss, the segments behind it would not
 //! continue it, and recovery would drop them. So nothing behind a cut segment counts as flushed before a sync that
 //! was asked after the cut, and nothing is appended to its file until then. Removed files do not come back once any
-//! later sync has succeeded (journals are written in order).
+//! later sync has succeeded (journals are written in order). As in Kafka, a cut is not synced at once.
 
 use super::{DiskProgress, Log};
 use crate::config::millis;
 use crate::disk::{DiskError, DiskOp, DiskReply, OpId};
 use crate::machine::Context;
 use crate::trace::{self, Event};
-use crate::types::Offset;
+use crate::types::{Offset, TopicPartition};
 
 /// A sync without an answer yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,10 +29,12 @@ impl Log {
     /// Asks the disk to make everything durable, unless it is or is asked already.
     pub fn flush(&mut self, ctx: &mut Context<'_>) {
         let end = self.log_end_offset();
-        if self.is_offline() || self.asked_end == end {
+        if self.is_offline() {
             return;
         }
-        self.last_flush = Some(ctx.now);
+        if self.asked_end != end {
+            self.last_flush = Some(ctx.now);
+        }
         for index in self.segment_of(self.asked_end)..self.segments.len() {
             let segment = &mut self.segments[index];
             if segment.asked_end < segment.end {
@@ -41,6 +43,26 @@ impl Log {
             }
         }
         self.asked_end = end;
+        self.sync_truncations(ctx);
+    }
+
+    /// Makes its truncations durable, but not what was appended after them.
+    pub(crate) fn sync_truncations(&mut self, ctx: &mut Context<'_>) {
+        self.sync_cuts(ctx, self.segments.len());
+    }
+
+    /// Syncs the truncated files among the first `count` segments.
+    fn sync_cuts(&mut self, ctx: &mut Context<'_>, count: usize) {
+        if self.unsynced_cut.is_none() || self.is_offline() {
+            return;
+        }
+        for index in self.segment_of(self.flushed_end).saturating_sub(1)..count {
+            let segment = &mut self.segments[index];
+            if segment.may_have_cut_bytes {
+                segment.asked_end = segment.end;
+                self.sync(ctx, index);
+            }
+        }
     }
 
     /// The same, if `flush.ms` have passed since the last time.
@@ -115,7 +137,7 @@ impl Log {
     }
 
     /// The active segment's file was cut: whatever was asked of it is to be asked again.
-    pub(super) fn flush_cut(&mut self, ctx: &mut Context<'_>) {
+    pub(super) fn note_truncated_file(&mut self, ctx: &mut Context<'_>) {
         self.note_cut();
         let index = self.segments.len() - 1;
         let segment = &self.segments[index];
@@ -124,7 +146,11 @@ impl Log {
                 sync.covers = segment.base_offset;
             }
         }
-        self.sync(ctx, index);
+        // The old batches of an earlier cut could end just where the next segment will begin: see `may_roll`.
+        self.sync_cuts(ctx, index);
+        if self.partition == TopicPartition::CLUSTER_METADATA {
+            self.sync(ctx, index);
+        }
     }
 
     /// Asks for a sync of a segment if one is needed and none is in flight.

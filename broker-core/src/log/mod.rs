@@ -10,6 +10,7 @@ mod beginning;
 mod checksummed;
 mod cleaning;
 pub mod epoch_cache;
+mod epoch_checkpoint;
 mod flush;
 mod index;
 mod memory;
@@ -195,6 +196,8 @@ pub struct Log {
     /// Syncs that have no answer yet, at most one a segment.
     syncs: Vec<SyncInFlight>,
     epochs: EpochCache,
+    /// Recovery took epochs from the checkpoint that its batches contradict.
+    has_stale_epochs: bool,
     epoch_before_start: Option<LeaderEpoch>,
     /// Where it was last cut, unless a sync of the file that was cut has succeeded since.
     unsynced_cut: Option<Offset>,
@@ -351,6 +354,7 @@ impl Log {
             is_closing: false,
             open_indexes: Vec::new(),
             cuts: 0,
+            has_stale_epochs: false,
             epoch_before_start: None,
             unsynced_cut: None,
             starting_over: None,

@@ -92,6 +92,7 @@ impl Recovered {
         }
         self.log.asked_end = self.log.log_end_offset();
         self.log.remove_next(ctx);
+        self.log.trim_epoch_checkpoint(ctx);
         ctx.out.trace(Event::LogRecovered(trace::LogRecovered {
             partition: self.log.partition,
             log_start_offset: self.log.log_start_offset(),
@@ -207,6 +208,7 @@ impl Log {
         }
         log.epoch_before_start = log.beginning.epoch;
         log.forget_epochs_before_start();
+        log.restore_epochs();
         // Any file may have been cut, here or by the process before; but then its index is gone.
         for segment in &mut recovered.log.segments {
             segment.may_have_cut_bytes = segment.indexed_end == segment.base_offset;

@@ -31,6 +31,7 @@ impl Log {
         if to >= self.log_end_offset() {
             if !self.config.quirks.epoch_cache_kept_on_noop_truncate {
                 self.epochs.truncate_from_end(to);
+                self.trim_epoch_checkpoint(ctx);
             }
             return None;
         }
@@ -93,11 +94,11 @@ impl Log {
         self.remove_deleted(ctx);
         self.remove_merged(ctx);
         // The same batches may be copied again. An index that a power loss brought back would then pass for theirs, and
-        // recovery would take them for durable.
+        // recovery would take them for durable. The same goes for a checkpoint of epochs.
         if let Some(segment) = self
             .segments
             .iter()
-            .find(|segment| segment.indexed_end > segment.base_offset)
+            .find(|segment| segment.indexed_end > segment.base_offset || !self.beginning.epochs.is_empty())
         {
             ctx.out.disk(DiskOp::Sync {
                 file: segment.file(self.partition),
@@ -148,7 +149,7 @@ impl Log {
                 file: self.active().file(self.partition),
                 len: self.active().size,
             });
-            self.flush_cut(ctx);
+            self.note_truncated_file(ctx);
         }
 
         if end < self.start {
@@ -160,6 +161,7 @@ impl Log {
         }
         self.tail.cut(end);
         self.epochs.truncate_from_end(end);
+        self.trim_epoch_checkpoint(ctx);
         if had_producers {
             self.rebuild_producers();
         }

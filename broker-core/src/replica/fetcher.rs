@@ -298,6 +298,7 @@ impl Replicas {
         before: Offset,
         first: Option<FileRead>,
     ) -> bool {
+        self.upkeep.schedule_write_back(ctx.now, id);
         if self.partitions[&id].high_watermark() < before {
             self.correct_checkpoint(ctx.now);
         }

@@ -1,7 +1,7 @@
 //! Periodic log maintenance: retention, delayed deletion of files, time-based flushes, and expiry of idle producers (Kafka
 //! `LogManager.cleanupLogs` and `flushDirtyLogs`, `ProducerStateManager.removeExpiredProducers`).
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -11,6 +11,9 @@ use crate::log::Log;
 use crate::machine::{Context, Instant};
 use crate::replica::Replicas;
 use crate::types::TopicPartition;
+
+/// How long Linux leaves a change to a file unwritten (`vm.dirty_expire_centisecs`).
+const WRITE_BACK: Duration = Duration::from_secs(30);
 
 /// When each is due next.
 pub(super) struct Upkeep {
@@ -24,6 +27,8 @@ pub(super) struct Upkeep {
     expiration: u64,
     /// The files of deleted segments, by the time of their removal.
     deleted_files: BTreeSet<(Instant, FileName)>,
+    /// The truncated logs, by the time at which the operating system would have made that durable.
+    truncated: VecDeque<(Instant, TopicPartition)>,
 }
 
 impl Upkeep {
@@ -40,6 +45,7 @@ impl Upkeep {
             producers_interval,
             expiration: config.producer_id_expiration_ms,
             deleted_files: BTreeSet::new(),
+            truncated: VecDeque::new(),
         }
     }
 
@@ -49,12 +55,20 @@ impl Upkeep {
             .extend(log.take_deleted_files().map(|file| (due, file)));
     }
 
+    /// Limits the time for which a power loss can undo a truncation. Kafka leaves that to the operating system.
+    pub fn schedule_write_back(&mut self, now: Instant, id: TopicPartition) {
+        if self.truncated.iter().all(|(_, scheduled)| *scheduled != id) {
+            self.truncated.push_back((now + WRITE_BACK, id));
+        }
+    }
+
     pub fn next_file_deletion(&self) -> Option<Instant> {
         self.deleted_files.first().map(|(due, _)| *due)
     }
 
     pub fn deadline(&self) -> Instant {
-        self.retention.min(self.producers).min(self.flush)
+        let periodic = self.retention.min(self.producers).min(self.flush);
+        self.truncated.front().map_or(periodic, |(due, _)| periodic.min(*due))
     }
 }
 
@@ -72,6 +86,13 @@ impl Replicas {
             && let Some((_, file)) = self.upkeep.deleted_files.pop_first()
         {
             ctx.out.disk(DiskOp::Remove { file });
+        }
+        while self.upkeep.truncated.front().is_some_and(|(due, _)| *due <= ctx.now)
+            && let Some((_, id)) = self.upkeep.truncated.pop_front()
+        {
+            if let Some(partition) = self.partitions.get_mut(&id) {
+                partition.log_mut().sync_truncations(ctx);
+            }
         }
         if ctx.now >= self.upkeep.retention {
             self.upkeep.retention = ctx.now + self.upkeep.retention_interval;

@@ -100,7 +100,7 @@ impl Log {
         let is_young = |segment: &Segment| self.config.min_compaction_lag_ms > 0 && segment.newest().0 > youngest;
         let kept = closed
             .iter()
-            .position(|segment| segment.end > settled || is_young(segment));
+            .position(|segment| segment.end > settled || segment.may_have_cut_bytes || is_young(segment));
         kept.unwrap_or(closed.len())
     }
 

@@ -150,10 +150,13 @@ fn a_cut_is_durable_before_what_follows_it() {
     rig.answer_all();
     rig.disk.asked.clear();
     rig.truncate(1);
-    assert_eq!(rig.disk.asked, [Asked::Truncate(0, size), Asked::Sync(0)]);
+    assert_eq!(rig.disk.asked, [Asked::Truncate(0, size)]);
     assert_eq!(rig.log.flushed_end(), Offset(1));
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
-    assert_eq!(rig.disk.asked[2..], [Asked::Write(1, 0, size + 1), Asked::Sync(1)]);
+    assert_eq!(
+        rig.disk.asked[1..],
+        [Asked::Sync(0), Asked::Write(1, 0, size + 1), Asked::Sync(1)]
+    );
     assert_eq!(rig.answer(1), DiskProgress::Nothing);
     assert_eq!(rig.log.flushed_end(), Offset(1));
     assert_eq!(rig.answer(0), DiskProgress::Flushed);
@@ -199,4 +202,26 @@ fn a_failed_operation_takes_the_log_offline() {
     rig.call(|log, ctx| log.flush(ctx));
     assert_eq!(rig.log.read(Offset(0), Offset(1), 100), Ok(Read::Batches(vec![])));
     assert!(rig.disk.asked.is_empty() && rig.events.is_empty());
+}
+
+#[test]
+fn a_cut_is_synced_only_by_the_next_flush() {
+    for appends in [0, 1] {
+        let mut rig = Rig::new(LAZY);
+        for _ in 0..2 {
+            assert!(rig.lead(&batch(1, 1), 0).is_ok());
+        }
+        rig.call(|log, ctx| log.flush(ctx));
+        rig.answer_all();
+        rig.disk.asked.clear();
+        rig.truncate(1);
+        for _ in 0..appends {
+            assert!(rig.lead(&batch(1, 1), 1).is_ok());
+        }
+        assert_eq!(rig.disk.open_syncs(), 0);
+        rig.call(|log, ctx| log.flush(ctx));
+        assert!(rig.disk.asked.contains(&Asked::Sync(0)));
+        rig.answer_all();
+        assert_eq!(rig.log.flushed_end(), Offset(1 + appends));
+    }
 }

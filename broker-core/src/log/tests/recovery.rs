@@ -395,6 +395,7 @@ fn an_append_behind_a_durable_cut_needs_no_segment() {
     let mut rig = Rig::new(LAZY);
     two_flushed(&mut rig);
     rig.truncate(1);
+    rig.call(|log, ctx| log.sync_truncations(ctx));
     rig.answer_all();
     assert!(rig.lead(&of_producer(3), 1).is_ok());
     assert_eq!(rig.log.segments.len(), 1);

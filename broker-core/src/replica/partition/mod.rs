@@ -258,6 +258,7 @@ impl Partition {
     fn become_leader(&mut self, ctx: &mut Context<'_>, view: View<'_>, previous: Option<&Leader>) -> Moved {
         let epoch_start_offset = self.log.log_end_offset();
         self.log.begin_epoch(self.state.leader_epoch);
+        self.log.checkpoint_epochs(ctx);
         let mut leader = Leader::new(view.id, &self.state, epoch_start_offset, ctx.now, self.quirks);
         if let Some(previous) = previous {
             leader.continue_from(previous);
@@ -461,8 +462,12 @@ impl Partition {
             if batch.base_offset() < end && self.log.log_start_offset() == end {
                 self.restart_at(ctx, batch.base_offset());
             }
+            let begins_epoch = self.log.latest_epoch() != Some(batch.leader_epoch());
             if self.log.append_as_follower(ctx, batch).is_err() {
                 return false;
+            }
+            if begins_epoch {
+                self.log.checkpoint_epochs(ctx);
             }
         }
         let reached = answer.high_watermark.min(self.log.log_end_offset());

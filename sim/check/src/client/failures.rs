@@ -15,7 +15,7 @@ use crate::model::send_counts::Bad;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling, Unit, Weakness, way_out_of, with_way_out};
+use crate::verdict::{Check, Clause, Count, Ruling, Unit, way_out_of, with_way_out};
 use crate::words::error_name;
 
 /// Every consumer can continue, or its application deals with the error.
@@ -199,7 +199,7 @@ impl Rule for FailedSends {
             let shape = format!("no send of a producer succeeds ({})", error_name(bad.error));
             let is_stranded = |topic| model.is_topic_stranded(&model.sends.topic_at(topic).0);
             let ruling = if bad.error == ErrorCode::RequestTimedOut && bad.topic.is_some_and(is_stranded) {
-                Weakness::DroppedReplicaEligible.into()
+                model.excuse_stranded()
             } else {
                 Ruling::Violation
             };

@@ -15,7 +15,7 @@ use crate::model::names::error_text;
 use crate::model::{Evidence, Harm, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
-use crate::verdict::{Check, Ruling, Weakness};
+use crate::verdict::{Check, Ruling};
 
 /// A single retry without a back-off may have a cause, such as the same leader in a new epoch. This many in a row have none.
 const HASTY: u32 = 4;
@@ -242,12 +242,13 @@ fn gave_up(
                 .begun
                 .values()
                 .rfind(|transaction| transaction.node == producer);
-            let ruling = if last.is_some_and(|transaction| model.sends_to_stranded(transaction)) {
-                Weakness::DroppedReplicaEligible.into()
-            } else {
-                let id = last.and_then(|transaction| model.transactions.ids.get(&transaction.id));
-                Ruling::any(id.map(|id| model.ruling_of_refused_markers(id)))
-            };
+            let ruling =
+                if partition.is_stranded() || last.is_some_and(|transaction| model.sends_to_stranded(transaction)) {
+                    model.excuse_stranded()
+                } else {
+                    let id = last.and_then(|transaction| model.transactions.ids.get(&transaction.id));
+                    Ruling::any(id.map(|id| model.ruling_of_refused_markers(id)))
+                };
             let shape = "a producer gave up on a batch without a cause";
             scene.rule(Check::L5, ruling, shape, &Notes::default(), || {
                 text(format!("there had been no fault for {}", show_seconds(budget)))

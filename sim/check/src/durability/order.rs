@@ -158,6 +158,7 @@ impl SendOrder {
             forgotten_producer(nodes, partition, send, first, site.offset, commit.at)
                 .or_else(|| self.ruling(site, send, Some(first), commit))
         };
+        let ruling = ruling.or_else(|| partition.excuse_mixed_log(site.offset));
         site.report(
             scene,
             commit.at,

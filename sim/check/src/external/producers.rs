@@ -60,7 +60,8 @@ impl Rule for Retried {
                 let until = partition.ledger.commits[placed.batch].at;
                 let lost = Harm::LostBatches.during(send.invoked.time, until.time);
                 let ruling = forgotten_producer(nodes, partition, send, first, offset, until)
-                    .or_else(|| partition.excuse(lost.producer(partition.ledger.producer_at(offset))));
+                    .or_else(|| partition.excuse(lost.producer(partition.ledger.producer_at(offset))))
+                    .or_else(|| partition.excuse_mixed_log(offset));
                 let how = || format!("is already committed at offset {first}");
                 report(Check::Duplicate, ruling, "one record is at two offsets", &how);
                 continue;

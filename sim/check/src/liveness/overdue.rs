@@ -242,7 +242,7 @@ impl Settling<'_> {
     /// The ruling on a wait that can never end, for a known cause.
     fn standstill(self, wait: &Wait) -> Option<Ruling> {
         if self.is_stranded(wait) {
-            return Some(Weakness::DroppedReplicaEligible.into());
+            return Some(self.model.excuse_stranded());
         }
         if let Some(weakness) = self.consumers_held_up_by(wait) {
             return Some(weakness.into());

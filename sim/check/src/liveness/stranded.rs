@@ -1,4 +1,4 @@
-//! What cannot finish while a partition waits for a replica that a reassignment has dropped.
+//! What cannot finish while a weakness of Kafka keeps a partition from recovering.
 
 use broker_core::types::{GroupId, NodeId, TopicPartition};
 

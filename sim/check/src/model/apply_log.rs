@@ -33,6 +33,9 @@ impl<'a> Partition {
             lowered: replace(&mut replica.lowered, now),
         };
         (replica.active, replica.leading) = (None, None);
+        if restart.log.foreign.is_none() || restart.log.has_stale_segment {
+            replica.cut_before_power_loss = restart.log.unsynced_cut.or(replica.cut_before_power_loss);
+        }
         let segments = fact.iter().flat_map(|fact| {
             let bases = segment_bases(&fact.files).into_iter();
             bases.filter(|base| *base < fact.log_end_offset)
@@ -194,6 +197,7 @@ impl<'a> Partition {
         for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(scene.node)) {
             stale.offsets.end = to;
         }
+        self.repair_stale_epochs(scene, slot, to);
         self.note_shortened(scene, slot);
         Update::Truncated(Truncation {
             fact,

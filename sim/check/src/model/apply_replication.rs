@@ -101,6 +101,7 @@ impl<'a> Partition {
             high_watermark,
         };
         scene.note(&mut self.notes, noted);
+        self.track_stale_epochs(scene, slot, &fact.log);
         let ever_committed = self.ledger.ever_end;
         let has_lost = epoch >= self.newest_epoch() && self.take_over(scene, slot, epoch);
         Update::Role(RoleChange {
@@ -145,11 +146,13 @@ impl<'a> Partition {
         first_lost.is_some()
     }
 
-    pub(super) fn follow(&mut self, _: &Scene<'_>, slot: usize, fact: &'a BecameFollower) -> Update<'a> {
+    pub(super) fn follow(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a BecameFollower) -> Update<'a> {
         let replica = &mut self.replicas[slot];
         (replica.high_watermark, replica.leading, replica.is_removed) = (fact.high_watermark, None, false);
+        let epoch_before = replace(&mut replica.epoch, fact.leader_epoch);
+        self.track_stale_epochs(scene, slot, &fact.log);
         Update::Role(RoleChange {
-            epoch_before: replace(&mut replica.epoch, fact.leader_epoch),
+            epoch_before,
             reported_end: Some(fact.log_end_offset),
             log: &fact.log,
             state: None,

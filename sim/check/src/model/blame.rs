@@ -29,7 +29,9 @@ pub(crate) fn committed_loss(
     {
         return Weakness::LateIsrExpansion.into();
     }
-    loss_on_disks(partition, nodes, leader, batch, commit).or_else(|| partition.excuse_dropped(leader))
+    loss_on_disks(partition, nodes, leader, batch, commit)
+        .or_else(|| partition.excuse_dropped(leader))
+        .or_else(|| partition.excuse_stale_epochs(leader, batch.next.plus(-1)))
 }
 
 /// Whether power losses and damaged disks explain that `leader` lacks a committed batch.

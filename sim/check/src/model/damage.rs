@@ -54,6 +54,9 @@ pub(crate) enum Harm {
     DroppedEligible,
     /// A restart recovered truncated records: that node and their offsets, until it truncates them again.
     StaleRecords,
+    /// A recovered epoch cache contradicts its log: that node and those that follow it, from the first such batch on,
+    /// until they truncate it.
+    StaleEpochs,
 }
 
 /// How far damage extends, or where a finding needs it. What is not set is not restricted.

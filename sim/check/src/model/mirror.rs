@@ -442,6 +442,11 @@ impl Mirror {
     /// Its node is about to cut it there, or to reset it.
     pub fn remember_uncut(&mut self, to: Offset) {
         self.forget_durable_cuts();
+        // A follower can fetch and truncate the same batches without end.
+        self.uncut.pop_if(|last| {
+            (last.to, last.start, last.flushed, chain(&last.batches))
+                == (to, self.start, self.flushed, chain(&self.batches))
+        });
         self.uncut.push(Uncut {
             batches: self.batches.clone(),
             recent: self.recent.clone(),
@@ -467,6 +472,12 @@ impl Mirror {
     /// Whether nothing behind its last cut is known to be durable.
     pub fn has_unsynced_cut(&self) -> bool {
         self.uncut.last().is_some_and(|last| last.to >= self.flushed)
+    }
+
+    /// The lowest offset at which a truncation is not known to be durable.
+    pub fn lowest_unsynced_cut(&self) -> Option<Offset> {
+        let cuts = self.uncut.iter().map(|uncut| uncut.to);
+        cuts.filter(|to| *to >= self.flushed).min()
     }
 
     fn forget_durable_cuts(&mut self) {

@@ -114,8 +114,13 @@ impl Partition {
         self.excuse(Harm::DroppedEligible.ongoing().node(self.replicas[slot].node))
     }
 
-    /// Whether the partition has no leader because all of its eligible replicas were dropped by reassignments.
+    /// Whether a weakness of Kafka keeps the partition from recovering.
     pub fn is_stranded(&self) -> bool {
+        self.awaits_dropped_replica() || self.is_stalled_by_stale_epochs()
+    }
+
+    /// Whether the partition has no leader because all of its eligible replicas were dropped by reassignments.
+    fn awaits_dropped_replica(&self) -> bool {
         let state = self.state.as_ref().filter(|_| self.deleted.is_none());
         state.is_some_and(|state| state.leader.is_none() && state.elr.len() > 0 && state.electable().len() == 0)
     }
@@ -166,6 +171,15 @@ impl Partition {
 }
 
 impl Model {
+    /// The ruling on what waits for a [stranded](Partition::is_stranded) partition.
+    pub fn excuse_stranded(&self) -> Ruling {
+        if self.partitions.iter().any(Partition::awaits_dropped_replica) {
+            Weakness::DroppedReplicaEligible.into()
+        } else {
+            Weakness::UndoneTruncation.into()
+        }
+    }
+
     /// Whether a partition of this topic is [stranded](Partition::is_stranded).
     pub fn is_topic_stranded(&self, topic: &str) -> bool {
         self.partitions_of(topic).any(Partition::is_stranded)

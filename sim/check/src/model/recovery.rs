@@ -30,6 +30,8 @@ pub(crate) struct Recovered<'a> {
     pub foreign: Option<Offset>,
     /// That batch starts a truncated segment, which a power loss has brought back.
     pub has_stale_segment: bool,
+    /// The lowest truncation that a power loss may have undone.
+    pub unsynced_cut: Option<Offset>,
     /// The first unflushed offset that was lost.
     pub lost_from: Option<Offset>,
 }
@@ -44,6 +46,11 @@ pub(super) fn recover<'a>(
     let crashes = scene.nodes.crashes_since(scene.node, mirror.life);
     let life = scene.nodes.life(scene.node);
     let has_lost_power = crashes.iter().any(|crash| matches!(crash, DiskLoss::Unflushed(_)));
+    let unsynced_cut = if has_lost_power {
+        mirror.lowest_unsynced_cut()
+    } else {
+        None
+    };
     let mut may_lose = has_lost_power;
     if let Some(fact) = fact.filter(|_| may_lose) {
         mirror.undo_cuts(fact);
@@ -112,6 +119,7 @@ pub(super) fn recover<'a>(
         kept_end: kept_end.max(live_start),
         is_shorter: kept < mirror.batches().len(),
         foreign,
+        unsynced_cut,
         has_stale_segment: has_lost_power
             && fact
                 .zip(foreign)

@@ -21,6 +21,8 @@ pub(crate) struct Replica {
     pub lowered: SimTime,
     /// When its log was last truncated.
     pub cut: SimTime,
+    /// Where its log was truncated without a sync before a power loss, until it reports its recovered epochs.
+    pub(super) cut_before_power_loss: Option<Offset>,
     /// The epoch in which it leads or follows.
     pub epoch: LeaderEpoch,
     pub leading: Option<Leading>,

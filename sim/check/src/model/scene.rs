@@ -139,6 +139,10 @@ impl<'a> Scene<'a> {
         evidence: Box<dyn FnOnce() -> Evidence + '_>,
     ) {
         let (at, nodes) = (self.at, self.nodes);
+        let ruling = match notes.explained {
+            Some((weakness, checks)) if ruling == Ruling::Violation && checks.contains(&check) => weakness.into(),
+            _ => ruling,
+        };
         ruling.report(self.findings, self.policy, (self.reporter, check), at, count, |_| {
             let mut evidence = evidence();
             self.drafts.extend(evidence.take_draft(check, at));

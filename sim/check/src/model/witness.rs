@@ -13,7 +13,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Uid};
 use crate::model::nodes::{DiskLoss, Nodes};
-use crate::verdict::{Check, Finding};
+use crate::verdict::{Check, Finding, Weakness};
 use crate::words;
 
 /// How many events a witness shows.
@@ -229,6 +229,8 @@ fn group_bears_on(check: Check, what: OfGroup) -> bool {
 pub(crate) struct Notes {
     /// What they are about, for people: `orders/0`.
     pub about: String,
+    /// A weakness of Kafka that currently breaks these checks for their subject.
+    pub explained: Option<(Weakness, &'static [Check])>,
     list: VecDeque<Note>,
 }
 
@@ -237,7 +239,7 @@ impl Notes {
     pub fn about(name: &str) -> Notes {
         Notes {
             about: name.to_owned(),
-            list: VecDeque::new(),
+            ..Notes::default()
         }
     }
 

@@ -280,3 +280,37 @@ fn a_committed_epoch_explains_a_stall_only_while_the_metadata_is_older() {
         }
     }
 }
+
+const UNDONE_TRUNCATION: &str = include_str!("../../../../scenarios/regressions/undone-truncation.toml");
+
+#[test]
+fn a_wrong_epoch_cache_is_explained_only_from_the_undone_truncation_on() {
+    let scenario = UNDONE_TRUNCATION.replace("allow =", "# allow =");
+    let wrong_from_the_start = Altered::Facts(|event| {
+        let state = match event {
+            Event::BecameLeader(fact) => &mut fact.log,
+            Event::BecameFollower(fact) => &mut fact.log,
+            _ => return,
+        };
+        state.epochs.retain(|(_, start)| start.0 > 0);
+    });
+    assert_explains(Weakness::UndoneTruncation, Check::L8, &scenario, wrong_from_the_start);
+}
+
+#[test]
+fn a_truncation_survives_a_kill() {
+    let found = findings(&UNDONE_TRUNCATION.replace("power_loss =", "kill ="), Altered::Nothing);
+    assert!(found.is_clean() && found.weaknesses().is_empty(), "{found:#?}");
+}
+
+#[test]
+fn a_truncation_survives_a_power_loss_after_thirty_seconds() {
+    let later = UNDONE_TRUNCATION
+        .replace("\"26s\"", "\"56s\"")
+        .replace("\"7s\"", "\"37s\"");
+    for (time, is_undone) in [("44s", true), ("47s", false)] {
+        let found = findings(&later.replace("20s", time), Altered::Nothing);
+        assert!(found.is_clean(), "{found:#?}");
+        assert_eq!(found.allowed(Check::L8) > 0, is_undone, "{time}");
+    }
+}

@@ -8,7 +8,7 @@ use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::SimTime;
 use crate::model::wire::{Asked, Exchange};
-use crate::model::{Model, ReplicaRef, RoleChange, Scene, format};
+use crate::model::{Harm, Model, ReplicaRef, RoleChange, Scene, format};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
@@ -53,7 +53,10 @@ impl Rule for ReplicationThrottles {
                 .iter()
                 .all(|batch| batch.crc() == format::content(batch.bytes()));
             let replica = (scene.node, answer.partition);
-            if !may_be_discarded && is_intact && last.next_offset() >= answer.high_watermark {
+            // With stale epochs, its log can end within one of the leader's batches, which it then cannot append.
+            let stale = Harm::StaleEpochs.ongoing().node(scene.node);
+            let may_be_refused = model.find(answer.partition).is_some_and(|log| log.is_damaged(stale));
+            if !may_be_discarded && !may_be_refused && is_intact && last.next_offset() >= answer.high_watermark {
                 self.caught_up.entry(replica).or_insert(scene.at.time);
             } else {
                 self.caught_up.remove(&replica);

@@ -56,7 +56,10 @@ impl Rule for MarkerDecisions {
             return;
         }
         let (node, shape) = (scene.name(), "a marker was written without a replicated decision");
-        report_producer(scene, model, producer.0, (Check::X3, Ruling::Violation, shape), || {
+        // A decision does not count as committed if the next coordinator's log has diverged before it.
+        let state_log = model.transactions.owner(producer.0).map(|id| &model.partitions[id.log]);
+        let ruling = Ruling::any(state_log.map(|log| log.excuse(Harm::StaleEpochs.ongoing())));
+        report_producer(scene, model, producer.0, (Check::X3, ruling, shape), || {
             format!(
                 "{node} appended {} marker ({}) at offset {} of {}, which coordinator epoch {} had not decided",
                 words::marker(decision),

@@ -208,18 +208,15 @@ fn check_marker(
         )
     });
     for ((group, partition, offset), shape, did) in missing.chain(extra) {
-        report_producer(
-            scene,
-            model,
-            producer,
-            (Check::X8, log.ruling_of_disagreement(marker.base, None), shape),
-            || {
-                let (id, label) = (&model.groups.list()[group].id, model.label(partition));
-                format!(
-                    "the marker at offset {} of {} {did} offset {offset} of {label} for group {id}",
-                    marker.base, log.label
-                )
-            },
-        );
+        let ruling = log
+            .ruling_of_disagreement(marker.base, None)
+            .or_else(|| log.excuse_mixed_log(marker.base));
+        report_producer(scene, model, producer, (Check::X8, ruling, shape), || {
+            let (id, label) = (&model.groups.list()[group].id, model.label(partition));
+            format!(
+                "the marker at offset {} of {} {did} offset {offset} of {label} for group {id}",
+                marker.base, log.label
+            )
+        });
     }
 }

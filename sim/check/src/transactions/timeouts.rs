@@ -12,7 +12,7 @@ use crate::model::transactions::ids::{Id, Write};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
-use crate::verdict::{Check, Clause, Count, Ruling, Weakness, with_way_out};
+use crate::verdict::{Check, Clause, Count, Ruling, with_way_out};
 
 #[derive(Default)]
 pub(crate) struct SlowTransactions;
@@ -70,7 +70,7 @@ fn report(scene: &mut Scene<'_>, model: &Model, expired: &[(&Transaction, &Write
         .iter()
         .all(|(transaction, _)| model.sends_to_stranded(transaction))
     {
-        Weakness::DroppedReplicaEligible.into()
+        model.excuse_stranded()
     } else {
         Ruling::Violation
     };

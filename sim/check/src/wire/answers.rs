@@ -364,8 +364,11 @@ impl Answer<'_> {
         );
         if wanted <= replica.epoch && end > replica.mirror.start && reported != Some(end) {
             let (label, reported) = (&partition.label, reported.map_or(-1, |offset| offset.0));
-            violation!(scene, exchange, Check::WrongAnswer => "a leader reported a wrong end offset for an epoch",
-                "epoch {wanted} of {label} is said to end at offset {reported}, but ends at {end}");
+            let ruling = partition.excuse(Harm::StaleEpochs.ongoing().at(end).node(replica.node));
+            let shape = "a leader reported a wrong end offset for an epoch";
+            exchange.rule(scene, Check::WrongAnswer, ruling, shape, || {
+                format!("epoch {wanted} of {label} is said to end at offset {reported}, but ends at {end}")
+            });
         }
     }
 }

@@ -97,6 +97,11 @@ weaknesses! {
         "The Java consumer refreshes its metadata only once for a committed offset of a later leader epoch, and has no \
          leader for the partition until a broker reports that epoch",
         "that consumer in that partition, from a Metadata response with an earlier epoch until one that has reached it";
+    UndoneTruncation = "undone-truncation", "a-power-loss-undoes-a-truncation", "undone-truncation":
+        "A power loss brings back truncated batches, but the leader epoch checkpoint still describes the records that \
+         replaced them, so replicas cannot tell where their logs diverge",
+        "the replicas of that partition and the clients that wait for it, until that replica and those that have \
+         followed it have truncated those offsets";
 }
 
 impl Weakness {

@@ -43,7 +43,8 @@ pub(super) fn claims(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
             .iter()
             .any(bounds)
     {
-        let message = "Trial recovers from a power loss more cautiously than Kafka, which does not sync truncations";
+        let message =
+            "Trial recovers from a power loss more cautiously than Kafka, which keeps segments after a missing one";
         warnings.push(warning(message, "power-loss-recovery"));
     }
     if has_faults && deletes_early && bounds(&Check::Duplicate) {
