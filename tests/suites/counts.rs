@@ -5,7 +5,8 @@ use std::sync::mpsc;
 
 use reports::account::{Account, Amount, Count};
 use sim::history::Uid;
-use sim::trial::{History, Keep, Trial};
+use sim::scenario::Scenario;
+use sim::trial::{History, Keep, Outcome, Trial};
 use sim::verdict::Check;
 
 const SHOP: &str = r#"duration = "30s"
@@ -70,6 +71,39 @@ fn count(history: &History) -> BTreeMap<Count, usize> {
         ),
         (Count::Repeated, repeated),
     ])
+}
+
+/// The counts agree with the trial's totals, and every record that a topic kept has an outcome in each of its readers.
+pub fn assert_add_up(scenario: &Scenario, outcome: &Outcome) {
+    let account = &outcome.details.account;
+    let sum = |count| account.sum(count).records;
+    assert_eq!(sum(Count::Acknowledged), outcome.records_acked);
+    assert_eq!(sum(Count::Failed), outcome.records_failed + outcome.records_unknown);
+    assert!(sum(Count::Lost) + sum(Count::Aborted) >= outcome.findings.found(Check::LostWrite));
+    let consumers = scenario
+        .consumers
+        .iter()
+        .map(|consumers| (&consumers.name, vec![consumers.topic.clone()]));
+    let workers = scenario
+        .workers
+        .iter()
+        .map(|workers| (&workers.group, workers.topics.clone()));
+    for (name, inputs) in consumers.chain(workers) {
+        let mut kept = 0;
+        let mut sent = 0;
+        for input in scenario.topics.iter().filter(|topic| inputs.contains(&topic.name)) {
+            let Some(topic) = account.topics.get(&input.name) else {
+                continue;
+            };
+            sent += topic.acknowledged.records + topic.failed.records;
+            if topic.lost.is_exact && !input.config.cleanup_policy.compacts() {
+                kept += topic.acknowledged.records - topic.lost.records - topic.aborted.records;
+            }
+        }
+        let group = &account.groups[name];
+        assert!((kept..=sent).contains(&group.records()), "{name} in {account:#?}");
+        assert!(group.repeated.records.max(group.out_of_order.records) <= group.processed.records);
+    }
 }
 
 #[test]

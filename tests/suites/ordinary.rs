@@ -17,8 +17,10 @@ fn load(text: &str) -> Scenario {
 }
 
 fn assert_no_violation(seed: u64) {
-    let outcome = run(&load(&ordinary::scenario(seed)), seed, Wanted::default());
+    let scenario = load(&ordinary::scenario(seed));
+    let outcome = run(&scenario, seed, Wanted::default());
     outcome.assert_pass();
+    crate::counts::assert_add_up(&scenario, &outcome);
 }
 
 /// Every fault has its own end, so the two trials are the same until the load of the shorter one ends.
