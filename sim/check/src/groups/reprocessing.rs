@@ -38,10 +38,9 @@ impl Rule for Reprocessing {
 
     fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
         let group = model.groups.of_member(scene.node);
-        if let Some(progress) = group.and_then(|group| group.work.of(fact.partition)) {
-            self.acked_at_move
-                .insert((scene.node, fact.partition), progress.acked.0);
-        }
+        let progress = group.and_then(|group| group.work.of(fact.partition));
+        let acked = progress.map_or(Offset::ZERO, |progress| progress.acked.0);
+        self.acked_at_move.insert((scene.node, fact.partition), acked);
     }
 
     #[inline]

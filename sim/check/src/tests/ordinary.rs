@@ -1,5 +1,7 @@
 //! Whole trials under Kafka's default timers that must not fail, and near misses that must.
 
+use broker_core::trace::{Event, TransactionPhase};
+
 use super::altered::{Altered, findings};
 use crate::history::What;
 use crate::verdict::{Check, Findings, Worded};
@@ -226,4 +228,23 @@ fn the_session_of_a_member_that_was_killed_while_joining_starts_after_that_rebal
     let scenario = format!("settle = '6m'\n{scenario}");
     assert!(findings(&scenario, Altered::Nothing).is_clean());
     assert_violates(&scenario, Altered::Scenario("300000", "3000"), Check::L7);
+}
+
+#[test]
+fn a_transaction_keeps_the_partitions_that_its_recreated_topic_lacks() {
+    let scenario = r#"duration = "15s"
+        topics = [{ name = "orders", partitions = 4 }]
+        producers = [{ name = "shop", topic = "orders", rate = 10, keys = { distribution = "uniform", count = 50 }, transactions = { duration = "10s" }, config = { "transactional.id" = "shop", "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000 } }]
+        faults = [{ at = "6s", delete_topic = "orders" }]"#;
+    assert_passes(scenario);
+    let other_partitions = Altered::Facts(|event| {
+        if let Event::TransactionChanged(fact) = event
+            && fact.entry.phase != TransactionPhase::Ongoing
+        {
+            for id in &mut fact.entry.partitions {
+                id.partition.0 *= 5;
+            }
+        }
+    });
+    assert_violates(scenario, other_partitions, Check::X1);
 }

@@ -1,6 +1,7 @@
 //! X1: each state that a coordinator writes follows from the one that it had, by Kafka's state machine.
 
 use broker_core::trace::{Event, TransactionCause as Cause, TransactionEntry, TransactionPhase as Phase};
+use broker_core::types::TopicPartition;
 
 use crate::kafka::Change;
 use crate::model::transactions::ids::{Id, Write, is_unfinished};
@@ -142,9 +143,16 @@ impl Step<'_> {
 
     fn are_partitions_right(&self, old: &TransactionEntry, new: &TransactionEntry, before: &Write) -> bool {
         // The log names partitions by their topics' names.
+        let topic_of = |id: &TopicPartition| self.model.find(TopicPartition::new(id.topic, 0))?.topic;
         let is_within = |some: &TransactionEntry, all: &TransactionEntry| {
             let mut missing = some.partitions.iter().filter(|of| !all.partitions.contains(of));
-            missing.all(|id| self.model.may_be_confused(*id, before.at.time))
+            missing.all(|id| {
+                // A recreated topic may lack the partition.
+                let has_same_name = |other: &TopicPartition| {
+                    other.partition == id.partition && topic_of(id).is_some() && topic_of(other) == topic_of(id)
+                };
+                self.model.may_be_confused(*id, before.at.time) || all.partitions.iter().any(has_same_name)
+            })
         };
         match new.phase {
             Phase::Ongoing => is_within(old, new),

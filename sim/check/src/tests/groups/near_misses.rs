@@ -41,3 +41,16 @@ fn a_group_that_was_reset_to_the_end_owes_no_commit_until_it_reads_on() {
         ],
     );
 }
+
+#[test]
+fn a_removed_first_owner_may_process_what_its_successor_has_committed() {
+    for (rejoin, violations) in [("", 0), ("w1 loses 0; w1 joins 0 -; w1 polls a@0;", 1)] {
+        let script = format!(
+            "{BEGIN}{ONE}; remove w1 SessionTimeout; member w2 1 0; w2 joins 0 -; w2 polls a@0
+            w2 commits 0 1 1; w2 does a@0; {rejoin} w1 does a@0"
+        );
+        let found = judge(&script.replace(';', "\n"), BEFORE).findings;
+        assert_eq!(found.found(Check::Reprocessed), 1, "{rejoin}");
+        assert_eq!(found.violations(Check::Reprocessed), violations, "{rejoin}");
+    }
+}
