@@ -30,7 +30,11 @@ fn assert_longer_trial_keeps_peak(seed: u64) {
         let mut scenario = scenario.clone();
         scenario.duration = Duration::from_secs(seconds);
         scenario.limits.sim_time = (scenario.duration + scenario.settle) * 2;
-        run(&scenario, seed, Wanted::default()).details.figures.trials()[0].clone()
+        let wanted = Wanted {
+            figures: true,
+            ..Wanted::default()
+        };
+        run(&scenario, seed, wanted).details.figures.trials()[0].clone()
     };
     let short = figures(180);
     let long = figures(450);
