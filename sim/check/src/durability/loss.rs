@@ -52,6 +52,10 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
             "an acked write was never committed",
         ),
     };
+    // A probe is none of the user's records, so its loss matters only if Kafka does not allow it.
+    if send.is_probe && matches!(ruling, Ruling::Allowed(..)) {
+        return;
+    }
     let (nodes, version) = (scene.nodes, lost.map(|(version, _)| version));
     let offset = lost.map(|(_, offset)| offset).or(ack.offset);
     let site = offset.map(|offset| Site {
