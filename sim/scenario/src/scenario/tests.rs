@@ -133,7 +133,10 @@ fn the_defaults_are_those_that_explain_shows() {
                 "topics" => format!("{TOPIC}{line}"),
                 _ => format!("{TOPIC}{header}\n{line}"),
             };
-            assert_eq!(read(&text), plain, "{line} in `{name}`");
+            // A `settle` that is written out is a hard limit.
+            let mut expected = plain.clone();
+            expected.omits_settle = key.name != "settle";
+            assert_eq!(read(&text), expected, "{line} in `{name}`");
         }
     }
     let producer = "[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1\n";
