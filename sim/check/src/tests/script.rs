@@ -406,7 +406,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         teaches: String::new(),
         compare: None,
         duration: ms * 60_000,
-        omits_settle: false,
+        wait_for_timers: false,
         settle: ms * 60_000,
         seeds: 0..1,
         cluster: Cluster {

@@ -185,8 +185,11 @@ impl Document {
         let paths = paths.filter(|path| path.key().is_some() && !path.is_below("faults") && !keep(path));
         // A schedule has no defaults, and may have hundreds of entries.
         let paths = paths.filter(|path| path.depth_in_schedule() == 0);
+        let mut paths: Vec<Path> = paths.collect();
+        // This key is tried last, since it has its default only once `settle` is gone.
+        paths.sort_by_key(|path| *path != Path::top("wait_for_timers"));
         // A table is tried after its keys, when it may be empty.
-        for path in paths.collect::<Vec<_>>().iter().rev() {
+        for path in paths.iter().rev() {
             let is_filled = |value: &Value| value.as_table().is_some_and(|table| !table.is_empty());
             if self.get(path).is_some_and(is_filled) {
                 continue;

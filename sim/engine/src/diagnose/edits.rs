@@ -117,15 +117,11 @@ pub(super) fn endings(document: &Document, failed_at: Duration) -> Vec<Edit> {
 /// Adds to `settle` what an edit has cut from `duration`, so that the trial may last as long as before.
 pub(super) fn keep_total_time(before: &Document, edited: &mut Document) {
     let cut = length(before, "duration").saturating_sub(length(edited, "duration"));
-    if cut.is_zero() {
-        return;
-    }
-    let path = Path::top("settle");
-    let settle = before
-        .get(&path)
-        .and_then(duration)
-        .unwrap_or(sim_scenario::scenario::DEFAULT_SETTLE);
-    set(edited, &path, show(settle.saturating_add(cut)));
+    set(
+        edited,
+        &Path::top("settle"),
+        show(length(before, "settle").saturating_add(cut)),
+    );
 }
 
 /// All faults, then halves, quarters and so on down to each single one.

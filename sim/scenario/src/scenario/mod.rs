@@ -86,7 +86,7 @@ use sim_schemas::Registry;
 use crate::faults::PlannedFault;
 use crate::faults::registry::FAULT;
 use crate::toml_file::section::{derived, optional, section, table, tables, together, value};
-use crate::toml_file::writer::{self, texts};
+use crate::toml_file::writer::texts;
 
 pub use crate::faults::acl_keys::AclEntry;
 pub use aggregate::{Aggregate, Aggregation};
@@ -136,9 +136,6 @@ pub use workers::WorkerGroup;
 /// The latest `wall_clock`. It leaves room for a trial before nanoseconds since the epoch overflow an `i64`, in 2262.
 const YEAR_2200_MS: u64 = 7_258_118_400_000;
 
-/// The default of `settle`. It exceeds the default `delivery.timeout.ms`.
-pub const DEFAULT_SETTLE: Duration = Duration::from_secs(180);
-
 section! {
     /// A validated scenario: every name resolves, every topology is possible.
     pub struct Scenario is TOP {
@@ -159,15 +156,16 @@ section! {
         key("compare", String, Words("none"), "scenarios of one run with the same value here are plotted together");
     duration: Duration,
         key("duration", PositiveDuration, Value("\"60s\""), "how long load and faults last, in simulated time");
-    /// Whether the file leaves `settle` out.
-    omits_settle: bool => together(|table| Some(table.given(&["settle"]).is_empty()), |_, _| ());
-    settle: Duration => value(
-        |value| value.duration(),
-        |settle| (!omits_settle || *settle != DEFAULT_SETTLE).then(|| writer::duration(*settle)),
-    ),
+    settle: Duration,
         key("settle", PositiveDuration, Value("\"180s\""),
-            "how long the cluster and its clients may take to recover and catch up after `duration`. Without \
-             this key, simulated clients also get the time that their timers need, such as `metadata.max.age.ms`");
+            "how long the cluster and its clients may take to recover and catch up after `duration`");
+    wait_for_timers: bool => together(
+        |table| table.get("wait_for_timers").map_or(Some(table.given(&["settle"]).is_empty()), |value| value.boolean()),
+        |is_on: &bool, written| written.put_some("wait_for_timers", is_on.then_some(true)),
+    ),
+        key("wait_for_timers", Boolean, Words("true unless `settle` is set"),
+            "whether `settle` counts from the expiry of a timer that holds simulated clients up, such as \
+             `metadata.max.age.ms`");
     seeds: Range<u64> => value(seeds::read, |seeds| Some(seeds::write(seeds))),
         key("seeds", Form(&seeds::SEEDS), Value("\"0..3\""),
             "the seeds that `trial run` uses by default; `0..3` means 0, 1 and 2");
@@ -310,12 +308,6 @@ pub struct Fork {
 }
 
 impl Scenario {
-    /// Whether a trial that has not settled goes on while a timer holds it up. A `settle` that was set is a hard limit.
-    #[must_use]
-    pub fn waits_for_timers(&self) -> bool {
-        self.omits_settle && self.settle == DEFAULT_SETTLE
-    }
-
     /// Whether clients are judged only by their requests and responses. Real clients report nothing about themselves, and a
     /// value from a template has no marker by which a simulated client could identify its record.
     #[must_use]

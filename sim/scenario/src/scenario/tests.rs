@@ -135,7 +135,7 @@ fn the_defaults_are_those_that_explain_shows() {
             };
             // A `settle` that is written out is a hard limit.
             let mut expected = plain.clone();
-            expected.omits_settle = key.name != "settle";
+            expected.wait_for_timers = key.name != "settle";
             assert_eq!(read(&text), expected, "{line} in `{name}`");
         }
     }

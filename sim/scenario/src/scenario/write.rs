@@ -4,7 +4,7 @@ use super::{Profile, Scenario, TOP};
 use crate::toml_file::writer::Written;
 
 /// The text of a scenario file with every key of the scenario, also where it has its default; of Kafka's settings only
-/// those that differ from Kafka's defaults. The name is the file's own matter. An omitted `settle` stays omitted.
+/// those that differ from Kafka's defaults. The name is the file's own matter.
 #[must_use]
 pub fn to_toml(scenario: &Scenario) -> String {
     scenario.write().to_string()

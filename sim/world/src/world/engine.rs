@@ -493,10 +493,10 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Starts the default `settle` again at the expiry of a timer that holds the trial up. Returns whether time is left.
+    /// Starts `settle` again at the expiry of a timer that holds the trial up. Returns whether time is left.
     fn extend_settle(&mut self) -> bool {
         let scenario = self.scenario;
-        if !scenario.waits_for_timers() || self.external.is_some() {
+        if !scenario.wait_for_timers || self.external.is_some() {
             return false;
         }
         let at = self.at();

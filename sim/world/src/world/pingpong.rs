@@ -57,7 +57,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         schemas: Vec::new(),
         registry: Default::default(),
         duration: Duration::from_secs(60),
-        omits_settle: false,
+        wait_for_timers: false,
         settle: Duration::from_secs(60),
         seeds: 0..1,
         cluster: Cluster {

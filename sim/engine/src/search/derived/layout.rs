@@ -189,7 +189,6 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
 fn resize(scenario: &mut Scenario, duration: Duration, settle: Duration) {
     let has_default_limit = scenario.limits.sim_time == (scenario.duration + scenario.settle) * 2;
     scenario.duration = duration;
-    scenario.omits_settle &= settle <= scenario.settle;
     scenario.settle = scenario.settle.max(settle);
     let limit = (duration + scenario.settle) * 2;
     scenario.limits.sim_time = if has_default_limit {
