@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::Anomalies;
 use crate::latency::Span;
-use crate::numbers::{counted, decimal, thousands};
+use crate::numbers::{counted, rounded};
 
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -193,11 +193,7 @@ impl Figure {
     /// A value with a short unit: `29.8/s`, `1,204`, `13.5 s`.
     #[must_use]
     pub fn show(self, value: f64) -> String {
-        let number = match value {
-            100.0.. => thousands(value.round() as u64),
-            1.0.. => decimal((value * 10.0).round() / 10.0),
-            _ => decimal((value * 100.0).round() / 100.0),
-        };
+        let number = rounded(value);
         match self {
             Figure::Throughput => format!("{number}/s"),
             Figure::PeakLag => number,

@@ -112,6 +112,15 @@ pub fn counted_short(number: u64, what: &str) -> String {
     format!("{} {what}{}", short(number), if number == 1 { "" } else { "s" })
 }
 
+/// A figure with two or three digits, or as a whole number: `0.05`, `13.5`, `1,204`.
+pub(crate) fn rounded(value: f64) -> String {
+    match value {
+        100.0.. => thousands(value.round() as u64),
+        1.0.. => decimal((value * 10.0).round() / 10.0),
+        _ => decimal((value * 100.0).round() / 100.0),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

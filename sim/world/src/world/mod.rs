@@ -12,6 +12,7 @@
 
 mod backlog;
 mod cluster;
+mod cold_start;
 mod cores;
 mod disk;
 mod drivers;
@@ -72,10 +73,10 @@ use crate::program::{OwnProgram, cast};
 use crate::scenario::{Cluster, Scenario};
 
 pub use crate::clocks::EPOCH;
+pub use cold_start::ColdStart;
 pub use disk::Disk;
 pub use pingpong::ping_pong;
 pub use usage::Usage;
-pub use warm_start::ColdStart;
 pub use wire::Absence;
 
 /// What is run.

@@ -2,11 +2,11 @@
 //!
 //! Only the clients are asked, so the same rule holds when the brokers are real.
 
-use core::fmt;
 use core::time::Duration;
 
 use broker_core::client::consumer::Consumer;
 
+use super::cold_start::{Cause, ColdStart};
 use super::engine::World;
 use super::event::WorldEvent;
 use crate::history::SimTime;
@@ -17,34 +17,6 @@ use crate::scenario::{ProducerGroup, WorkerGroup};
 /// The load begins at a multiple of this many nanoseconds, so that the first interval of its series is a whole one.
 const INTERVAL: u64 = 500_000_000;
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
-
-/// The load began before its consumers were ready, despite `warm_start`.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ColdStart {
-    /// The first group or client that was not ready.
-    awaited: String,
-    cause: Cause,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Cause {
-    Fault,
-    RateChange,
-    ShortLoad,
-    Timeout,
-}
-
-impl fmt::Display for ColdStart {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cause = match self.cause {
-            Cause::Fault => "a fault began; start the faults later",
-            Cause::RateChange => "a producer's rate changed; start its schedule later",
-            Cause::ShortLoad => "half of a producer's time had passed; raise `duration` or its `stop`",
-            Cause::Timeout => "a minute had passed; check its settings",
-        };
-        write!(f, "`warm_start` stopped waiting for {} because {cause}", self.awaited)
-    }
-}
 
 impl World<'_> {
     /// Starts the load if the consumers are ready or it cannot wait any longer, and otherwise asks again later.
