@@ -284,7 +284,7 @@ fn details(row: &SummaryRow) -> Vec<String> {
         .into_iter()
         .chain(row.record_lines())
         .chain(row.details.checked_line())
-        .chain(row.details.figures.headline())
+        .chain(row.figures_line())
         .chain(row.details.figures.recovery_lines())
         .chain(row.details.weakness_lines())
         .chain(allowed)

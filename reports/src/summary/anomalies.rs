@@ -21,6 +21,16 @@ impl SummaryRow {
         self.anomalies().into_iter().map(|anomaly| anomaly.text).collect()
     }
 
+    /// The headline figures, and the groups that cannot keep up.
+    #[must_use]
+    pub fn figures_line(&self) -> Option<String> {
+        let headline = self.details.figures.headline()?;
+        Some(match self.details.account.overload() {
+            Some(overload) => format!("{headline} · {overload}"),
+            None => headline,
+        })
+    }
+
     /// The allowed findings that [`SummaryRow::record_lines`] does not cover.
     #[must_use]
     pub fn other_findings(&self) -> Vec<&AllowedCount> {
@@ -62,12 +72,6 @@ impl SummaryRow {
                 text += &format!(" ({})", causes.join("; "));
             }
             anomalies.push(Anomaly { text, findings });
-        }
-        if let Some(text) = details.account.overload() {
-            anomalies.push(Anomaly {
-                text,
-                findings: Vec::new(),
-            });
         }
         anomalies
     }

@@ -91,7 +91,7 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
                 (in_short(row), row.record_lines())
             };
             lines.splice(..0, row.details.checked_line());
-            lines.extend(row.details.figures.headline());
+            lines.extend(row.figures_line());
             if !is_brief {
                 lines.extend(row.details.figures.recovery_lines());
             } else if let Some(advice) = row.details.figures.recovery_advice() {
