@@ -132,6 +132,11 @@ fn the_tour_is_short_and_small(place: &Place) {
         "{}",
         said.out
     );
+    assert!(
+        said.out.contains("sessions cannot keep up") && !said.out.contains("search cannot keep up"),
+        "{}",
+        said.out
+    );
     let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("its row");
     let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the next row");
     assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");

@@ -35,8 +35,10 @@ impl Trial<'_> {
 
         let before = calm_end.since(start);
         let after = end.since(calm_again);
+        // An operation, such as a reassignment to new brokers, can cure an overload.
+        let is_cured = || self.balance(lag, start, end).left < self.balance(lag, start, calm_end).left / 2;
         if after < SHORTEST {
-            return before >= SHORTEST && self.falls_behind(lag, start, calm_end);
+            return before >= SHORTEST && self.falls_behind(lag, start, calm_end) && !is_cured();
         }
         if before < SHORTEST {
             return after >= CONCLUSIVE && self.falls_behind(lag, calm_again, end);
@@ -44,7 +46,7 @@ impl Trial<'_> {
         let earlier = self.balance(lag, start, calm_end);
         let later = self.balance(lag, calm_again, end);
         if self.falls_behind(lag, start, calm_end) {
-            return later.left > 0;
+            return later.left > 0 && !is_cured();
         }
         // If the group kept up before the faults, they are why it no longer does, unless only the load has changed.
         let chance = earlier.arrived.isqrt();
