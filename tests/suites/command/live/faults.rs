@@ -83,12 +83,12 @@ fn retried(place: &Place, is_idempotent: bool) -> (Vec<String>, Said) {
 fn a_request_is_applied_and_its_response_lost(place: &Place) {
     let (log, said) = retried(place, true);
     assert_eq!(log, ["once"]);
-    assert!(!said.err.contains("duplicate"), "{}", said.err);
+    assert!(!said.err.contains("duplicate:"), "{}", said.err);
 
     let (log, said) = retried(place, false);
     assert_eq!(log, ["once", "once"]);
     assert!(
-        said.err.contains("duplicate") && said.err.contains("suspected"),
+        said.err.contains("duplicate:") && said.err.contains("suspected"),
         "{}",
         said.err
     );
