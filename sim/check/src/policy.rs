@@ -55,6 +55,8 @@ pub(crate) struct Policy {
     pub is_self_test: bool,
     /// Whether a user's programs take part, real or in Rust.
     pub has_programs: bool,
+    /// A wiped voter has cost the quorum committed metadata. Kafka's state is then as inconsistent as the model's.
+    pub has_lost_metadata: bool,
 }
 
 /// What becomes of a rule's violation.
@@ -89,6 +91,7 @@ impl Policy {
             has_quirks: scenario.quirk_set != Quirks::default(),
             is_self_test: scenario.self_test,
             has_programs: false,
+            has_lost_metadata: false,
         }
     }
 
@@ -104,6 +107,7 @@ impl Policy {
             _ if self.is_self_test => Treatment::ModelViolation,
             RuleKind::Timer => Treatment::Ignored,
             RuleKind::SelfCheck if self.has_programs => Treatment::Inconclusive,
+            RuleKind::SelfCheck if self.has_lost_metadata => Treatment::Violation,
             RuleKind::SelfCheck => Treatment::ModelViolation,
         }
     }

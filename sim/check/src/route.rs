@@ -10,6 +10,7 @@ use crate::Checks;
 use crate::history::{At, Entry, Environment, SendPromise, ShareStep, What};
 use crate::model::groups::group_of;
 use crate::model::placement::PlacedBatch;
+use crate::model::{Change, QuorumUpdate};
 
 impl Checks {
     #[inline]
@@ -66,10 +67,14 @@ impl Checks {
     }
 
     fn apply_fact(&mut self, at: At, node: NodeId, event: &Event) {
-        let scene = &mut scene!(self, at, node);
         loop {
-            let change = self.model.apply(scene, event);
-            self.rules.dispatch(scene, &self.model, &change);
+            let change = self.model.apply(&scene!(self, at, node), event);
+            if let Change::Quorum(QuorumUpdate::Role(role)) = &change
+                && role.missing.is_some()
+            {
+                self.policy.has_lost_metadata |= self.model.quorum.wiped_voter(&self.nodes).is_some();
+            }
+            self.rules.dispatch(&mut scene!(self, at, node), &self.model, &change);
             if !change.is_implied() {
                 break;
             }

@@ -96,6 +96,17 @@ impl Voter {
 }
 
 impl Quorum {
+    /// A voter that has lost its disk, and with it the log by which it votes.
+    pub fn wiped_voter(&self, nodes: &Nodes) -> Option<NodeId> {
+        let voters = self
+            .nodes
+            .iter()
+            .filter(|(_, voter)| voter.role != QuorumRole::Observer);
+        voters
+            .map(|(node, _)| *node)
+            .find(|node| nodes.has_new_disk_since(*node, 0))
+    }
+
     pub(super) fn new(contract: &Contract) -> Quorum {
         Quorum {
             nodes: SortedMap::new(),

@@ -73,13 +73,8 @@ impl Rule for MetadataCommits {
     fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
         if let Some(missing) = change.missing {
             let nodes = scene.nodes;
-            let mut voters = quorum
-                .nodes
-                .iter()
-                .filter(|(_, voter)| voter.role != QuorumRole::Observer);
-            let wiped = voters.find(|(node, _)| nodes.has_new_disk_since(**node, 0));
-            let cause = wiped.map_or(String::new(), |(node, _)| {
-                let name = nodes.named(*node);
+            let cause = quorum.wiped_voter(nodes).map_or(String::new(), |node| {
+                let name = nodes.named(node);
                 format!("; {name} votes although it has lost its disk, which only kraft.version=1 prevents")
             });
             violation!(scene, quorum, Check::Q4 => "a quorum leader lacks committed metadata",

@@ -5,7 +5,7 @@ use broker_core::trace::Event;
 use broker_core::types::NodeId;
 use sim_world::world;
 
-use super::altered::{Altered, Between, judge, run};
+use super::altered::{Altered, Between, findings, judge, run};
 use crate::history::What;
 use crate::scenario::parse::parse;
 use crate::verdict::Check;
@@ -53,6 +53,28 @@ fn a_failed_self_check_names_its_rule_and_the_model() {
         [(Check::R8, "partition_states")]
     );
     assert!(findings.worst().unwrap().evidence.contains("in Trial's model"));
+}
+
+#[test]
+fn the_model_is_not_blamed_for_metadata_that_a_wiped_voter_has_lost() {
+    let scenario = r#"duration = "30s"
+        settle = "5s"
+        topics = [{ name = "orders" }]
+        faults = [
+            { at = "5s", for = "12s", stop = "broker 3" },
+            { at = "15s", for = "2s", wipe = "broker 2" },
+            { at = "15s", for = "12s", kill = "broker 1" },
+        ]"#;
+    let lost = findings(scenario, Altered::Nothing);
+    assert!(lost.violations(Check::Q4) > 0);
+    assert!(
+        lost.kept()
+            .iter()
+            .all(|finding| !finding.evidence.contains("in Trial's model")),
+        "{lost:#?}"
+    );
+    let earlier_defect = findings(scenario, INVALID_ISR);
+    assert!(earlier_defect.kept()[0].evidence.contains("in Trial's model"));
 }
 
 #[test]
