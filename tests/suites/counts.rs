@@ -6,7 +6,8 @@ use std::sync::mpsc;
 use reports::account::{Account, Amount, Count};
 use sim::history::Uid;
 use sim::scenario::Scenario;
-use sim::trial::{History, Keep, Outcome, Trial};
+use sim::scenario::parse::parse;
+use sim::trial::{History, Keep, Outcome, Trial, Wanted};
 use sim::verdict::Check;
 
 const SHOP: &str = r#"duration = "30s"
@@ -196,4 +197,61 @@ fn a_reader_that_retention_overtakes_is_followed_until_it_notices() {
             "{reader}"
         );
     }
+}
+
+/// A minute with 20 orders a second. `topic` and `producer` are further keys for the orders.
+fn measure(topic: &str, producer: &str, rest: &str) -> Outcome {
+    let text = format!(
+        "duration = '60s'
+        cluster.config.offsets.topic.num.partitions = 1
+        cluster.config.transaction.state.log.num.partitions = 1
+        cluster.config.log.retention.check.interval.ms = 1000
+        topics = [{{ name = 'orders', {topic} }}, {{ name = 'other' }}, {{ name = 'dlq' }}]
+        {rest}
+        [[producers]]\nname = 'shop'\ntopic = 'orders'\nrate = 20\n{producer}"
+    );
+    let scenario = parse("shop", "shop.toml", &text).unwrap().scenario;
+    sim::trial::run(
+        &scenario,
+        0,
+        Wanted {
+            figures: true,
+            ..Wanted::default()
+        },
+    )
+}
+
+#[test]
+fn aborted_work_can_overload_a_group_and_waiting_retries_cannot() {
+    let aborts = "transactions = { size = 10, abort_rate = 0.5 }";
+    let transform =
+        format!("processing = '45ms', program = 'transform', output_topic = 'other', commit = 'transaction', {aborts}");
+    let retries =
+        "program = 'retry-topic', retry_topic = 'other', dead_letter_topic = 'dlq', backoff = '60s', failure = 0.2";
+    for (producer, worker, overloaded) in [
+        (
+            &*format!("config.transactional.id = 'shop'\n{aborts}"),
+            "processing = '80ms'",
+            1,
+        ),
+        ("", &transform, 1),
+        ("", retries, 0),
+        ("", &format!("{retries}, processing = '80ms'"), 1),
+    ] {
+        let workers = format!("workers = [{{ name = 'billing', topics = ['orders'], {worker} }}]");
+        let account = measure("partitions = 2", producer, &workers).details.account;
+        assert_eq!(account.groups["billing"].overloaded_trials, overloaded, "{worker}");
+    }
+}
+
+#[test]
+fn groups_with_overlapping_topics_count_each_record_once() {
+    let rest = "workers = [{ name = 'billing', topics = ['orders'] }, { name = 'audit', topics = ['orders', 'other'] }]
+        [[producers]]\nname = 'log'\ntopic = 'other'\nrate = 20";
+    let outcome = measure("partitions = 1", "", rest);
+    let figures = &outcome.details.figures.trials()[0];
+    assert!(
+        (figures.useful_throughput.unwrap() - figures.throughput.unwrap()).abs() < 0.5,
+        "{figures:?}"
+    );
 }

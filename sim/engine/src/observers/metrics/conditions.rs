@@ -1,6 +1,8 @@
 //! What the figures need to know of a trial's scenario.
 
-use broker_core::sorted::SortedSet;
+use core::time::Duration;
+
+use broker_core::sorted::{SortedMap, SortedSet};
 use reports::record::FaultBand;
 
 use crate::scenario::{Scenario, WorkerProgram};
@@ -21,6 +23,8 @@ pub struct Conditions {
     pub(super) input_topics: SortedSet<String>,
     /// The topics that are only for retries and dead letters.
     pub(super) failure_topics: SortedSet<String>,
+    /// How long the records of each retry topic wait before they are due.
+    pub(super) backoffs: SortedMap<String, Duration>,
     /// The topics whose producers all stop before `duration`.
     pub(super) stopped_topics: SortedSet<String>,
     /// The topics with a producer that does not.
@@ -46,8 +50,10 @@ impl Conditions {
                 WorkerProgram::RetryTopic {
                     retry_topic,
                     dead_letter_topic,
+                    backoff,
                     ..
                 } => {
+                    conditions.backoffs.insert(retry_topic.clone(), *backoff);
                     conditions
                         .failure_topics
                         .extend([retry_topic.clone(), dead_letter_topic.clone()]);

@@ -264,7 +264,7 @@ impl Metrics {
         if let Some(program) = self.names.clients.get(&process) {
             let received = &mut self.consumers.entry(*program).or_default().received;
             for record in records.iter().filter(|record| !record.is_probe) {
-                received.add(time, record.uid, self.last_uid);
+                received.add(time, record.partition.topic, record.uid, self.last_uid);
             }
         }
         for run in records.chunk_by(|a, b| a.partition == b.partition) {

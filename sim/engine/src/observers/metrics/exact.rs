@@ -33,6 +33,7 @@ pub(super) struct Consumption {
     pub topics: SortedSet<String>,
     /// The running total of the records that their programs were done with, if they report that.
     pub finished: Option<Steps>,
+    pub reads_committed: bool,
 }
 
 impl Exact {

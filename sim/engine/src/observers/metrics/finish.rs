@@ -101,7 +101,7 @@ impl Metrics {
         };
         let members = self.consumer_groups.programs(&self.names);
         let consumers: SortedSet<usize> = self.consumers.keys().copied().collect();
-        let received = |program: usize| self.consumers.get(&program).map(|consumer| &consumer.received.total);
+        let received = |program: usize| self.consumers.get(&program).map(|consumer| &consumer.received.totals);
         series.groups = take(&mut self.consumer_groups).finish(&mut readers, received);
         let mut share_lags = Vec::new();
         for (id, group) in take(&mut self.share_groups) {
@@ -135,7 +135,13 @@ impl Metrics {
                 });
             }
             if is_plain {
-                readers.add_work(name, &positions, consumer.received.total, None);
+                readers.add_work(
+                    name,
+                    &positions,
+                    consumer.received.totals,
+                    None,
+                    consumer.reads_committed,
+                );
             }
         }
         series.lag.extend(share_lags);

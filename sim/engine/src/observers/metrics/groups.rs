@@ -9,7 +9,7 @@ use super::names::Names;
 use super::progress::Reader;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
-use super::work::Distinct;
+use super::work::{ByTopic, Distinct};
 use crate::history::{ProcessEnded, ProcessOutcome, SimTime, Uid};
 use crate::scenario::measures::Quantity;
 
@@ -142,7 +142,7 @@ impl Groups {
         let group = self.groups.get_mut(group).expect("it was just put there");
         let useful = group.useful.get_or_insert_default();
         if ended.outcome == ProcessOutcome::Processed {
-            useful.add(time, ended.processing.uid, last_uid);
+            useful.add(time, ended.processing.partition.topic, ended.processing.uid, last_uid);
         }
         let (counts, total) = match ended.outcome {
             ProcessOutcome::WillRetry => return,
@@ -179,7 +179,7 @@ impl Groups {
     pub fn finish<'a>(
         self,
         readers: &mut Readers<'_>,
-        received: impl Fn(usize) -> Option<&'a Steps>,
+        received: impl Fn(usize) -> Option<&'a ByTopic>,
     ) -> Vec<GroupSeries> {
         let mut all = Vec::new();
         for (id, mut group) in self.groups {
@@ -187,11 +187,15 @@ impl Groups {
             group.close(readers.exact.end);
             let positions = Vec::from_iter(group.committed.iter().map(Position::new));
             if let Some(useful) = group.useful.take() {
-                let finished = Steps::sum([&group.processed, &group.retried, &group.given_up]);
-                readers.add_work(&name, &positions, useful.total, Some(finished));
+                let finished = Steps::sum(useful.totals.values().chain([&group.retried, &group.given_up]));
+                readers.add_work(&name, &positions, useful.totals, Some(finished), group.reads_committed);
             } else {
-                let useful = Steps::sum(group.programs(readers.names).into_iter().filter_map(&received));
-                readers.add_work(&name, &positions, useful, None);
+                let useful = group
+                    .programs(readers.names)
+                    .into_iter()
+                    .filter_map(&received)
+                    .flat_map(Clone::clone);
+                readers.add_work(&name, &positions, useful, None, group.reads_committed);
             }
             all.push(GroupSeries {
                 group: name.clone(),

@@ -1,7 +1,7 @@
 //! Sums up groups and plain consumers over their partitions, and decides which work is useful.
 
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::types::TopicPartition;
+use broker_core::types::{TopicId, TopicPartition};
 use reports::record::PartitionLag;
 
 use super::Conditions;
@@ -41,9 +41,11 @@ pub(super) struct Readers<'a> {
     pub has_all_lags: bool,
     /// See [`super::Series::strides`].
     pub strides: SortedMap<String, u64>,
-    /// The partitions of each reader, and the running total of the distinct records that it processed.
-    pub work: Vec<(Vec<TopicPartition>, Steps)>,
+    /// The partitions of each reader, and the running totals of the distinct records that it processed.
+    pub work: Vec<(Vec<TopicPartition>, Vec<TopicTotal>)>,
 }
+
+type TopicTotal = (TopicId, Steps);
 
 impl Readers<'_> {
     /// The lag in one partition.
@@ -98,17 +100,25 @@ impl Readers<'_> {
     }
 
     /// Gives a group or plain consumers their own figures, and their part in the throughput.
-    pub fn add_work(&mut self, name: &str, positions: &[Position<'_>], useful: Steps, finished: Option<Steps>) {
+    pub fn add_work(
+        &mut self,
+        name: &str,
+        positions: &[Position<'_>],
+        useful: impl IntoIterator<Item = TopicTotal>,
+        finished: Option<Steps>,
+        reads_committed: bool,
+    ) {
         let partitions = Vec::from_iter(positions.iter().map(|position| position.partition));
         let topics = partitions
             .iter()
             .map(|partition| self.names.topic(partition.topic))
             .collect();
-        self.exact
-            .readers
-            .entry(name.to_owned())
-            .or_insert(Consumption { topics, finished });
-        self.work.push((partitions, useful));
+        self.exact.readers.entry(name.to_owned()).or_insert(Consumption {
+            topics,
+            finished,
+            reads_committed,
+        });
+        self.work.push((partitions, Vec::from_iter(useful)));
     }
 
     /// Fills in [`Exact::useful`] so that each topic counts once. `consumers` are the programs that read anything.
@@ -131,13 +141,18 @@ impl Readers<'_> {
                 read_topics.insert(topic);
             }
         }
-        for (partitions, total) in self.work.drain(..) {
-            if let Some(readers) = partitions
+        for (partitions, totals) in self.work.drain(..) {
+            let counts = partitions
                 .iter()
-                .filter_map(|partition| reader_counts.get(partition))
-                .max()
-            {
-                self.exact.useful.push((total, *readers));
+                .filter_map(|partition| Some((partition.topic, *reader_counts.get(partition)?)));
+            for (topic, total) in totals {
+                // A retry topic has no count of its own, and takes the highest of its reader's inputs.
+                if let Some((_, readers)) = counts
+                    .clone()
+                    .max_by_key(|(input, readers)| (*input == topic, *readers))
+                {
+                    self.exact.useful.push((total, readers));
+                }
             }
         }
         for (topic, written) in &self.exact.written {

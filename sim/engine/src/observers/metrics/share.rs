@@ -55,7 +55,12 @@ impl Metrics {
                     .iter()
                     .filter(|delivered| !delivered.is_renewed && !delivered.record.is_probe);
                 for delivered in new.clone() {
-                    group.received.add(time, delivered.record.uid, self.last_uid);
+                    group.received.add(
+                        time,
+                        delivered.record.partition.topic,
+                        delivered.record.uid,
+                        self.last_uid,
+                    );
                 }
                 self.did(time, entry.process, Quantity::Consumed, new.count() as u64);
                 if let Some(program) = self.names.clients.get(&entry.process) {
@@ -65,7 +70,12 @@ impl Metrics {
             ShareStep::ProcessEnded(ended) => {
                 let useful = group.useful.get_or_insert_default();
                 if ended.outcome == ProcessOutcome::Processed {
-                    useful.add(time, ended.processing.uid, self.last_uid);
+                    useful.add(
+                        time,
+                        ended.processing.partition.topic,
+                        ended.processing.uid,
+                        self.last_uid,
+                    );
                     group.processed.count(time, 1);
                 }
             }
@@ -173,8 +183,14 @@ impl ShareGroup {
         let finished = self
             .useful
             .as_ref()
-            .map(|useful| Steps::sum([&useful.total, &given_up]));
-        readers.add_work(&name, &positions, self.useful.unwrap_or(self.received).total, finished);
+            .map(|useful| Steps::sum(useful.totals.values().chain([&given_up])));
+        readers.add_work(
+            &name,
+            &positions,
+            self.useful.unwrap_or(self.received).totals,
+            finished,
+            self.reads_committed,
+        );
         for (quantity, total) in [
             (Quantity::Processed, self.processed),
             (Quantity::DeadLettered, given_up),

@@ -1,7 +1,7 @@
 //! Counts of what programs did that need more than a running total.
 
 use broker_core::sorted::SortedMap;
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, TopicId};
 
 use super::steps::{Steps, end_of_millisecond};
 use crate::history::{SimTime, Uid};
@@ -36,13 +36,16 @@ impl Pending {
 pub(super) struct Distinct {
     /// One bit for each uid.
     seen: Vec<u64>,
-    pub total: Steps,
+    /// The running total of each topic.
+    pub totals: ByTopic,
 }
+
+pub(super) type ByTopic = SortedMap<TopicId, Steps>;
 
 impl Distinct {
     /// A record without a uid always counts. So does one above `last_uid`, whose value only looks as if it had one.
     #[inline]
-    pub fn add(&mut self, time: SimTime, uid: Option<Uid>, last_uid: Uid) {
+    pub fn add(&mut self, time: SimTime, topic: TopicId, uid: Option<Uid>, last_uid: Uid) {
         if let Some(Uid(uid)) = uid
             && uid <= last_uid.0
         {
@@ -56,6 +59,6 @@ impl Distinct {
             }
             self.seen[word] |= bit;
         }
-        self.total.count(time, 1);
+        self.totals.entry(topic).or_default().count(time, 1);
     }
 }

@@ -7,6 +7,7 @@ use super::{Lag, Trial};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::Curve;
 use crate::observers::metrics::steps::from_seconds;
+use crate::scenario::measures::Quantity;
 
 /// A shorter period shows no trend.
 const SHORTEST: Duration = Duration::from_secs(8);
@@ -80,9 +81,19 @@ impl Trial<'_> {
     }
 
     fn balance(&self, lag: &Lag<'_>, from: SimTime, until: SimTime) -> Balance {
-        let topics = lag.consumption.iter().flat_map(|consumption| &consumption.topics);
-        let totals = topics.filter_map(|topic| self.exact.written.get(topic));
-        let arrived = totals.map(|total| total.growth(from, until)).sum::<i64>().max(0);
+        let reads_committed = lag.consumption.is_some_and(|consumption| consumption.reads_committed);
+        let mut arrived = 0;
+        for topic in lag.consumption.iter().flat_map(|consumption| &consumption.topics) {
+            let total = if reads_committed {
+                self.exact.written.get(topic)
+            } else {
+                self.exact.get(Quantity::Committed, topic)
+            };
+            // A retry is no backlog until it is due.
+            let backoff = self.series.conditions.backoffs.get(topic).copied().unwrap_or_default();
+            let written = |due: SimTime| SimTime(due.0.saturating_sub(SimTime::after(backoff).0));
+            arrived += total.map_or(0, |total| total.growth(written(from), written(until)).max(0));
+        }
         // Lag also grows during a long poll of a group that is catching up, so finished work is the better evidence.
         let left = match lag.consumption.and_then(|consumption| consumption.finished.as_ref()) {
             Some(finished) => arrived - finished.growth(from, until),
