@@ -80,7 +80,10 @@ pub fn assert_add_up(scenario: &Scenario, outcome: &Outcome) {
     let sum = |count| account.sum(count).records;
     assert_eq!(sum(Count::Acknowledged), outcome.records_acked);
     assert_eq!(sum(Count::Failed), outcome.records_failed + outcome.records_unknown);
-    assert!(sum(Count::Lost) + sum(Count::Aborted) >= outcome.findings.found(Check::LostWrite));
+    let findings = &outcome.findings;
+    if findings.found(Check::OutcomeLie) + findings.found(Check::TornTransaction) == 0 {
+        assert!(sum(Count::Lost) <= findings.found(Check::LostWrite) + findings.unknown(Check::LostWrite));
+    }
     let consumers = scenario
         .consumers
         .iter()
@@ -254,4 +257,27 @@ fn groups_with_overlapping_topics_count_each_record_once() {
         (figures.useful_throughput.unwrap() - figures.throughput.unwrap()).abs() < 0.5,
         "{figures:?}"
     );
+}
+
+#[test]
+fn a_new_disk_loses_only_what_retention_had_left() {
+    for stop in ["", ", stop = '49s'"] {
+        let outcome = measure(
+            "replication_factor = 1, config = { retention.ms = 15000, segment.ms = 1000 }",
+            "keys = { distribution = 'uniform', count = 5 }",
+            &format!(
+                "workers = [{{ name = 'billing', topics = ['orders']{stop} }}]
+                faults = [{{ at = '50s', for = '2s', wipe = 'leader of orders/0' }}]"
+            ),
+        );
+        let account = outcome.details.account;
+        let lost = account.topics["orders"].lost.records;
+        assert!((250..420).contains(&lost), "{lost} are not the records of 15 to 18 s");
+        // The new log reuses the old offsets.
+        assert_eq!(
+            Vec::from_iter(account.anomalies().into_keys()),
+            [Count::Lost],
+            "{account:?}"
+        );
+    }
 }

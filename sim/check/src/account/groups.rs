@@ -7,10 +7,12 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset};
 use reports::account::{self, Account, Amount, Count};
 
+use super::topics::removed_before_loss;
 use super::{Marks, UidSet};
 use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
+use crate::model::records::Committed;
 use crate::model::sends::Send;
 use crate::model::{Model, Partition, grown};
 use crate::rules::Rules;
@@ -110,14 +112,17 @@ impl Readers {
     }
 
     fn count_group(&mut self, model: &Model, group: &Group, is_drained: bool) -> account::Group {
-        let has_passed = |log: &Partition, offset: Offset| {
+        let has_passed = |uid: Uid, log: &Partition, offset: Offset| {
             let Some(progress) = group.work.of(log.id) else {
                 return is_deleted(log, offset);
             };
-            let flags = progress.mark(offset).map_or(Flags::default(), |mark| mark.flags);
+            let flags = group.work.flags(log.id, offset, uid);
+            // A group that stopped beyond the end of a truncated log has yet to be reset.
+            let awaits_reset = group.position(log.id) > Some(log.ledger.end()) && !progress.was_jumped(offset);
+            let is_behind = offset < progress.frontier() && !awaits_reset;
             // A worker that commits first may still be busy with the record.
             let may_be_in_hand = !is_drained && flags.has(Flags::COMMITTED_EARLY);
-            flags.is_finished() || !may_be_in_hand && (offset < progress.frontier() || is_deleted(log, offset))
+            flags.is_finished() || !may_be_in_hand && (is_behind || is_deleted(log, offset))
         };
         let mut copies = UidSet::default();
         let mut dead_letters = UidSet::default();
@@ -129,7 +134,7 @@ impl Readers {
             {
                 if copy.hop.dead_letter {
                     dead_letters.insert(copy.hop.origin);
-                } else if !has_passed(&model.partitions[index], offset) {
+                } else if !has_passed(copy.uid, &model.partitions[index], offset) {
                     waiting.insert(copy.hop.origin);
                 }
             }
@@ -145,17 +150,16 @@ impl Readers {
             topics: subscribed.chain(read).collect(),
             isolation: group.work.isolation,
         };
-        grown(&mut self.groups, group.index).count(model, &inputs, &mut self.marks, &|uid, log, offset| {
-            if copies.contains(uid) {
-                Fate::Copy
-            } else if dead_letters.contains(uid) {
-                Fate::DeadLettered
-            } else if !waiting.contains(uid) && has_passed(log, offset) {
-                Fate::Skipped
+        let forwarded = |send: &Send| {
+            if copies.contains(send.uid) {
+                Some(Fate::Copy)
+            } else if dead_letters.contains(send.uid) {
+                Some(Fate::DeadLettered)
             } else {
-                Fate::Remaining
+                waiting.contains(send.uid).then_some(Fate::Remaining)
             }
-        })
+        };
+        grown(&mut self.groups, group.index).count(model, &inputs, &mut self.marks, &forwarded, &has_passed)
     }
 
     fn count_share_group(&mut self, model: &Model, id: &GroupId) -> account::Group {
@@ -164,17 +168,16 @@ impl Readers {
             isolation: model.share_settings(id).isolation,
         };
         let work = self.share_groups.entry(id.clone()).or_default();
-        work.count(
-            model,
-            &inputs,
-            &mut self.marks,
-            &|_, log, offset| match model.shares.find(id, log.id) {
-                Some(share) if share.has_dead_letter(model, offset) => Fate::DeadLettered,
-                Some(share) if offset < share.start() || share.ending(model, offset).is_some() => Fate::Skipped,
-                _ if is_deleted(log, offset) => Fate::Skipped,
-                _ => Fate::Remaining,
-            },
-        )
+        let forwarded = |send: &Send| {
+            let (index, offset) = send.location()?;
+            let share = model.shares.find(id, model.partitions[index].id)?;
+            share.has_dead_letter(model, offset).then_some(Fate::DeadLettered)
+        };
+        work.count(model, &inputs, &mut self.marks, &forwarded, &|_, log, offset| {
+            let share = model.shares.find(id, log.id);
+            is_deleted(log, offset)
+                || share.is_some_and(|share| offset < share.start() || share.ending(model, offset).is_some())
+        })
     }
 
     fn count_consumers(&mut self, model: &Model, entry: usize) -> account::Group {
@@ -194,12 +197,8 @@ impl Readers {
             topics: SortedSet::from_iter([consumers.topic.as_str()]),
             isolation: consumers.config.isolation_level,
         };
-        grown(&mut self.consumers, entry).count(model, &inputs, &mut self.marks, &|_, log, offset| {
-            if Some(offset) < positions[log.index] || is_deleted(log, offset) {
-                Fate::Skipped
-            } else {
-                Fate::Remaining
-            }
+        grown(&mut self.consumers, entry).count(model, &inputs, &mut self.marks, &|_| None, &|_, log, offset| {
+            Some(offset) < positions[log.index] || is_deleted(log, offset)
         })
     }
 }
@@ -213,12 +212,14 @@ impl Work {
         }
     }
 
+    /// `forwarded` knows the fate of retries and dead letters. `is_over` says that the reader will not get a record.
     fn count(
         &self,
         model: &Model,
         inputs: &Inputs<'_>,
         marks: &mut Marks,
-        fate: &dyn Fn(Uid, &Partition, Offset) -> Fate,
+        forwarded: &dyn Fn(&Send) -> Option<Fate>,
+        is_over: &dyn Fn(Uid, &Partition, Offset) -> bool,
     ) -> account::Group {
         let topics = Vec::from_iter(inputs.topics.iter().copied());
         let mut counts = account::Group::default();
@@ -228,23 +229,27 @@ impl Work {
         counts.dead_lettered = Amount::exact(0);
         counts.remaining = Amount::exact(0);
         counts.out_of_order = Amount::exact(0);
+        let is_input = |record: &Committed| record.is_for_programs(inputs.isolation);
         for send in model
             .sends
             .in_topics(&topics)
             .filter(|send| !self.processed.contains(send.uid))
         {
-            let Some((index, offset)) = send.location() else {
-                continue;
+            let stored = send
+                .location()
+                .map(|(index, offset)| (&model.partitions[index], offset));
+            let record = match stored {
+                Some((log, offset)) => log.ledger.at(offset),
+                None => removed_before_loss(model, send.uid),
             };
-            let log = &model.partitions[index];
-            if !log
-                .ledger
-                .at(offset)
-                .is_some_and(|record| record.is_for_programs(inputs.isolation))
-            {
+            if !record.is_some_and(is_input) {
                 continue;
             }
-            match fate(send.uid, log, offset) {
+            let usual = || match stored {
+                Some((log, offset)) if !is_over(send.uid, log, offset) => Fate::Remaining,
+                _ => Fate::Skipped,
+            };
+            match forwarded(send).unwrap_or_else(usual) {
                 Fate::DeadLettered => counts.dead_lettered.records += 1,
                 Fate::Remaining => counts.remaining.records += 1,
                 Fate::Skipped => {
@@ -281,5 +286,5 @@ fn entry_of(model: &Model, node: NodeId) -> Option<usize> {
 }
 
 fn is_deleted(log: &Partition, offset: Offset) -> bool {
-    offset < log.deleted_below || log.deleted.is_some()
+    offset < log.ledger.start || log.deleted.is_some()
 }

@@ -11,6 +11,7 @@ use reports::account::{Account, Amount, Count, Topic};
 use super::{Marks, UidSet};
 use crate::history::{Decision, Uid};
 use crate::model::placement::PlacedBatch;
+use crate::model::records::Committed;
 use crate::model::sends::{Ack, Outcome, Send};
 use crate::model::transactions::Status;
 use crate::model::{Model, grown};
@@ -177,7 +178,16 @@ fn are_concurrent(model: &Model, earlier: Uid, later: Uid) -> bool {
             .is_some_and(|send| matches!(send.outcome, Outcome::Ok(..)))
 }
 
-/// `None` if the record waits for the end of its transaction.
+/// The record, if retention or compaction had removed it before its log was lost.
+pub(super) fn removed_before_loss(model: &Model, uid: Uid) -> Option<&Committed> {
+    let &(index, version, offset) = model.sends.lost.get(&uid)?;
+    let version = &model.partitions[index].ledger.versions[version];
+    version
+        .at(offset)
+        .filter(|record| offset < version.start || record.is_removed)
+}
+
+/// `None` if the record waits for the end of its transaction, or was no longer needed.
 fn absence(model: &Model, send: &Send, ack: Ack, is_drained: bool) -> Option<Absence> {
     let record = send
         .location()
@@ -194,6 +204,9 @@ fn absence(model: &Model, send: &Send, ack: Ack, is_drained: bool) -> Option<Abs
                 .all(|part| part.status() != Some(Status::COMMITTED)))
     {
         return Some(Absence::Aborted);
+    }
+    if removed_before_loss(model, send.uid).is_some() {
+        return None;
     }
     let ledger = &model.partitions[ack.partition].ledger;
     let is_replaced = ack.offset.is_some_and(|offset| offset < ledger.end());

@@ -9,7 +9,7 @@ use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::places::Places;
 use crate::model::witness::Evidence;
-use crate::model::{Model, Scene};
+use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::{CommitMode, WorkerProgram};
 use crate::verdict::{Check, Clause, Count};
@@ -73,10 +73,17 @@ impl Rule for KeyOrder {
         let Some(latest) = self.latest.get_mut(key) else {
             return self.latest.push(this);
         };
+        let was_lost = |log: &Partition| {
+            let mut records = log.ledger.ever_at(latest.offset);
+            records
+                .find(|(record, _)| record.uid == Some(latest.uid))
+                .is_some_and(|(_, version)| version.is_some())
+        };
         let is_late = match latest.partition == partition {
-            true => offset < latest.offset,
-            // Across partitions only one producer's own order says which came first.
-            false => index < latest.send && latest.program == send.program,
+            true if offset >= latest.offset => false,
+            true if !model.find(partition).is_some_and(was_lost) => true,
+            // Across partitions or a loss, only one producer's own order says which came first.
+            _ => index < latest.send && latest.program == send.program,
         };
         if !is_late {
             *latest = this;

@@ -234,6 +234,9 @@ impl<'a> Partition {
 
     pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {
         let &LogStartRaised { from, to, .. } = fact;
+        if !self.replica(slot).has_lost_records() {
+            self.ledger.start = self.ledger.start.max(to.min(self.ledger.end()));
+        }
         let replica = &mut self.replicas[slot];
         if replica.leading.is_some() {
             replica.start_as_leader = Some((replica.epoch, to));

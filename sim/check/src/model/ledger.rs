@@ -31,6 +31,8 @@ pub(crate) struct Ledger {
     pub versions: Vec<Version>,
     /// The largest end that it ever had.
     pub ever_end: Offset,
+    /// Its records below this offset were deleted. After a loss, new records may take lower offsets than deleted ones had.
+    pub start: Offset,
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
     pub transactions: TransactionIndex,
@@ -66,6 +68,8 @@ pub(crate) struct Version {
     pub first: usize,
     /// The offset of its first record.
     pub base: Offset,
+    /// Its records below this offset had been deleted before the loss.
+    pub start: Offset,
     /// Its batches.
     pub batches: Vec<Batch>,
     /// Whether each may be lost.
@@ -229,6 +233,7 @@ impl Ledger {
         self.versions.push(Version {
             first,
             base,
+            start: self.start,
             batches: self.batches.split_off(first),
             rulings,
             records: self.records.split_off(base),
@@ -241,6 +246,7 @@ impl Ledger {
             keys.lose(base);
         }
         self.placed = self.placed.min(first);
+        self.start = self.start.min(base);
         self.transactions = TransactionIndex::default();
         (0..first).for_each(|index| self.index(index));
         self.floor = self.floor.max(epoch);
@@ -251,6 +257,7 @@ impl Ledger {
         let version = Version {
             first: self.batches.len(),
             base: self.end(),
+            start: self.start,
             batches: Vec::new(),
             rulings: Vec::new(),
             records: Records::starting_at(self.end()),

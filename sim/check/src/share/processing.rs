@@ -16,8 +16,8 @@ use crate::verdict::{Check, Clause, Ruling};
 pub(crate) struct ShareProcessing {
     /// Gives each group, partition and key an index into `latest`.
     keys: Places,
-    /// The highest offset of each key that has been processed.
-    latest: Vec<Offset>,
+    /// The highest offset of each key that has been processed, and the index of its send.
+    latest: Vec<(Offset, usize)>,
     /// How many records each group processed out of order.
     pub late: SortedMap<GroupId, u64>,
 }
@@ -97,11 +97,13 @@ impl ShareProcessing {
             return;
         };
         let offset = processing.offset;
-        let latest = grown(
+        let (latest, latest_send) = grown(
             &mut self.latest,
             self.keys.place(&(&share.group, share.index, sends.keys.get(send))),
         );
-        if offset >= *latest {
+        // After a loss, later records take lower offsets.
+        if offset >= *latest || send > *latest_send && share.is_reused(model, *latest) {
+            *latest_send = send;
             *latest = offset;
             return;
         }
