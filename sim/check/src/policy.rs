@@ -104,10 +104,10 @@ impl Policy {
         match kind {
             RuleKind::Guarantee => Treatment::Violation,
             _ if self.has_quirks || self.named.contains(&check) => Treatment::Violation,
+            RuleKind::SelfCheck if self.has_lost_metadata && !self.has_programs => Treatment::Violation,
             _ if self.is_self_test => Treatment::ModelViolation,
             RuleKind::Timer => Treatment::Ignored,
             RuleKind::SelfCheck if self.has_programs => Treatment::Inconclusive,
-            RuleKind::SelfCheck if self.has_lost_metadata => Treatment::Violation,
             RuleKind::SelfCheck => Treatment::ModelViolation,
         }
     }
