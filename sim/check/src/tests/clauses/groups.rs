@@ -161,7 +161,7 @@ pub(super) fn forwarding() -> Vec<Pair> {
 
 pub(super) fn losses() -> Vec<Pair> {
     /// The partition loses records e and f.
-    const CUT: &str = "send e=k f=k g=k; commit e f; w1 does e@4 f@5; power 1 2 3; start 1 2 3
+    const CUT: &str = "send g=k e=k f=k; commit e f; w1 does e@4 f@5; power 1 2 3; start 1 2 3
         1 recovers 4; 2 recovers 4; 3 recovers 4; elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows";
     // Without a power loss, the loss itself is a violation.
     let after_loss = |contract, text: &str, checks: &[Check]| {
