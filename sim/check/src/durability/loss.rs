@@ -15,7 +15,7 @@ use crate::words;
 
 /// The ruling on an acknowledged send that was never committed where its ack says.
 pub(super) fn ruling_of_uncommitted(model: &Model, send: &Send, ack: Ack) -> Ruling {
-    let of_partition = || blame::uncommitted_loss(&model.partitions[ack.partition], ack.acks, ack.offset, ack.at);
+    let of_partition = || blame::uncommitted_loss(&model.partitions[ack.partition], send.uid, ack);
     model.ruling_of_false_duplicate(send).unwrap_or_else(of_partition)
 }
 

@@ -348,7 +348,7 @@ fn after_lost_send(model: &Model, uid: Uid) -> Ruling {
         }
         (None, Some(ack)) if ack.acks != Acks::All => {
             let partition = &model.partitions[ack.partition];
-            partition.after_loss(&blame::uncommitted_loss(partition, ack.acks, ack.offset, ack.at))
+            partition.after_loss(&blame::uncommitted_loss(partition, uid, ack))
         }
         _ => Ruling::Violation,
     }

@@ -5,11 +5,12 @@
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
 
-use crate::history::At;
+use crate::history::Uid;
 use crate::model::Partition;
 use crate::model::ledger::Commit;
 use crate::model::mirror::Batch;
 use crate::model::nodes::{DiskLoss, Nodes};
+use crate::model::sends::Ack;
 use crate::verdict::{Check, Clause, Ruling, Weakness};
 
 /// Whether a committed batch may be missing in the log with which `leader` begins to lead.
@@ -140,7 +141,13 @@ impl Partition {
 }
 
 /// Whether an acknowledged record may never have been committed.
-pub(crate) fn uncommitted_loss(partition: &Partition, acks: Acks, offset: Option<Offset>, acked: At) -> Ruling {
+pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Ruling {
+    let Ack {
+        acks,
+        offset,
+        at: acked,
+        ..
+    } = ack;
     match acks {
         Acks::None => return Clause::AcksZero.into(),
         Acks::All => return Ruling::Violation,
@@ -160,7 +167,9 @@ pub(crate) fn uncommitted_loss(partition: &Partition, acks: Acks, offset: Option
     };
     let answers = partition.leader_acks.iter().rev();
     let mut of_record = answers.filter(|ack| ack.first <= offset && offset <= ack.last && ack.at <= acked);
-    let Some(ack) = of_record.next() else {
+    // A response can reach its producer after a later leader has acknowledged another record at the same offset.
+    let append = partition.append_of_record(uid, offset, Some(acked));
+    let Some(ack) = of_record.find(|ack| append.is_none_or(|append| append.epoch == ack.epoch)) else {
         return Ruling::Violation;
     };
     if ack.epoch < newest {

@@ -53,6 +53,13 @@ pub(super) fn losses() -> Vec<Pair> {
         )
         .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
         .unless("; elect 2 isr 2,3", ""),
+        script(
+            PLAIN,
+            "elect 1 isr 1,2,3; 1 leads; send a z; 1 appends a; 1 answers 1 0-0
+            elect 2 isr 2,3; 2 leads; 2 appends z; 2 answers 1 0-0; ok acks=1 a@0",
+        )
+        .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
+        .unless("2 appends z", "2 appends a"),
         overwritten(
             ONE,
             &format!("{ACKED_BY_LEADER}; power 1; start 1; 1 recovers 0; 1 leads"),
