@@ -68,6 +68,15 @@ fn a_group_waits_for_the_session_of_a_killed_member() {
         }
     });
     assert_violates(&scenario, shorter, Check::L7);
+
+    // The session starts again after five minutes, when the preferred leader becomes the coordinator once more.
+    let moved = shop(
+        "consumer = { 'session.timeout.ms' = 300000 }",
+        "{ at = '10s', for = '2s', kill = 'client billing/1' },
+        { at = '15s', for = '2s', kill = 'the coordinator of billing' }",
+    );
+    assert_passes(&moved);
+    assert_violates(&moved, shorter, Check::L7);
 }
 
 #[test]

@@ -17,15 +17,16 @@ pub(crate) struct GroupStalls(Obligations<Owed>);
 /// The first number is the index of a group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Owed {
-    /// With the number of members: the group may wait in turn for each that is gone.
-    Rebalance(usize, GroupEpoch, Option<usize>),
+    /// With the number of members: the group may wait in turn for each that is gone. And with its coordinator's term,
+    /// because a new coordinator starts every session again.
+    Rebalance(usize, GroupEpoch, Option<usize>, u32),
     Removal(usize, MemberId, SimTime),
 }
 
 impl Stall for Owed {
     fn describe<'a>(&self, model: &'a Model, _: &Scene<'_>) -> Stalled<'a> {
         let (kind, index, awaited) = match self {
-            Owed::Rebalance(index, epoch, _) => {
+            Owed::Rebalance(index, epoch, ..) => {
                 let kind = (
                     Check::L7,
                     "a rebalance does not complete although no program holds it up",
@@ -101,7 +102,7 @@ impl Rule for GroupStalls {
                         budget += millis(model.config.group_consumer_max_assignment_interval_ms);
                     }
                     survey.owe(
-                        Owed::Rebalance(index, epoch, group.member_count()),
+                        Owed::Rebalance(index, epoch, group.member_count(), group.members.term),
                         Who::Everyone,
                         budget,
                     );
