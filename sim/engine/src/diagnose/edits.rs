@@ -28,8 +28,9 @@ const AMOUNTS: [&str; 9] = [
 const MOMENTS: [&str; 4] = ["at", "start", "stop", "warm_up"];
 
 /// The keys that say what is tested, and what counts as a failure. Changing them would make one up.
-const JUDGING: [&str; 13] = [
+const JUDGING: [&str; 14] = [
     "settle",
+    "wait_for_timers",
     "expect",
     "forbid",
     "allow",
