@@ -38,9 +38,10 @@ compare() {
 
 runs safe
 runs lossy --set producers.shop.config.acks=1
-runs rarely-lossy --set producers.shop.config.acks=1 --set cluster.network.latency_mean=5ms \
-    --set 'faults=[{ at = "20s", for = "20s", kill = "leader of orders/0" }]'
+crash=(--set producers.shop.config.acks=1 --set 'faults=[{ at = "20s", for = "20s", kill = "leader of orders/0" }]')
+runs crash "${crash[@]}" --set cluster.network.latency_mean=5ms
+runs rarely-lossy "${crash[@]}" --set cluster.network.latency_min=20ms --set cluster.network.latency_mean=25ms
 runs duplicates --set producers.shop.config.enable.idempotence=false --set producers.shop.config.request.timeout.ms=3000 \
     --set 'faults=[{ at = "20s", for = "5s", one_way = { from = "leader of orders/0", to = "client shop/1" } }]'
-for name in safe lossy rarely-lossy duplicates; do compare "$name" "$name" 2; done
+for name in safe lossy crash rarely-lossy duplicates; do compare "$name" "$name" 2; done
 compare safe lossy 1
