@@ -1,6 +1,7 @@
 """`trial init --exec` writes a scenario that a correct service passes."""
 
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -30,6 +31,16 @@ def init(folder: Path, flags: list[str], habits: str, *warnings: str) -> dict[st
     return tomllib.loads((folder / "scenario.toml").read_text())
 
 
+def assert_pinned(folder: Path, name: str) -> None:
+    """Compares the scenario's text with a file in `init/pinned`. TRIAL_UPDATE_PINS=1 rewrites that file."""
+    text = (folder / "scenario.toml").read_text().replace(str(ROOT), "ROOT")
+    text = re.sub(r"(?m)^wall_clock = .*\n", "", text)
+    pin = HERE / f"init/pinned/{name}.txt"
+    if "TRIAL_UPDATE_PINS" in os.environ:
+        pin.write_text(text)
+    assert text == pin.read_text()
+
+
 def test_a_slow_service_creates_its_input_on_a_fixed_broker(tmp_path: Path) -> None:
     scenario = init(
         tmp_path,
@@ -40,6 +51,7 @@ def test_a_slow_service_creates_its_input_on_a_fixed_broker(tmp_path: Path) -> N
     assert scenario["pipelines"] == [PIPELINE]
     assert scenario["producers"][0]["rate"] == 1
     assert "events:7777" in scenario["cluster"]["aliases"]
+    assert_pinned(tmp_path, "slow-service")
 
 
 @pytest.mark.parametrize("flags", [[], ["--records", "orders.jsonl"]])
@@ -74,6 +86,7 @@ def test_a_refused_database_is_started_and_becomes_the_sink(tmp_path: Path) -> N
     assert service["depends_on"] == ["db"]
     assert database["env"] == {"POSTGRES_USER": "shop", "POSTGRES_DB": "sales"}
     assert scenario["pipelines"][0]["sink"] == {"database": "db", "query": "SELECT reference FROM booked"}
+    assert_pinned(tmp_path, "refused-database")
 
 
 def test_compose_gives_names_variables_and_start_order(tmp_path: Path) -> None:
@@ -94,6 +107,7 @@ def test_compose_gives_names_variables_and_start_order(tmp_path: Path) -> None:
     assert cache == {"name": "cache", "database": "redis", "aliases": ["sessions"]}
     assert scenario["pipelines"] == [PIPELINE]
     assert "# ready = { port = 8025 }" in (tmp_path / "scenario.toml").read_text()
+    assert_pinned(tmp_path, "compose")
 
 
 def test_every_id_of_the_samples_is_made_unique(tmp_path: Path) -> None:
@@ -162,6 +176,7 @@ def test_a_request_is_followed_to_a_charge_a_mail_and_an_update(tmp_path: Path) 
     assert "open-sesame" not in written
     assert "stale-token" not in written
     assert "several calls" not in written
+    assert_pinned(tmp_path, "shop")
 
     for variables, verdict in [({}, "pass"), ({"SKIP_UPDATE": "1"}, "violation: missing-output")]:
         env = os.environ | {"SECRET_PASSWORD": "open-sesame"} | variables
