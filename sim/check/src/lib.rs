@@ -28,6 +28,8 @@ mod account;
 mod authorization;
 mod calm;
 mod client;
+#[doc(hidden)]
+pub mod contents;
 mod contract;
 mod deadline;
 mod dispatch;
@@ -44,6 +46,8 @@ mod quorum;
 mod real_brokers;
 mod replication;
 mod route;
+#[doc(hidden)]
+pub mod rows;
 mod rule;
 mod rules;
 mod sequence;

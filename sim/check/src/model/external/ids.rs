@@ -1,8 +1,8 @@
 //! The id by which a pipeline matches a record, without what serializers wrap around it.
 
+pub(crate) use crate::rows::{Id, field_id};
 use broker_core::protocol::Record;
 use serde_json::Value;
-pub(crate) use sim_databases::rows::{Id, field_id};
 use sim_schemas::Registry;
 
 use crate::scenario::Match;

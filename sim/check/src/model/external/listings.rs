@@ -2,9 +2,9 @@
 
 use core::ops::Range;
 
+use crate::contents;
+use crate::rows::{self, documents};
 use serde_json::Value;
-use sim_databases::contents;
-use sim_databases::rows::{self, documents};
 
 use super::ids::{Id, field_id};
 use super::matcher::accepts;

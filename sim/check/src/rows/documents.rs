@@ -56,7 +56,7 @@ fn only(row: &Value) -> Option<&Value> {
 }
 
 /// The path may lead into a string that holds JSON.
-pub(crate) fn field(value: &Value, path: &[String]) -> Option<Value> {
+pub fn field(value: &Value, path: &[String]) -> Option<Value> {
     let Some((step, rest)) = path.split_first() else {
         return Some(value.clone());
     };

@@ -8,7 +8,7 @@ use sim_scenario::scenario::{DatabaseQuery, Listed, Selection};
 
 /// A table, a collection, or the Redis keys of one pattern. A listing of a server is one line with an array of these.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Table {
+pub struct Table {
     pub address: Address,
     pub rows: Vec<Value>,
     pub is_cut: bool,
@@ -16,7 +16,7 @@ pub(crate) struct Table {
 
 /// How a query names a table.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Address {
+pub struct Address {
     pub dialect: Dialect,
     /// `None` for the one that a query reads by default.
     pub database: Option<String>,
@@ -29,7 +29,7 @@ pub(crate) struct Address {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) enum Dialect {
+pub enum Dialect {
     Postgresql,
     Mysql,
     Mongodb,
@@ -37,7 +37,7 @@ pub(crate) enum Dialect {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Column {
+pub struct Column {
     pub quoted: String,
     pub is_generated: bool,
 }
