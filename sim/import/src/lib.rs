@@ -17,6 +17,7 @@ mod deployment;
 mod file;
 mod formats;
 mod message;
+pub mod named;
 mod owner;
 mod placeholders;
 mod placement;

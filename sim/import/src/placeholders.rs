@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sim_security::named;
+use crate::named;
 
 /// Stands for a value that cannot be resolved. Settings with it are left out.
 pub(crate) const UNRESOLVED: &str = "${}";

@@ -8,7 +8,6 @@
 
 mod certificates;
 mod entropy;
-pub mod named;
 mod realm;
 mod redact;
 mod sasl;

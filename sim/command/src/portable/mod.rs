@@ -19,10 +19,10 @@ use secrets::Values;
 pub use secrets::inherited as inherited_secrets;
 use sim_engine::load::files::{self, Loaded};
 use sim_gateway::expand;
+use sim_import::named;
 use sim_scenario::scenario::Role;
 use sim_scenario::scenario::write::to_toml;
 use sim_scenario::scenario::{MainCommand, Ready, Scenario};
-use sim_security::named;
 
 /// What was taken out of the scenarios of one origin.
 #[derive(Clone)]

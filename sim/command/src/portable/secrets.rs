@@ -4,8 +4,8 @@ use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::{env, io};
 
+use sim_import::named;
 use sim_scenario::scenario::Role;
-use sim_security::named;
 
 const OPENING: &str = "${secret:";
 /// The most that the placeholders of one scenario may stand for.

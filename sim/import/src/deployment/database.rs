@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::named::is_secret;
 use sim_scenario::scenario::{Database, DatabaseKind};
-use sim_security::named::is_secret;
 
 use super::Program;
 use super::dockerfile::Dockerfile;

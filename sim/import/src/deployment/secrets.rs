@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::named;
 use sim_scenario::scenario::Role;
-use sim_security::named;
 
 use super::Program;
 use crate::compose::Service;

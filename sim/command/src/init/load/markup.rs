@@ -2,8 +2,8 @@
 
 use core::ops::Range;
 
+use sim_import::named;
 use sim_scenario::scenario::Role;
-use sim_security::named;
 
 /// The names and places of XML elements' texts, of multipart fields, and of quoted secrets. They may overlap.
 pub(super) fn named_values(body: &str) -> Vec<(String, Range<usize>)> {

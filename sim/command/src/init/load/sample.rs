@@ -5,8 +5,8 @@ use core::ops::Range;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Deserializer, Value};
 use sim_import::SampleRequest;
+use sim_import::named;
 use sim_scenario::toml_file::writer::{inline, quoted, text};
-use sim_security::named;
 
 use super::markup;
 use crate::init::names;
