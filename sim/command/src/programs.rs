@@ -41,11 +41,7 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     }
     sim_hosts::load::Plan::new(&portable::attach(scenario)).map_err(PlanError::Host)?;
     databases::prepare(scenario, &base(path)).map_err(PlanError::Host)?;
-    if cfg!(all(
-        target_os = "linux",
-        any(target_arch = "x86_64", target_arch = "aarch64")
-    )) && scenario.programs.iter().any(|group| group.image.is_some())
-    {
+    if cfg!(virtual_time) && scenario.programs.iter().any(|group| group.image.is_some()) {
         // This fills the cache, so that no trial's time limit pays for it.
         commands(scenario, time, &base(path), Path::new(""), Echo::No).map_err(PlanError::Host)?;
     }

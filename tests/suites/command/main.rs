@@ -92,43 +92,43 @@ fn main() -> ExitCode {
         judging::TESTS,
         released::TESTS,
         releases::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         releases::SERVICE_TESTS,
         output::TESTS,
         names::TESTS,
         operations::TESTS,
         ordinary::TESTS,
         live::admin::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::checked::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::matching::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,
         live::findings::TESTS,
         live::limits::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::portable::TESTS,
         live::recorded::TESTS,
         live::routes::TESTS,
         live::rskafka::TESTS,
         live::serving::TESTS,
         live::sweeps::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::run_exec::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::progress::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::races::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::values::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::virtual_time::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::sequences::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::services::TESTS,
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         live::hunts::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {

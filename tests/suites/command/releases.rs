@@ -35,7 +35,7 @@ pub const TESTS: &[(&str, Test)] = tests![
 ];
 
 /// These need virtual time.
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_fields_of_a_service_trial_remain,
     released_0_7_hunt_with_derived_faults_resumes,
@@ -300,7 +300,7 @@ fn released_commands_write_the_same_files_and_fields(place: &Place) {
     }
 }
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 fn released_fields_of_a_service_trial_remain(place: &Place) {
     let current = service_files(&env::current_exe().unwrap(), place);
     for version in VERSIONS {
@@ -447,22 +447,22 @@ fn assert_recording_keeps_its_verdict(place: &Place, version: &str) {
     said.ended(if line["repeated"] == false { 3 } else { 1 });
 }
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 fn released_0_7_hunt_with_derived_faults_resumes(place: &Place) {
     assert_hunt_resumes(place, "0.7.0");
 }
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 fn released_0_8_hunt_with_derived_faults_resumes(place: &Place) {
     assert_hunt_resumes(place, "0.8.0");
 }
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 fn released_0_9_hunt_with_derived_faults_resumes(place: &Place) {
     assert_hunt_resumes(place, "0.9.0");
 }
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 fn assert_hunt_resumes(place: &Place, version: &str) {
     write_service(place);
     unpack(

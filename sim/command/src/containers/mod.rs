@@ -1,6 +1,6 @@
 //! The programs that run from container images. Every `scenario` here has its secrets and its absolute folders.
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod first_start;
 mod guest;
 mod launch;
@@ -21,17 +21,14 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     let Some(group) = scenario.programs.iter().find(|group| group.image.is_some()) else {
         return Ok(());
     };
-    if !cfg!(all(
-        target_os = "linux",
-        any(target_arch = "x86_64", target_arch = "aarch64")
-    )) {
+    if !cfg!(virtual_time) {
         return Err(crate::docker::refusal());
     }
     if time == Time::Real {
         let hint = "set `time = \"virtual\"` and leave out `--real-time`, or run your containers against `trial serve`";
         return Err(failure(group, format!("an `image` needs virtual time\n  hint: {hint}")));
     }
-    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    #[cfg(virtual_time)]
     {
         static REFUSAL: std::sync::LazyLock<Option<String>> = std::sync::LazyLock::new(|| {
             let mut features = sim_gateway::virtual_time::survey().into_iter();
@@ -46,10 +43,7 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
 }
 
 /// Moves those programs into their containers. A query that belongs to an instance gets its `env` and its container.
-#[cfg_attr(
-    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
-    expect(unused_variables, reason = "no first start runs here")
-)]
+#[cfg_attr(not(virtual_time), expect(unused_variables, reason = "no first start runs here"))]
 pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Command>]) -> io::Result<()> {
     let directory = directory(scenario);
     let (instances, queries) = commands[1..].split_at_mut(scenario.instances().count());
@@ -57,7 +51,7 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
         let Some(name) = &group.image else { continue };
         let image = image(name, directory)?;
         launch::configure(command, group, &image, directory).map_err(|cause| failure(group, cause))?;
-        #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+        #[cfg(virtual_time)]
         if group.caches_first_start() {
             let files = first_start::files(command, group, number, directory, wall_clock);
             let container = command.container.as_mut().expect("it has just been configured");
@@ -91,7 +85,7 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
 }
 
 /// The name of each such program, and the digest of its image.
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
     let mut digests = Vec::new();
     for group in &scenario.programs {
@@ -103,7 +97,7 @@ pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
 }
 
 /// The user's files that cached first starts may have read. No trial reads them again.
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
     let groups = scenario.programs.iter().filter(|group| group.caches_first_start());
     groups.flat_map(|group| first_start::mounted_files(group, directory(scenario)))

@@ -1,21 +1,21 @@
 //! The executor of real programs in virtual time.
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod bytecode;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod escapes;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod fingerprint;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod hosts;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod images;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod trial;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod unused;
 
-#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
+#[cfg(not(virtual_time))]
 mod trial {
     use super::{Cluster, Finished, Scenario, VirtualTime, Wanted, io};
 
@@ -57,17 +57,11 @@ use super::plan::PlanError;
 pub use trial::survey;
 
 /// Whether this build has virtual time.
-pub const IS_SUPPORTED: bool = cfg!(all(
-    target_os = "linux",
-    any(target_arch = "x86_64", target_arch = "aarch64")
-));
+pub const IS_SUPPORTED: bool = cfg!(virtual_time);
 
 /// Runs scenarios from [`super::programs::load_virtual`].
 #[derive(Clone)]
-#[cfg_attr(
-    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
-    expect(dead_code, reason = "no trial runs here")
-)]
+#[cfg_attr(not(virtual_time), expect(dead_code, reason = "no trial runs here"))]
 pub struct VirtualTime {
     /// Where the command's output is shown.
     pub echo: Echo,

@@ -3,7 +3,7 @@
 //! Every command runs in the data folder. The server listens only on a Unix socket there, which no other user can
 //! reach.
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod supervised;
 
 use std::cell::Cell;
@@ -136,7 +136,7 @@ impl Setup {
     /// Starts a server on the trial's clock, runs the steps once it has printed `ready_line`, and shuts it down.
     pub fn run_steps(&self, server: &[OsString], ready_line: &str, steps: &[Step<'_>]) -> Result<(), Error> {
         match self.start {
-            #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+            #[cfg(virtual_time)]
             Some(start) => {
                 self.elapsed
                     .set(supervised::run(self.data(), start, server, ready_line, steps)?);

@@ -24,7 +24,7 @@ mod reactor;
 mod recording;
 mod server;
 mod tail;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod virtual_time;
 
 pub use command::{Addresses, Command, Echo, SEED_VARIABLE, SHORTEST_SECRET_IN_LISTING, Secrets, Watch};

@@ -15,7 +15,7 @@
 //! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `images` starts from snapshots |
 //!
 //! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
-#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#![cfg(virtual_time)]
 #![deny(unsafe_code)]
 
 mod clock;

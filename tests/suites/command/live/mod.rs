@@ -2,38 +2,38 @@
 
 pub mod admin;
 pub mod billing;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod checked;
 mod client;
 pub mod exec;
 pub mod faults;
 pub mod findings;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod hunts;
 pub mod limits;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod matching;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod portable;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod progress;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod races;
 pub mod recorded;
 pub mod routes;
 pub mod rskafka;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod run_exec;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod sequences;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod services;
 pub mod serving;
 pub mod shipping;
 pub mod sweeps;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod values;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 pub mod virtual_time;
 
 use std::io::{BufRead, BufReader, Read, Write};

@@ -73,13 +73,13 @@ impl Server {
     }
 
     /// A token for a descriptor of the owner's.
-    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    #[cfg(virtual_time)]
     pub fn own_token(number: usize) -> Token {
         token(0, number as u64 + 1)
     }
 
     /// The numbers of the owner's descriptors that [`Server::wait`] found ready.
-    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    #[cfg(virtual_time)]
     pub fn own_events(&self) -> impl Iterator<Item = usize> {
         let tokens = self.events.iter().map(|event| event.token().0);
         tokens

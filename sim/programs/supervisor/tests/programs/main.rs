@@ -5,23 +5,23 @@
     reason = "the programs use clocks and threads"
 )]
 
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod arch;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod cases;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod disks;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod harness;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod images;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod programs;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(virtual_time)]
 mod roots;
 
 fn main() {
-    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    #[cfg(virtual_time)]
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [flag, name, arguments @ ..] if flag == "--program" => programs::run(name, arguments),
         [flag, name, arguments @ ..] if flag == "--service" => images::services::run(name, arguments),
