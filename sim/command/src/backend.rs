@@ -8,6 +8,7 @@ use sim_engine::diagnose::{self, DiagnoseError, Shrinking, Trials};
 use sim_engine::runner::Outcome;
 use sim_engine::sweep::executor::Executor;
 use sim_engine::sweep::keep::Store;
+use sim_engine::sweep::wall::Stopwatch;
 use sim_scenario::scenario::Scenario;
 
 use super::live::RealTime;
@@ -15,7 +16,6 @@ use super::progress::Reporting;
 use super::trial::Simulator;
 use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
-use super::wall::Stopwatch;
 
 /// What runs a command's trials.
 #[derive(Clone)]

@@ -12,7 +12,9 @@ use serde::Serialize;
 use sim_engine::diagnose::{self, DiagnoseError, PROGRAM_RERUNS, RERUNS, Trials, files, text};
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::executor::Finished;
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store};
+use sim_engine::sweep::wall::Stopwatch;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 
@@ -22,6 +24,7 @@ use super::backend::{Backend, Clients};
 use super::exit::Exit;
 use super::line::TrialLine;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
+use super::programs;
 use super::progress::Reporting;
 use super::recording::{Recording, trial_to_exec};
 use super::signals::interruption;
@@ -30,8 +33,7 @@ use super::trial::with_trials;
 use super::verdict::{Occasion, verdict_text};
 use super::virtual_time::VirtualTime;
 use super::voice::Voice;
-use super::wall::{self, Stopwatch};
-use super::{identity, programs};
+use super::wall::{self};
 
 /// With more events than this in the trial, `why` takes minutes.
 const MANY_EVENTS: u64 = 50_000;

@@ -4,10 +4,11 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::{env, io};
 
 use serde::Serialize;
+use sim_engine::sweep::identity;
 
 use super::exit::Exit;
 use super::voice::Voice;
-use super::{identity, portable, virtual_time};
+use super::{portable, virtual_time};
 
 #[derive(Serialize)]
 struct Check {

@@ -24,7 +24,6 @@ mod explain;
 mod filter;
 mod grid;
 mod hunt;
-mod identity;
 mod init;
 mod line;
 mod lint;

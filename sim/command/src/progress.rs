@@ -9,11 +9,11 @@ use reports::escape::terminal;
 use reports::numbers::{counted, rate};
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::executor::{Executor, Finished};
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::units::show_count;
 use sim_scenario::scenario::Scenario;
 
 use super::voice::Voice;
-use super::wall::Stopwatch;
 
 /// How often a line is written where there is no terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);

@@ -9,8 +9,10 @@ use reports::record::{self, RunRecord};
 use sim_engine::load::files::{Loaded, load_one};
 use sim_engine::runner::{self, Outcome, Wanted};
 use sim_engine::sweep::executor::{Executor, Finished};
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::report_line;
 use sim_engine::sweep::seed::Seed;
+use sim_engine::sweep::wall::timed;
 use sim_gateway::{Header, Replayer};
 use sim_scenario::scenario::{Scenario, Time};
 
@@ -19,9 +21,8 @@ use crate::line::TrialLine;
 use crate::overrides::Overrides;
 use crate::plan::{PlanError, one_seed};
 use crate::summary::command;
-use crate::trial::timed;
 use crate::voice::Voice;
-use crate::{Host, identity, programs};
+use crate::{Host, programs};
 
 /// The recording in a trial's folder.
 pub const RECORDING: &str = "traffic.bin";

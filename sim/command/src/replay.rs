@@ -10,9 +10,11 @@ use sim_engine::load::files::Loaded;
 use sim_engine::observers::journey::RecordSelector;
 use sim_engine::runner::{Outcome, Wanted, follow};
 use sim_engine::sweep::executor::{Executor, Finished};
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{Store, report_line};
 use sim_engine::sweep::story::story;
 use sim_engine::sweep::summary::Notes;
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::history::{At, SimTime};
 use sim_history::units::show_count;
 use sim_history::verdict::Word;
@@ -24,7 +26,6 @@ use sim_world::traced::Line;
 use super::Host;
 use super::args::ReplayArgs;
 use super::exit::Exit;
-use super::identity;
 use super::line::TrialLine;
 use super::nearby::Nearby;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
@@ -35,7 +36,6 @@ use super::verdict::{Occasion, verdict_text};
 use super::verify::Again;
 use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
-use super::wall::Stopwatch;
 use super::watchdog::Watchdog;
 
 /// Runs one trial again.

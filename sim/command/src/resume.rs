@@ -13,8 +13,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use sim_engine::sweep::tally::Tally;
-
-use super::wall::Stopwatch;
+use sim_engine::sweep::wall::Stopwatch;
 
 /// How long, and for how many trials, finished seeds may wait until they are written.
 const FLUSH_EVERY: Duration = Duration::from_secs(1);

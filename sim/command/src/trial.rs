@@ -3,12 +3,10 @@
 use std::io;
 
 use sim_engine::diagnose::Trials;
-use sim_engine::runner::{Outcome, Wanted, on_fresh_thread};
+use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::executor::{Executor, Finished};
+use sim_engine::sweep::wall::timed;
 use sim_scenario::scenario::Scenario;
-use sim_world::panics;
-
-use super::wall::Stopwatch;
 
 /// Whatever runs a trial: [`sim_engine::runner::run`], or a stand-in in tests of the command.
 pub type Runner = fn(&Scenario, u64, Wanted<'_>) -> Outcome;
@@ -25,14 +23,6 @@ impl Executor for Simulator {
     fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
         Ok(timed(seed, || self.0(scenario, seed, wanted)))
     }
-}
-
-/// Runs a trial on a fresh thread, and measures its wall time. A panic is an internal error.
-pub fn timed(seed: u64, trial: impl FnOnce() -> Outcome + Send) -> Finished {
-    let stopwatch = Stopwatch::start();
-    let ran = on_fresh_thread(|| panics::catch(trial));
-    let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
-    Finished::new(outcome, stopwatch.elapsed())
 }
 
 /// Calls `work` with what runs the trials of a diagnosis.

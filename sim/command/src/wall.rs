@@ -1,43 +1,12 @@
-//! Wall time: the command reports how long trials took and when they were run. Nothing inside a trial depends on it.
-#![expect(
-    clippy::disallowed_types,
-    reason = "the command measures how long trials take and names folders by the time; no trial sees it"
-)]
-
-use core::time::Duration;
-
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+//! The time of day, by which the command names folders.
 
 use chrono::{DateTime, Utc};
-
-/// Measures from its making.
-#[derive(Clone, Copy, Debug)]
-pub struct Stopwatch(Instant);
-
-impl Stopwatch {
-    /// Starts now.
-    #[must_use]
-    pub fn start() -> Stopwatch {
-        Stopwatch(Instant::now())
-    }
-
-    /// Since the start.
-    #[must_use]
-    pub fn elapsed(&self) -> Duration {
-        self.0.elapsed()
-    }
-}
+use sim_engine::sweep::wall::epoch_millis;
 
 /// The time of day in UTC, fit for a folder's name: `2025-11-22T15-03-07Z`.
 #[must_use]
 pub fn now() -> String {
-    // A clock before 1970 names a folder as well as any other.
-    show(
-        SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_secs(),
-    )
+    show(epoch_millis() / 1000)
 }
 
 fn show(seconds: u64) -> String {
@@ -45,12 +14,6 @@ fn show(seconds: u64) -> String {
         .ok()
         .and_then(|seconds| DateTime::from_timestamp(seconds, 0));
     time.unwrap_or_default().format("%Y-%m-%dT%H-%M-%SZ").to_string()
-}
-
-/// The time in milliseconds since the Unix epoch.
-pub fn epoch_millis() -> u64 {
-    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    since.as_millis() as u64
 }
 
 /// The time, rounded up to a whole minute.

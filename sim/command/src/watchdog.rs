@@ -6,13 +6,13 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use reports::escape::terminal;
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::units::{show_count, show_duration};
 use sim_scenario::scenario::Scenario;
 use sim_world::gauge::Gauge;
 
 use super::exit::Exit;
 use super::progress::Progress;
-use super::wall::Stopwatch;
 
 /// The time between two looks.
 const INTERVAL: Duration = Duration::from_millis(200);

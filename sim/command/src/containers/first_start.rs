@@ -9,12 +9,12 @@ use std::sync::{Mutex, PoisonError};
 
 use reports::escape::terminal;
 use sim_containers::Entry;
+use sim_engine::sweep::identity;
 use sim_gateway::virtual_time::FirstStart;
 use sim_gateway::{Command, Watch, expand};
 use sim_scenario::scenario::{ProgramGroup, Ready, VolumeSource};
 
 use super::{launch, store};
-use crate::identity;
 
 /// The folder in an entry.
 const FILES: &str = "files";

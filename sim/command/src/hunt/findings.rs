@@ -9,18 +9,19 @@ use reports::whole;
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::Outcome;
 use sim_engine::sweep::executor::Finished;
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::summary::{Notes, conclude, summarize};
 use sim_history::verdict::{Word, readable};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{Scenario, Time};
 
+use crate::programs;
 use crate::search::corpus::Finding;
 use crate::search::{Corpus, signature};
 use crate::shard::Shard;
 use crate::summary::command;
 use crate::voice::Voice;
-use crate::{identity, programs};
 
 /// A scenario's name and a signature.
 type Key = (String, String);

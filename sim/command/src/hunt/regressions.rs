@@ -10,6 +10,7 @@ use reports::summary::SummaryRow;
 use sim_engine::load::files::{self, Found};
 use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::Executor as _;
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::Store;
 use sim_engine::sweep::story;
 use sim_engine::sweep::summary::{Notes, summarize};
@@ -26,7 +27,7 @@ use crate::plan::PlanError;
 use crate::summary::command;
 use crate::virtual_time::VirtualTime;
 use crate::voice::Voice;
-use crate::{identity, programs, recorded};
+use crate::{programs, recorded};
 
 /// A committed finding that was replayed.
 pub struct Regression {

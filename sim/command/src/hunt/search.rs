@@ -10,6 +10,7 @@ use sim_engine::sweep::engine::{Engine, Execute, Job};
 use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::story;
 use sim_engine::sweep::tally::Tally;
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
@@ -23,7 +24,6 @@ use crate::progress::Progress;
 use crate::search::{Hunt, Planned, signature};
 use crate::signals::set_by_signals;
 use crate::voice::Voice;
-use crate::wall::Stopwatch;
 use crate::watchdog::Watchdog;
 
 /// How much work a killed hunt of simulated clients loses at most. One of real programs saves after every trial.

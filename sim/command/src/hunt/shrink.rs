@@ -9,6 +9,7 @@ use sim_engine::runner::Wanted;
 use sim_engine::sweep::keep::KeepError;
 use sim_engine::sweep::pool::in_order;
 use sim_engine::sweep::story;
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::verdict::readable;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
@@ -20,7 +21,6 @@ use crate::search::corpus::Finding;
 use crate::search::{self, Corpus};
 use crate::trial::with_trials;
 use crate::voice::Voice;
-use crate::wall::Stopwatch;
 
 const SHOWN_FAULTS: usize = 8;
 const REAL_TIME_RERUNS: u64 = 4;

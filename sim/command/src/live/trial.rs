@@ -11,7 +11,10 @@ use std::thread;
 use reports::escape::terminal;
 use sim_engine::runner::{self, Wanted, on_fresh_thread};
 use sim_engine::sweep::executor::{Executor, Finished, Scratch};
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{STATE, Store};
+use sim_engine::sweep::wall;
+use sim_engine::sweep::wall::timed;
 use sim_gateway::control::Token;
 use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 use sim_scenario::scenario::{Scenario, Time};
@@ -21,8 +24,7 @@ use super::credentials::Credentials;
 use super::{serving, unsupported};
 use crate::args::live::ServeArgs;
 use crate::recording::RECORDING;
-use crate::trial::timed;
-use crate::{databases, identity, portable, programs, wall};
+use crate::{databases, portable, programs};
 
 /// Runs trials with real clients. Each repeats only from its recording.
 pub(crate) struct RealTime<'a> {

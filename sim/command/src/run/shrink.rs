@@ -11,6 +11,7 @@ use sim_engine::diagnose;
 use sim_engine::diagnose::files::{SCENARIO, keep_shrunk};
 use sim_engine::sweep::engine::Swept;
 use sim_engine::sweep::failures::Failures;
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
@@ -18,7 +19,6 @@ use super::Run;
 use crate::programs::exec_flag;
 use crate::summary::command;
 use crate::voice::Voice;
-use crate::wall::Stopwatch;
 
 impl Run<'_> {
     /// Each kept failure gets an equal share of the time that is left. Trouble here does not change the run's result.

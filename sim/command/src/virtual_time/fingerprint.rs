@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use sim_engine::runner::outcome::ProgramFiles;
-
-use crate::identity;
+use sim_engine::sweep::identity;
 
 /// A file's device and inode, and when that last changed.
 type Version = (u64, u64, (i64, i64));

@@ -9,7 +9,9 @@ use reports::escape::terminal;
 use sim_engine::observers::observation::Refused;
 use sim_engine::runner::{self, Outcome, Wanted, fresh};
 use sim_engine::sweep::executor::{Finished, Scratch, Trouble};
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::STATE;
+use sim_engine::sweep::wall::Stopwatch;
 pub use sim_gateway::virtual_time::survey;
 use sim_gateway::virtual_time::{Account, HOST, Options, Supervised, on_isolated_thread};
 use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
@@ -22,8 +24,7 @@ use sim_world::world::external::{Gateway, Site};
 
 use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, images, unused};
 use crate::recording::RECORDING;
-use crate::wall::Stopwatch;
-use crate::{containers, databases, identity, portable, programs, temporary};
+use crate::{containers, databases, portable, programs, temporary};
 
 /// The default of `limits.busy`.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);

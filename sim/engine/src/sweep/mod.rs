@@ -8,6 +8,7 @@ pub mod capacity;
 pub mod engine;
 pub mod executor;
 pub mod failures;
+pub mod identity;
 mod judge;
 pub mod keep;
 pub mod pool;
@@ -15,5 +16,6 @@ pub mod seed;
 pub mod story;
 pub mod summary;
 pub mod tally;
+pub mod wall;
 
 pub use judge::{Came, Ruled, judge};

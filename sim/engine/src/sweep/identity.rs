@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::sync::OnceLock;
 
-use sim_engine::load::files::Loaded;
+use crate::load::files::Loaded;
 use sim_scenario::toml_file::sources::Sources;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
