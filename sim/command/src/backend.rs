@@ -9,12 +9,12 @@ use sim_engine::runner::Outcome;
 use sim_engine::sweep::executor::Executor;
 use sim_engine::sweep::keep::Store;
 use sim_engine::sweep::wall::Stopwatch;
+use sim_programs::real_time::RealTime;
+use sim_programs::virtual_time::{Rerun, VirtualTime};
 use sim_scenario::scenario::Scenario;
 
-use super::live::RealTime;
 use super::progress::Reporting;
 use super::trial::Simulator;
-use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 
 /// What runs a command's trials.

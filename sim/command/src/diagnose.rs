@@ -15,6 +15,7 @@ use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::wall::Stopwatch;
+use sim_programs::virtual_time::VirtualTime;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 
@@ -24,16 +25,15 @@ use super::backend::{Backend, Clients};
 use super::exit::Exit;
 use super::line::TrialLine;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
-use super::programs;
 use super::progress::Reporting;
 use super::recording::{Recording, trial_to_exec};
 use super::signals::interruption;
 use super::summary::command;
 use super::trial::with_trials;
 use super::verdict::{Occasion, verdict_text};
-use super::virtual_time::VirtualTime;
 use super::voice::Voice;
 use super::wall::{self};
+use crate::plan;
 
 /// With more events than this in the trial, `why` takes minutes.
 const MANY_EVENTS: u64 = 50_000;
@@ -101,7 +101,7 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
         voice.say(terminal(&command(
             "replay",
             &file,
-            programs::exec_flag(failed.scenario),
+            plan::exec_flag(failed.scenario),
             &[],
         )));
         Ok(())
@@ -187,7 +187,7 @@ fn with_failure(
             identity::build(),
             terminal(&scenario.name)
         ));
-        let programs = args.exec.then(VirtualTime::new).transpose()?;
+        let programs = args.exec.then(VirtualTime::new).transpose().map_err(PlanError::from)?;
         let backend = Backend {
             clients: programs.map_or(Clients::Simulated(host.simulator), Clients::VirtualTime),
             allows_images: !args.no_snapshots,

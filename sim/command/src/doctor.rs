@@ -5,10 +5,10 @@ use std::{env, io};
 
 use serde::Serialize;
 use sim_engine::sweep::identity;
+use sim_programs::{portable, virtual_time};
 
 use super::exit::Exit;
 use super::voice::Voice;
-use super::{portable, virtual_time};
 
 #[derive(Serialize)]
 struct Check {

@@ -9,15 +9,11 @@ mod args;
 mod backend;
 mod bands;
 mod baseline;
-mod builtin;
 mod capacity;
 mod catalogue;
 mod columns;
 mod confirm;
-mod containers;
-mod databases;
 mod diagnose;
-mod docker;
 mod doctor;
 mod exit;
 mod explain;
@@ -33,8 +29,6 @@ mod merge;
 mod nearby;
 mod overrides;
 mod plan;
-mod portable;
-mod programs;
 mod progress;
 mod publish;
 mod quirks;
@@ -47,12 +41,10 @@ mod run;
 mod shard;
 mod signals;
 mod summary;
-mod temporary;
 mod trial;
 mod vary;
 mod verdict;
 mod verify;
-mod virtual_time;
 mod voice;
 mod wall;
 mod watchdog;
@@ -96,7 +88,7 @@ pub fn main() -> ExitCode {
 /// The command with another runner in the place of [`sim_engine::runner::run`].
 #[must_use]
 pub fn main_with(runner: Runner) -> ExitCode {
-    if let Some(exit) = builtin::run_if_host() {
+    if let Some(exit) = sim_programs::builtin::run_if_host() {
         return exit;
     }
     let (line, command) = match CommandLine::parse_with_command(&Vec::from_iter(std::env::args_os())) {

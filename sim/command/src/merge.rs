@@ -12,12 +12,12 @@ use reports::run::ScenarioSummary;
 use reports::run::grid::Grid;
 use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::keep::{KeepError, copy_trial};
+use sim_programs::RECORDING;
 
 use super::args::{CommandLine, MergeArgs};
 use super::bands::{Bands, BandsError};
 use super::exit::Exit;
 use super::publish::Publish;
-use super::recording::RECORDING;
 use super::voice::Voice;
 use super::{Host, hunt, summary};
 use parts::{Parts, trial_path};

@@ -2,12 +2,14 @@
 
 use core::ops::Range;
 use core::time::Duration;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::sweep::failures::counted;
 use sim_engine::sweep::keep::KeepError;
-use sim_scenario::scenario::{Expectation, Scenario};
+use sim_programs::{LoadError, programs};
+use sim_scenario::scenario::{Expectation, Scenario, Time};
 use sim_scenario::toml_file::error::ScenarioError;
 
 use super::args::live::LiveArgs;
@@ -108,21 +110,15 @@ pub enum PlanError {
     /// A scenario with programs or pipelines says nothing without them.
     #[error("{} has programs or pipelines, which run only with `--exec`", reports::escape::printable(.0))]
     NeedsExec(String),
-    /// There is neither a command nor a program to run.
-    #[error("there is nothing to run")]
-    NothingToExec,
     /// `--exec` runs programs in virtual time only.
     #[error("{} asks for real time, in which a seed does not repeat a trial", reports::escape::printable(.0))]
     RealTime(String),
     /// Only its recording repeats such a trial.
     #[error("the trial ran in real time, so its seed does not repeat it")]
     RecordedInRealTime,
-    /// The folder of a scenario's programs or command is missing.
-    #[error("`directory` is `{}`, which is not a folder", reports::escape::printable(.0))]
-    Directory(String),
-    /// A command or its folder cannot be written to a scenario file.
-    #[error("`{}` is not valid UTF-8", reports::escape::printable(.0))]
-    NotUnicode(String),
+    /// The programs cannot be run as given.
+    #[error("{0}")]
+    Programs(LoadError),
     /// The host does not allow virtual time, or cannot serve as asked. The error has its own hint.
     #[error("{0}")]
     Host(std::io::Error),
@@ -163,12 +159,22 @@ pub enum PlanError {
     Place(#[from] KeepError),
 }
 
+impl From<LoadError> for PlanError {
+    fn from(error: LoadError) -> PlanError {
+        match error {
+            LoadError::Scenario(error) => PlanError::Scenario(error),
+            LoadError::Host(error) => PlanError::Host(error),
+            error => PlanError::Programs(error),
+        }
+    }
+}
+
 impl PlanError {
     /// The exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
-            PlanError::Host(error) if crate::temporary::is_full(error) => Exit::Internal,
+            PlanError::Host(error) if sim_programs::temporary::is_full(error) => Exit::Internal,
             PlanError::Scenario(ScenarioError::NothingThere { .. })
             | PlanError::NoSeeds(_)
             | PlanError::NeedsExec(_)
@@ -179,11 +185,9 @@ impl PlanError {
             | PlanError::Empty(_)
             | PlanError::SeedVariable(..)
             | PlanError::NoSeed
-            | PlanError::NothingToExec
+            | PlanError::Programs(_)
             | PlanError::RealTime(_)
             | PlanError::RecordedInRealTime
-            | PlanError::Directory(_)
-            | PlanError::NotUnicode(_)
             | PlanError::Host(_)
             | PlanError::Recording(_)
             | PlanError::Place(_) => Exit::Usage,
@@ -199,7 +203,6 @@ impl PlanError {
             PlanError::Grid(error) => error.hint().to_owned(),
             PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
-            PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
             PlanError::NeedsExec(_) => "add the flag, as in `trial run FILE --exec`".to_owned(),
             PlanError::RealTime(_) => "remove `time = \"real\"`, or use `trial run FILE --exec`".to_owned(),
@@ -207,9 +210,7 @@ impl PlanError {
                 "replay it without `--exec`, or find the failure again in virtual time: `trial run FILE --exec`"
                     .to_owned()
             }
-            PlanError::Directory(_) => "set it to where the programs are, relative to the scenario file".to_owned(),
-            PlanError::NotUnicode(_) => "rename it, or run the trial in real time".to_owned(),
-            PlanError::Host(_) => return format!("error: {self}\n"),
+            PlanError::Host(_) | PlanError::Programs(_) => return format!("error: {self}\n"),
             PlanError::Recording(_) => "give the trial's folder as `serve` or `run --exec` wrote it".to_owned(),
             PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
             PlanError::NoneSelected { hint, .. } => hint.clone(),
@@ -425,6 +426,20 @@ pub fn needs_exec(scenario: &Scenario) -> bool {
         || !scenario.pipelines.is_empty()
         || !scenario.invariants.is_empty()
         || scenario.command.is_some()
+}
+
+/// Reads a file for `--exec`.
+pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
+    let loaded = programs::load_virtual(path, command, &overrides.assignments)?;
+    if programs::time_of(path, &overrides.assignments) == Some(Time::Real) {
+        return Err(PlanError::RealTime(loaded.scenario.name));
+    }
+    Ok(overrides.apply(loaded)?)
+}
+
+/// The flag that a command line needs to run a scenario, with a space before it.
+pub fn exec_flag(scenario: &Scenario) -> &'static str {
+    if needs_exec(scenario) { " --exec" } else { "" }
 }
 
 /// Reads all scenarios in `paths`, for trials without real clients.

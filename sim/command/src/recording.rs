@@ -14,18 +14,18 @@ use sim_engine::sweep::keep::report_line;
 use sim_engine::sweep::seed::Seed;
 use sim_engine::sweep::wall::timed;
 use sim_gateway::{Header, Replayer};
+use sim_programs::RECORDING;
 use sim_scenario::scenario::{Scenario, Time};
 
+use crate::Host;
 use crate::exit::Exit;
 use crate::line::TrialLine;
 use crate::overrides::Overrides;
+use crate::plan;
 use crate::plan::{PlanError, one_seed};
 use crate::summary::command;
 use crate::voice::Voice;
-use crate::{Host, programs};
 
-/// The recording in a trial's folder.
-pub const RECORDING: &str = "traffic.bin";
 const SCENARIO: &str = "scenario.toml";
 const RECORD: &str = "record.json";
 
@@ -60,7 +60,7 @@ impl Recording {
         if load_one(&file)?.scenario.time != Some(Time::Virtual) {
             return Err(PlanError::RecordedInRealTime);
         }
-        let mut loaded = programs::load_to_exec(&file, command, overrides)?;
+        let mut loaded = plan::load_to_exec(&file, command, overrides)?;
         loaded.scenario.name.clone_from(&self.header.scenario);
         Ok((loaded, Seed(self.header.seed)))
     }
@@ -188,7 +188,7 @@ pub fn trial_to_exec(
             let (loaded, recorded) = recording.load_to_exec(&host.command, overrides)?;
             (loaded, seed.or(Some(recorded)))
         }
-        None => (programs::load_to_exec(path, &host.command, overrides)?, seed),
+        None => (plan::load_to_exec(path, &host.command, overrides)?, seed),
     };
     let seed = one_seed(seed, host.seed_variable.as_deref(), &loaded.scenario)?;
     Ok((loaded, seed))

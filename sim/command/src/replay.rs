@@ -18,6 +18,7 @@ use sim_engine::sweep::wall::Stopwatch;
 use sim_history::history::{At, SimTime};
 use sim_history::units::show_count;
 use sim_history::verdict::Word;
+use sim_programs::virtual_time::{Rerun, VirtualTime};
 use sim_scenario::scenario::Scenario;
 use sim_world::gauge::Gauge;
 use sim_world::panics;
@@ -34,7 +35,6 @@ use super::recorded;
 use super::recording::{Recording, record_of, trial_to_exec};
 use super::verdict::{Occasion, verdict_text};
 use super::verify::Again;
-use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 use super::watchdog::Watchdog;
 

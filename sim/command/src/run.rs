@@ -21,6 +21,7 @@ use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::story;
 use sim_engine::sweep::summary::Notes;
 use sim_engine::sweep::tally::{Group, Tally};
+use sim_engine::sweep::wall::Stopwatch;
 use sim_history::units::show_duration;
 
 use super::Host;
@@ -387,7 +388,7 @@ fn order(mode: Mode, todo: &[(usize, Range<u64>)]) -> Box<dyn Iterator<Item = (u
         let trials = todo.iter();
         return Box::new(trials.flat_map(|(scenario, seeds)| seeds.clone().map(move |seed| (*scenario, seed))));
     };
-    let stopwatch = wall::Stopwatch::start();
+    let stopwatch = Stopwatch::start();
     let rounds = (0..Shard::UNENDING).flat_map(move |round| {
         let seeds = todo
             .iter()

@@ -1,10 +1,7 @@
 //! `trial confirm`: runs a scenario or a finding on real Apache Kafka, and counts the seeds that show its failure.
 
-mod executor;
-mod obstacles;
 mod overlay;
 mod sought;
-mod unjudged;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -25,21 +22,22 @@ use sim_engine::sweep::keep::{Store, report_line};
 use sim_engine::sweep::story;
 use sim_engine::sweep::tally::Tally;
 use sim_kafka::Installation;
+use sim_programs::kafka::unjudged::{NEEDS_MODEL, unjudged};
+use sim_programs::kafka::{OnKafka, case_on_kafka, drawing_seed, obstacles};
+use sim_programs::virtual_time::VirtualTime;
 use sim_scenario::scenario::Scenario;
 
 use crate::args::SCENARIO_FILE;
 use crate::args::diagnose::ConfirmArgs;
 use crate::exit::Exit;
 use crate::line::TrialLine;
+use crate::plan;
 use crate::plan::{PlanError, load_simulated, needs_exec, threads};
 use crate::progress::Progress;
-use crate::virtual_time::VirtualTime;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
-use crate::{Host, bands, programs, signals, wall};
-use executor::{OnKafka, case_on_kafka, drawing_seed};
+use crate::{Host, bands, signals, wall};
 use sought::Sought;
-use unjudged::{NEEDS_MODEL, unjudged};
 
 /// A seed takes tens of CPU seconds, and keeps its files.
 const MAX_SEEDS: usize = 1_000;
@@ -252,7 +250,7 @@ impl<'a> Confirmation<'a> {
             record.details.checked.clone_from(&outcome.details.checked);
         }
         let Some(timeline) = &mut outcome.timeline else { return };
-        let exec = programs::exec_flag(&self.loaded.scenario);
+        let exec = plan::exec_flag(&self.loaded.scenario);
         timeline.commands = vec![Command {
             purpose: Purpose::Replay,
             label: format!("Repeat it on Kafka {version}, from this folder"),
@@ -418,7 +416,7 @@ fn load(args: &ConfirmArgs, host: &Host) -> Result<Loaded, PlanError> {
     let kept = args.file.join(SCENARIO_FILE);
     let file = if kept.is_file() { &kept } else { &args.file };
     if args.exec {
-        return programs::load_to_exec(file, &host.command, &args.overrides);
+        return plan::load_to_exec(file, &host.command, &args.overrides);
     }
     let loaded = load_simulated(file, &args.overrides)?;
     if needs_exec(&loaded.scenario) {

@@ -18,9 +18,9 @@ use sim_engine::sweep::keep::redraw;
 use sim_engine::sweep::story;
 use sim_engine::sweep::summary::{Notes, summarize};
 use sim_engine::sweep::tally::Tally;
+use sim_programs::kafka::case_on_kafka;
 use sim_scenario::scenario::Scenario;
 
-use super::executor::case_on_kafka;
 use super::{Confirmation, Results};
 use crate::bands::{Bands, KafkaCurves};
 use crate::progress::Progress;

@@ -4,9 +4,8 @@ use sim_check::is_checked_on_kafka;
 use sim_engine::runner::Outcome;
 use sim_engine::runner::outcome::Signature;
 use sim_history::verdict::{Check, Word};
+use sim_programs::kafka::unjudged::measure_obstacle;
 use sim_scenario::scenario::{Expectation, Scenario};
-
-use super::unjudged::measure_obstacle;
 
 /// The check or measure of a finding's `[failure]`, or else the checks that the scenario expects. Without any,
 /// every failure counts.

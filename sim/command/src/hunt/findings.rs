@@ -16,7 +16,7 @@ use sim_history::verdict::{Word, readable};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{Scenario, Time};
 
-use crate::programs;
+use crate::plan;
 use crate::search::corpus::Finding;
 use crate::search::{Corpus, signature};
 use crate::shard::Shard;
@@ -178,7 +178,7 @@ impl<'a> Findings<'a> {
                     let file = file(self.folder, name, &failure.signature);
                     failure.replay = match self.kept(name, finding.seed).filter(|_| needs_recording) {
                         Some(recorded) => command("replay", &recorded, "", &[]),
-                        None => command("replay", &file, programs::exec_flag(scenario), &[]),
+                        None => command("replay", &file, plan::exec_flag(scenario), &[]),
                     };
                 }
             }
@@ -213,7 +213,7 @@ pub fn write_merged(corpus: &Corpus, whole: &mut RunSummary, out: &Path) -> Resu
                 && parsed.scenario.time != Some(Time::Real)
                 && whole.not_deterministic.is_empty()
             {
-                failure.replay = command("replay", &file, programs::exec_flag(&parsed.scenario), &[]);
+                failure.replay = command("replay", &file, plan::exec_flag(&parsed.scenario), &[]);
             }
         }
     }

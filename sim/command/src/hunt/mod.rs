@@ -21,6 +21,8 @@ use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::wall::Stopwatch;
+use sim_programs::virtual_time::VirtualTime;
+use sim_programs::{programs, virtual_time};
 use sim_scenario::scenario::Time;
 
 use super::args::hunt::HuntArgs;
@@ -32,10 +34,9 @@ use super::publish::{Publish, PublishError};
 use super::run::report_error;
 use super::shard::Shard;
 use super::signals::interruption;
-use super::virtual_time::{self, VirtualTime};
 use super::voice::Voice;
 use super::wall::{self};
-use super::{Host, programs, summary};
+use super::{Host, summary};
 use crate::search::corpus::{CorpusError, FILE, Hunted};
 use crate::search::{Corpus, Hunt, Options};
 use findings::Findings;
@@ -112,7 +113,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         clients: if is_real_time {
             Clients::RealTime(&store)
         } else if args.exec {
-            Clients::VirtualTime(VirtualTime::new()?)
+            Clients::VirtualTime(VirtualTime::new().map_err(PlanError::from)?)
         } else {
             Clients::Simulated(host.simulator)
         },

@@ -16,6 +16,7 @@ use sim_engine::sweep::story;
 use sim_engine::sweep::summary::{Notes, summarize};
 use sim_engine::sweep::tally::Tally;
 use sim_history::verdict::Word;
+use sim_programs::virtual_time::VirtualTime;
 use sim_scenario::toml_file::error::ScenarioError;
 
 use crate::backend::Backend;
@@ -23,11 +24,11 @@ use crate::exit::Exit;
 use crate::line::TrialLine;
 use crate::nearby::Nearby;
 use crate::overrides::Overrides;
+use crate::plan;
 use crate::plan::PlanError;
+use crate::recorded;
 use crate::summary::command;
-use crate::virtual_time::VirtualTime;
 use crate::voice::Voice;
-use crate::{programs, recorded};
 
 /// A committed finding that was replayed.
 pub struct Regression {
@@ -73,7 +74,7 @@ pub fn replay_all(
 }
 
 fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voice) -> Result<Regression, PlanError> {
-    let mut scenario = programs::load_to_exec(&finding.path, &[], &Overrides::default())?.scenario;
+    let mut scenario = plan::load_to_exec(&finding.path, &[], &Overrides::default())?.scenario;
     scenario.name.clone_from(&finding.name);
     let failure = scenario.failure.as_ref().ok_or_else(|| {
         let file = terminal(&finding.path.to_string_lossy());

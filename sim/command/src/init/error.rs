@@ -66,5 +66,5 @@ pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) 
 
 pub(super) fn path_text(path: &Path) -> Result<String, PlanError> {
     let text = path.to_str().map(str::to_owned);
-    text.ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
+    text.ok_or_else(|| sim_programs::LoadError::NotUnicode(path.display().to_string()).into())
 }

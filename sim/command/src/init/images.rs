@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use reports::escape::{shell_word, terminal};
 use sim_import::{COMPOSE_OVERRIDES, Program};
+use sim_programs::containers;
 use sim_scenario::scenario::{Command, ImageName, Ready};
 
 use super::error::Error;
 use super::hosts::{Hosts, is_reserved};
-use crate::containers;
 use crate::voice::Voice;
 
 /// Unpacks the images that will run, and says which will not. `files` are the Compose files.

@@ -10,15 +10,15 @@ use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::{Executor, Finished};
 use sim_engine::sweep::keep::Store;
 use sim_history::requests::{RequestOutcome, RequestResult};
+use sim_programs::programs;
+use sim_programs::real_time::RealTime;
+use sim_programs::virtual_time::VirtualTime;
 use sim_scenario::scenario::{Request, Time};
 use tempfile::TempDir;
 
 use super::draft::{Draft, Purpose};
 use super::error::{Error, failed};
-use crate::live::RealTime;
 use crate::plan::PlanError;
-use crate::programs;
-use crate::virtual_time::VirtualTime;
 use crate::voice::Voice;
 
 pub(super) struct Runner<'a> {
@@ -48,7 +48,9 @@ impl<'a> Runner<'a> {
         let file = self.folder.path().join("draft.toml");
         fs::write(&file, draft.text(purpose)).map_err(failed("write", &file))?;
         let time = if draft.is_real_time { Time::Real } else { Time::Virtual };
-        let mut scenario = programs::load_in(time, &file, &[], &[])?.scenario;
+        let mut scenario = programs::load_in(time, &file, &[], &[])
+            .map_err(PlanError::from)?
+            .scenario;
         // The first failure of a single service ends the run. Several may rely on restarts to get going.
         if draft.hosts.commands.len() == 1 && (purpose != Purpose::Check || draft.gap.is_some()) {
             scenario.programs[0].restart = None;
@@ -64,7 +66,7 @@ impl<'a> Runner<'a> {
             let store = Store::at(&self.folder.path().join(self.runs.to_string()));
             RealTime::quiet(&store).execute(&scenario, 0, Wanted::default())
         } else {
-            let mut executor = VirtualTime::new()?;
+            let mut executor = VirtualTime::new().map_err(PlanError::from)?;
             executor.is_exploring = purpose != Purpose::Check;
             executor.execute(&scenario, 0, Wanted::default())
         };

@@ -8,6 +8,7 @@ use std::{env, fs};
 use reports::escape::terminal;
 use sim_engine::sweep::story;
 use sim_history::verdict::Check;
+use sim_programs::{portable, virtual_time};
 use sim_scenario::scenario::Guarantee;
 
 use super::draft::{Draft, Purpose};
@@ -21,7 +22,6 @@ use super::{pipelines, refuse_existing, report, scenario_path, start, write};
 use crate::args::InitArgs;
 use crate::exit::Exit;
 use crate::voice::Voice;
-use crate::{portable, virtual_time};
 
 /// Writes the scenario of the programs that `command` and `--program` start, or else of the services' images.
 pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {

@@ -1,11 +1,8 @@
 //! `trial run --exec`, `serve` and `exec`: trials with real clients.
 
-mod credentials;
 pub mod fault;
 mod selection;
 mod serving;
-mod trial;
-mod unsupported;
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -17,19 +14,19 @@ use sim_engine::runner::outcome::{Guests, Unenforced};
 use sim_engine::sweep::keep::Store;
 use sim_engine::sweep::summary::Notes;
 use sim_gateway::Echo;
+use sim_programs::real_time::{Mode, RealTime, Serving};
+use sim_programs::virtual_time::{Rerun, VirtualTime};
+use sim_programs::{databases, portable, programs};
 use sim_scenario::scenario::{Security, Time};
 
+use super::Host;
 use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
 use super::args::{RunArgs, SweepArgs};
 use super::exit::Exit;
 use super::plan::{PlanError, RunPlan, plan_live, threads};
 use super::run::{Run, open};
 use super::signals::{interruption, set_by_signals};
-use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
-use super::{Host, databases, portable, programs};
-use trial::Mode;
-pub(super) use trial::RealTime;
 
 const BROKER_PORT: u16 = 9092;
 const CONTROL_PORT: u16 = 9091;
@@ -94,11 +91,15 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
         .control_bind
         .map(|ip| serving::token().map(|token| (ip, token)))
         .transpose();
-    let mode = Mode::Serve {
-        args,
+    let mode = Mode::Serve(Serving {
+        port: args.port,
+        registry_port: args.registry_port,
+        advertised_ports: args.advertise_ports.clone(),
+        is_managed: args.managed,
+        no_verdict: args.no_verdict,
         control_port: args.control_port.unwrap_or(default_control),
         control_bind: control_bind.as_ref().ok().cloned().flatten(),
-    };
+    });
     let sweep = SweepArgs::default();
     let plan = || {
         let loaded = detached(loaded?.assigned_for_real_clients(&args.common.overrides.assignments, None)?)?;
@@ -126,17 +127,19 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
     let assignments = &args.common.overrides.assignments;
     let time = programs::time_of(&args.file, assignments);
     if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
-        let plan = programs::load_virtual(&args.file, &args.command, assignments).and_then(|loaded| plan(1, loaded));
+        let plan = programs::load_virtual(&args.file, &args.command, assignments)
+            .map_err(PlanError::from)
+            .and_then(|loaded| plan(1, loaded));
         return run(plan, None, &Options::of(&args.common), &args.sweep, host);
     }
     // Its kept scenario must not claim that a seed repeats it.
-    let loaded = programs::read(&args.file, time.map(|_| Time::Real), assignments);
+    let loaded = programs::read(&args.file, time.map(|_| Time::Real), assignments).map_err(PlanError::from);
     let plan = loaded.and_then(detached).and_then(|loaded| match &loaded.scenario {
         scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
-            Err(PlanError::NothingToExec)
+            Err(sim_programs::LoadError::NothingToExec.into())
         }
         scenario => {
-            crate::containers::check_support(scenario, Time::Real).map_err(PlanError::Host)?;
+            sim_programs::containers::check_support(scenario, Time::Real).map_err(PlanError::Host)?;
             databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
             drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
             plan(REAL_TIME_JOBS_PER_CORE, loaded)
@@ -165,7 +168,7 @@ fn run(
     let mut voice = Voice::new(options.json, sweep.quiet);
     let ran = plan.and_then(|plan| {
         let (no_verdict, is_managed) = match &mode {
-            Some(Mode::Serve { args, .. }) => (args.no_verdict, args.managed),
+            Some(Mode::Serve(serving)) => (serving.no_verdict, serving.is_managed),
             _ => (false, false),
         };
         let temporary = no_verdict
@@ -191,7 +194,7 @@ fn run(
             ));
         }
         let echo = match mode {
-            Some(Mode::Serve { .. }) => Echo::No,
+            Some(Mode::Serve(_)) => Echo::No,
             _ if sweep.quiet || !plan.is_single_trial() => Echo::No,
             _ if options.json => Echo::Stderr,
             _ => Echo::Alike,
@@ -234,7 +237,7 @@ fn run(
 
 /// Says what should be known before waiting for a trial.
 fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, bind: IpAddr, voice: &mut Voice) {
-    if matches!(mode, Some(Mode::Serve { .. })) && !loaded.scenario.programs.is_empty() {
+    if matches!(mode, Some(Mode::Serve(_))) && !loaded.scenario.programs.is_empty() {
         voice.report("warning: the scenario's programs are not started; `trial run --exec` runs them");
     }
     if !bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {

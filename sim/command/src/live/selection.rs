@@ -1,13 +1,14 @@
 //! The scenarios of `trial run --exec`, and the clock that they run on.
 
 use sim_engine::load::files::{self, Loaded};
+use sim_programs::{databases, programs, virtual_time};
 use sim_scenario::scenario::Time;
 
 use super::REAL_TIME_JOBS_PER_CORE;
 use crate::args::{RunArgs, places};
 use crate::overrides::Overrides;
 use crate::plan::{PlanError, RunPlan, needs_exec, plan_programs, selected};
-use crate::{Host, databases, grid, programs, virtual_time};
+use crate::{Host, grid};
 
 /// All trials of a run share an executor, so one scenario in real time puts all of them in real time.
 pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanError> {
@@ -15,7 +16,7 @@ pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanE
         .into_iter()
         .partition(|loaded| needs_exec(&loaded.scenario) || !host.command.is_empty());
     if chosen.is_empty() {
-        return Err(PlanError::NothingToExec);
+        return Err(sim_programs::LoadError::NothingToExec.into());
     }
     let is_real_time = chosen.iter().any(|loaded| loaded.scenario.time == Some(Time::Real));
     let time = if is_real_time { Time::Real } else { Time::Virtual };

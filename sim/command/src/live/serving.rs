@@ -1,22 +1,18 @@
-//! What only `trial serve` does: its ports, its announcement, and a run without a verdict.
+//! What only `trial serve` does: its ports, and a run without a verdict.
 
-use std::ffi::OsString;
 use std::io::{self, Read as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use reports::escape::{json_line, terminal};
-use serde_json::{Map, json};
+use reports::escape::terminal;
 use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::Executor;
 use sim_gateway::control::{TOKEN_VARIABLE, Token};
-use sim_scenario::scenario::Scenario;
 
 use crate::args::live::ServeArgs;
 use crate::exit::Exit;
 use crate::plan::RunPlan;
-use crate::portable;
 use crate::run::report_error;
 use crate::voice::Voice;
 
@@ -38,25 +34,6 @@ pub(super) fn check_ports(args: &ServeArgs, brokers: u32) -> io::Result<()> {
              hint: list them from broker 1 on, with commas"
         ))),
     }
-}
-
-/// The line that the test libraries wait for. It only names the secrets that they have in their own environment.
-pub(super) fn announcement(scenario: &Scenario, variables: &[(OsString, OsString)]) -> String {
-    let secrets = portable::inherited_secrets();
-    let mut environment = Map::new();
-    let mut inherited = Vec::new();
-    // This one tells a library that it runs inside `trial exec`.
-    for (name, value) in variables.iter().filter(|(name, _)| name != "TRIAL_PROGRAM") {
-        let name = name.to_string_lossy().into_owned();
-        let is_secret =
-            portable::is_password_variable(scenario, &name) || secrets.iter().any(|(known, _)| *known == name);
-        if is_secret && std::env::var_os(&name).as_ref() == Some(value) {
-            inherited.push(name);
-        } else {
-            environment.insert(name, value.to_string_lossy().into());
-        }
-    }
-    json_line(&json!({ "environment": environment, "inherited": inherited }).to_string())
 }
 
 /// Sets the flag when standard input has a byte or ends, as it does when the parent process dies.

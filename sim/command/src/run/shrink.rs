@@ -16,7 +16,7 @@ use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
 use super::Run;
-use crate::programs::exec_flag;
+use crate::plan::exec_flag;
 use crate::summary::command;
 use crate::voice::Voice;
 

@@ -1,5 +1,8 @@
 //! The executor of real clients in real time: a trial's ports, processes and recording.
 
+mod credentials;
+mod unsupported;
+
 use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr};
@@ -8,7 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use reports::escape::terminal;
+use reports::escape::{json_line, terminal};
+use serde_json::{Map, json};
 use sim_engine::runner::{self, Wanted, on_fresh_thread};
 use sim_engine::sweep::executor::{Executor, Finished, Scratch};
 use sim_engine::sweep::identity;
@@ -20,14 +24,12 @@ use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 use sim_scenario::scenario::{Scenario, Time};
 use sim_world::world::external::{self, Site};
 
-use super::credentials::Credentials;
-use super::{serving, unsupported};
-use crate::args::live::ServeArgs;
-use crate::recording::RECORDING;
+use crate::RECORDING;
 use crate::{databases, portable, programs};
+use credentials::Credentials;
 
 /// Runs trials with real clients. Each repeats only from its recording.
-pub(crate) struct RealTime<'a> {
+pub struct RealTime<'a> {
     /// The address that brokers listen on, and the host that they advertise unless it is that.
     pub bind: IpAddr,
     pub advertise: Option<String>,
@@ -38,12 +40,20 @@ pub(crate) struct RealTime<'a> {
     pub echo: Echo,
 }
 
-pub(crate) enum Mode<'a> {
-    Serve {
-        args: &'a ServeArgs,
-        control_port: u16,
-        control_bind: Option<(IpAddr, Token)>,
-    },
+/// The options of `trial serve`.
+pub struct Serving {
+    pub port: u16,
+    pub control_port: u16,
+    pub registry_port: u16,
+    pub advertised_ports: Vec<u16>,
+    pub control_bind: Option<(IpAddr, Token)>,
+    /// Whether a test library has started it.
+    pub is_managed: bool,
+    pub no_verdict: bool,
+}
+
+pub enum Mode<'a> {
+    Serve(Serving),
     /// `directory` is that of the scenario's file.
     Exec {
         command: &'a [OsString],
@@ -67,7 +77,7 @@ impl Executor for RealTime<'_> {
     fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
         let _turn = match self.mode {
             Mode::Exec { .. } => databases::reserve_ports(scenario)?,
-            Mode::Serve { .. } => None,
+            Mode::Serve(_) => None,
         };
         let mut scratch = Scratch {
             folder: self.store.scratch(scenario, seed).map_err(io::Error::other)?,
@@ -75,7 +85,7 @@ impl Executor for RealTime<'_> {
         };
         let scenario = &mut *scratch.scenario;
         programs::raise_limits(scenario);
-        if let Mode::Serve { .. } = self.mode {
+        if let Mode::Serve(_) = self.mode {
             // It starts no program.
             for group in &mut scenario.programs {
                 group.restart = None;
@@ -106,15 +116,15 @@ impl Executor for RealTime<'_> {
             site,
         };
         let mut gateway = Recorder::create(&scratch.folder.join(RECORDING), &header, paced)?;
-        let announcement = serving::announcement(scenario, &reactor.variables());
+        let announcement = announcement(scenario, &reactor.variables());
         let finished = thread::scope(|scope| {
             // The trial goes on if nobody reads these lines.
             let warn =
                 |warning: &str| drop(io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes()));
             let ready = |addresses: &Addresses| {
-                if matches!(self.mode, Mode::Serve { args, .. } if args.managed) {
+                if matches!(&self.mode, Mode::Serve(serving) if serving.is_managed) {
                     let _ = writeln!(io::stdout(), "{announcement}");
-                } else if let Mode::Serve { .. } = self.mode {
+                } else if let Mode::Serve(_) = self.mode {
                     let _ = writeln!(io::stderr(), "control={}", addresses.control);
                     credentials.iter().for_each(Credentials::announce);
                     let _ = writeln!(io::stderr(), "schema.registry.url={}", addresses.registry);
@@ -161,12 +171,16 @@ impl<'a> RealTime<'a> {
 
     fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> io::Result<Options> {
         let (ports, on_interrupt, commands) = match &self.mode {
-            Mode::Serve { args, control_port, .. } => {
+            Mode::Serve(serving) => {
                 let clients = 1 + scenario.instances().count() + scenario.queries().count();
-                let stop = if args.no_verdict { Stop::Abort } else { Stop::Judge };
+                let stop = if serving.no_verdict { Stop::Abort } else { Stop::Judge };
                 let mut commands = vec![None; clients];
                 commands[0] = Some(programs::main_command(Vec::new(), None, scratch, Echo::No));
-                ((args.port, *control_port, args.registry_port), stop, commands)
+                (
+                    (serving.port, serving.control_port, serving.registry_port),
+                    stop,
+                    commands,
+                )
             }
             Mode::Exec { command, directory } => {
                 let mut commands = programs::commands(scenario, Time::Real, directory, scratch, self.echo)?;
@@ -179,7 +193,7 @@ impl<'a> RealTime<'a> {
             }
         };
         let (control_bind, advertised_ports) = match &self.mode {
-            Mode::Serve { args, control_bind, .. } => (control_bind.clone(), args.advertise_ports.clone()),
+            Mode::Serve(serving) => (serving.control_bind.clone(), serving.advertised_ports.clone()),
             Mode::Exec { .. } => (None, Vec::new()),
         };
         let bind = self.bind;
@@ -206,4 +220,23 @@ impl<'a> RealTime<'a> {
             on_interrupt,
         })
     }
+}
+
+/// The line that the test libraries wait for. It only names the secrets that they have in their own environment.
+fn announcement(scenario: &Scenario, variables: &[(OsString, OsString)]) -> String {
+    let secrets = portable::inherited_secrets();
+    let mut environment = Map::new();
+    let mut inherited = Vec::new();
+    // This one tells a library that it runs inside `trial exec`.
+    for (name, value) in variables.iter().filter(|(name, _)| name != "TRIAL_PROGRAM") {
+        let name = name.to_string_lossy().into_owned();
+        let is_secret =
+            portable::is_password_variable(scenario, &name) || secrets.iter().any(|(known, _)| *known == name);
+        if is_secret && std::env::var_os(&name).as_ref() == Some(value) {
+            inherited.push(name);
+        } else {
+            environment.insert(name, value.to_string_lossy().into());
+        }
+    }
+    json_line(&json!({ "environment": environment, "inherited": inherited }).to_string())
 }

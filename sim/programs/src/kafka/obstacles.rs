@@ -15,7 +15,7 @@ const NEEDS_DISK: &str = "needs the model's disk, and real nodes have real files
 const NEEDS_LOGINS: &str = "needs Trial's own TLS and SASL, which real nodes do not use";
 
 /// Each obstacle of a scenario that has nothing left to draw, by name and with its reason.
-pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
+pub fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
     let quirks = case.quirks.iter();
     let mut found: BTreeSet<String> = quirks
         .map(|name| format!("the quirk `{name}` is a bug planted in the model"))
@@ -78,7 +78,7 @@ fn has_anonymous_client(case: &Scenario) -> bool {
 }
 
 /// Why this release cannot run the scenario's share groups, if it cannot.
-pub(super) fn too_old(scenario: &Scenario, kafka: &Installation) -> Option<String> {
+pub fn too_old(scenario: &Scenario, kafka: &Installation) -> Option<String> {
     let needed = Difference::ShareGroups.since();
     (!share_groups(scenario).is_empty() && !kafka.is_at_least(needed)).then(|| {
         format!(
@@ -89,7 +89,7 @@ pub(super) fn too_old(scenario: &Scenario, kafka: &Installation) -> Option<Strin
 }
 
 /// The names of the scenario's share groups.
-pub(super) fn share_groups(scenario: &Scenario) -> Vec<String> {
+pub fn share_groups(scenario: &Scenario) -> Vec<String> {
     let is_share_config = |(key, _): &(String, String)| ShareGroupConfig::KEYS.contains(&key.as_str());
     let groups = scenario.group_configs().into_iter();
     groups

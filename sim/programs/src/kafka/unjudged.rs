@@ -7,10 +7,10 @@ use sim_scenario::scenario::{Measure, Scenario};
 
 use super::obstacles::share_groups;
 
-pub(super) const NEEDS_MODEL: &str = "needs the model's inside view";
+pub const NEEDS_MODEL: &str = "needs the model's inside view";
 
 /// Each of them by name, with its reason. The scenario has nothing left to draw.
-pub(super) fn unjudged(case: &Scenario) -> Vec<String> {
+pub fn unjudged(case: &Scenario) -> Vec<String> {
     let measures = case.measures.iter().filter_map(|measure| {
         let why = measure_obstacle(case, measure)?;
         Some(format!("the measure {measure}, which {why}"))
@@ -30,7 +30,7 @@ pub(super) fn unjudged(case: &Scenario) -> Vec<String> {
 }
 
 /// Why Kafka gives no figure for a measure, or one with another meaning than on the model.
-pub(super) fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'static str> {
+pub fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'static str> {
     use Quantity as Q;
     const NEEDS_CLIENTS: &str = "needs more of the clients than their requests and responses";
     if measure

@@ -23,7 +23,7 @@ use sim_world::panics;
 use sim_world::world::external::{Gateway, Site};
 
 use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, images, unused};
-use crate::recording::RECORDING;
+use crate::RECORDING;
 use crate::{containers, databases, portable, programs, temporary};
 
 /// The default of `limits.busy`.

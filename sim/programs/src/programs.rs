@@ -12,54 +12,44 @@ use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{self, MainCommand, Query, Ready, Scenario, Time};
 use sim_scenario::toml_file::assignment::Assignment;
 
-use super::overrides::Overrides;
-use super::plan::{PlanError, needs_exec};
+use super::error::LoadError;
 use super::{builtin, containers, databases, portable};
 
 /// Reads a file whose programs are to run in virtual time. `command` replaces its own.
-pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, PlanError> {
+pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     load_in(Time::Virtual, path, command, assignments)
 }
 
 /// The same in either time. Every file that is derived from it is [portable].
-pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, PlanError> {
+pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     let mut loaded = read(path, Some(time), assignments)?;
     let mut given = None;
     if !command.is_empty() {
         let argv = command.iter().map(|word| text(Path::new(word)));
         given = Some(MainCommand {
             run: scenario::Command::Argv(argv.collect::<Result<_, _>>()?),
-            directory: Some(text(&std::env::current_dir().map_err(PlanError::Host)?)?),
+            directory: Some(text(&std::env::current_dir().map_err(LoadError::Host)?)?),
             ends_trial: loaded.scenario.command.as_ref().and_then(|command| command.ends_trial),
         });
     }
-    portable::detach(&mut loaded, given).map_err(PlanError::Host)?;
+    portable::detach(&mut loaded, given).map_err(LoadError::Host)?;
     let scenario = &loaded.scenario;
     check_directories(scenario)?;
     if scenario.programs.is_empty() && scenario.command.is_none() {
-        return Err(PlanError::NothingToExec);
+        return Err(LoadError::NothingToExec);
     }
-    sim_hosts::load::Plan::new(&portable::attach(scenario)).map_err(PlanError::Host)?;
-    databases::prepare(scenario, &base(path)).map_err(PlanError::Host)?;
+    sim_hosts::load::Plan::new(&portable::attach(scenario)).map_err(LoadError::Host)?;
+    databases::prepare(scenario, &base(path)).map_err(LoadError::Host)?;
     if cfg!(virtual_time) && scenario.programs.iter().any(|group| group.image.is_some()) {
         // This fills the cache, so that no trial's time limit pays for it.
-        commands(scenario, time, &base(path), Path::new(""), Echo::No).map_err(PlanError::Host)?;
+        commands(scenario, time, &base(path), Path::new(""), Echo::No).map_err(LoadError::Host)?;
     }
     Ok(loaded)
 }
 
 /// Reads a file for real clients, and prepares nothing. `time` overrides the file's.
-pub fn read(path: &Path, time: Option<Time>, assignments: &[Assignment]) -> Result<Loaded, PlanError> {
+pub fn read(path: &Path, time: Option<Time>, assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     Ok(files::load_for_real_clients(path, time)?.assigned_for_real_clients(assignments, time)?)
-}
-
-/// Reads a file for `--exec`.
-pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
-    let loaded = load_virtual(path, command, &overrides.assignments)?;
-    if time_of(path, &overrides.assignments) == Some(Time::Real) {
-        return Err(PlanError::RealTime(loaded.scenario.name));
-    }
-    Ok(overrides.apply(loaded)?)
 }
 
 /// The clock that a file asks for. `None` for an invalid file too: loading it reports the error.
@@ -73,7 +63,7 @@ pub fn base(file: &Path) -> PathBuf {
     folder.map_or(PathBuf::from("."), Path::to_owned)
 }
 
-fn check_directories(scenario: &Scenario) -> Result<(), PlanError> {
+fn check_directories(scenario: &Scenario) -> Result<(), LoadError> {
     let attached = portable::attach(scenario);
     let is_used = !scenario.programs.is_empty() || scenario.queries().next().is_some();
     let directories = [
@@ -84,12 +74,12 @@ fn check_directories(scenario: &Scenario) -> Result<(), PlanError> {
         .into_iter()
         .flatten()
         .find(|directory| !Path::new(directory).is_dir());
-    missing.map_or(Ok(()), |directory| Err(PlanError::Directory(directory)))
+    missing.map_or(Ok(()), |directory| Err(LoadError::Directory(directory)))
 }
 
-fn text(path: &Path) -> Result<String, PlanError> {
+fn text(path: &Path) -> Result<String, LoadError> {
     let text = path.to_str().map(str::to_owned);
-    text.ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
+    text.ok_or_else(|| LoadError::NotUnicode(path.display().to_string()))
 }
 
 /// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
@@ -201,11 +191,6 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         plan: None,
         secrets: None,
     }
-}
-
-/// The flag that a command line needs to run a scenario, with a space before it.
-pub fn exec_flag(scenario: &Scenario) -> &'static str {
-    if needs_exec(scenario) { " --exec" } else { "" }
 }
 
 /// The default limits are made for trials of seconds. Those that the scenario has set stay.

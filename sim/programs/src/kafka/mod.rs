@@ -1,5 +1,8 @@
 //! Runs a scenario on real Kafka nodes.
 
+pub mod obstacles;
+pub mod unjudged;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -15,13 +18,13 @@ use sim_scenario::nemesis;
 use sim_scenario::scenario::{Evidence, Scenario};
 use sim_world::world::external::{self, Site};
 
-use super::unjudged::measure_obstacle;
 use crate::virtual_time::VirtualTime;
+use unjudged::measure_obstacle;
 
 /// The least time that a finding's triggers get. Shrinking ends a trial just after they fired on the model.
 const TRIGGER_WINDOW: Duration = Duration::from_secs(5);
 
-pub(super) struct OnKafka {
+pub struct OnKafka {
     pub kafka: Installation,
     pub time: VirtualTime,
 }
@@ -74,12 +77,12 @@ impl Executor for OnKafka {
 }
 
 /// The seed that draws settings, faults and replicas. A finding keeps its own, so that other seeds only vary the timing.
-pub(super) fn drawing_seed(scenario: &Scenario, seed: u64) -> u64 {
+pub fn drawing_seed(scenario: &Scenario, seed: u64) -> u64 {
     scenario.failure.as_ref().map_or(seed, |failure| failure.seed)
 }
 
 /// The scenario as a seed runs it on Kafka, with nothing left to draw.
-pub(super) fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
+pub fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     let seed = drawing_seed(scenario, seed);
     let drawn = scenario.case(seed);
     let mut case = Scenario::clone(&drawn);

@@ -53,7 +53,7 @@ use sim_gateway::Echo;
 use sim_kafka::Cluster;
 use sim_scenario::scenario::Scenario;
 
-use super::plan::PlanError;
+use super::error::LoadError;
 pub use trial::survey;
 
 /// Whether this build has virtual time.
@@ -90,8 +90,8 @@ impl VirtualTime {
     ///
     /// # Errors
     /// When the host does not allow virtual time.
-    pub fn new() -> Result<VirtualTime, PlanError> {
-        trial::probe().map_err(PlanError::Host)?;
+    pub fn new() -> Result<VirtualTime, LoadError> {
+        trial::probe().map_err(LoadError::Host)?;
         Ok(VirtualTime {
             echo: Echo::No,
             rerun: Rerun::None,
