@@ -1,6 +1,6 @@
 //! The time of day, by which the command names folders.
 
-use chrono::{DateTime, Utc};
+use chrono::DateTime;
 use sim_engine::sweep::wall::epoch_millis;
 
 /// The time of day in UTC, fit for a folder's name: `2025-11-22T15-03-07Z`.
@@ -14,11 +14,6 @@ fn show(seconds: u64) -> String {
         .ok()
         .and_then(|seconds| DateTime::from_timestamp(seconds, 0));
     time.unwrap_or_default().format("%Y-%m-%dT%H-%M-%SZ").to_string()
-}
-
-/// The time, rounded up to a whole minute.
-pub fn next_minute() -> DateTime<Utc> {
-    DateTime::from_timestamp_millis(epoch_millis().next_multiple_of(60_000) as i64).unwrap_or_default()
 }
 
 #[cfg(test)]

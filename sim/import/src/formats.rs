@@ -22,7 +22,7 @@ struct Sorted<'a> {
     found: Found,
 }
 
-pub(crate) fn read(sources: &[Source], options: Options<'_>) -> Result<Found, Vec<Message>> {
+pub fn read(sources: &[Source], options: Options<'_>) -> Result<Found, Vec<Message>> {
     let mut sorted = Sorted::default();
     let errors = Vec::from_iter(sources.iter().filter_map(|source| sorted.add(source).err()));
     if !errors.is_empty() {
@@ -35,7 +35,7 @@ pub(crate) fn read(sources: &[Source], options: Options<'_>) -> Result<Found, Ve
 type Documents<'a> = Vec<(&'a Source, Node)>;
 
 /// The documents of Compose files, and the variables of the `.env` files among them.
-pub(crate) fn compose_files(sources: &[Source]) -> Result<(Documents<'_>, Variables), Message> {
+pub fn compose_files(sources: &[Source]) -> Result<(Documents<'_>, Variables), Message> {
     let refusal = |source: &Source| {
         Message::new(
             &source.path,

@@ -6,32 +6,37 @@
 //! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose. `file`
 //! decides which settings are kept, `cluster` counts the nodes, `placement` finds their ids and zones, `security`
 //! chooses a listener, and `text` writes the scenario.
-//! `deployment` reads Compose's other services for `trial init --exec`, and copies their variables without secrets.
+//! The hidden modules are public for `sim-init`, which reads the other services of Compose files.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
 mod cluster;
-mod compose;
-mod deployment;
+#[doc(hidden)]
+pub mod compose;
 mod file;
-mod formats;
+#[doc(hidden)]
+pub mod formats;
 mod message;
 pub mod named;
 mod owner;
-mod placeholders;
+#[doc(hidden)]
+pub mod placeholders;
 mod placement;
-mod properties;
+#[doc(hidden)]
+pub mod properties;
 mod replicas;
-mod request;
 mod security;
-mod source;
+#[doc(hidden)]
+pub mod source;
 mod spring;
 mod strimzi;
 mod syntax;
 mod text;
-mod variables;
-mod yaml;
+#[doc(hidden)]
+pub mod variables;
+#[doc(hidden)]
+pub mod yaml;
 
 #[cfg(test)]
 mod tests;
@@ -47,11 +52,7 @@ use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
 pub use compose::OVERRIDES as COMPOSE_OVERRIDES;
-pub use deployment::{
-    Deployment, Image, Origin, Port, Program, TopicSettings, deployment, is_docker_host, is_host_name, publisher,
-};
 pub use message::Message;
-pub use request::{SampleRequest, requests};
 pub use source::{Options, Source};
 
 /// A scenario, and how it was made.
@@ -143,7 +144,7 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
 }
 
 /// The messages without repetitions. A file that a producer and a consumer share gives each of its messages twice.
-fn distinct<'a>(messages: impl Iterator<Item = &'a Message>) -> Vec<Message> {
+pub fn distinct<'a>(messages: impl Iterator<Item = &'a Message>) -> Vec<Message> {
     let mut seen = std::collections::BTreeSet::new();
     messages
         .filter(|message| seen.insert((&message.location, &message.text)))

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use crate::named;
 
 /// Stands for a value that cannot be resolved. Settings with it are left out.
-pub(crate) const UNRESOLVED: &str = "${}";
+pub const UNRESOLVED: &str = "${}";
 
 /// Stands for a secret in the variables of a program.
-pub(crate) const STAND_IN: &str = "trial";
+pub const STAND_IN: &str = "trial";
 
 /// The limits of one value. They end cycles too.
 const MAX_PLACEHOLDERS: usize = 64;
 const MAX_BYTES: usize = 8 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Syntax {
+pub enum Syntax {
     /// `$NAME`, `${NAME:-default}`, `${NAME:+other}`, `${NAME:?error}`, the same without the colon, and `$$`.
     Compose,
     /// Like `Compose`, but a secret becomes [`STAND_IN`], unless its default applies, and an unset variable is empty.
@@ -27,18 +27,18 @@ pub(crate) enum Syntax {
 }
 
 /// The text with its placeholders replaced, or [`UNRESOLVED`].
-pub(crate) fn resolve<'a>(syntax: Syntax, text: &str, lookup: &dyn Fn(&str) -> Option<&'a str>) -> String {
+pub fn resolve<'a>(syntax: Syntax, text: &str, lookup: &dyn Fn(&str) -> Option<&'a str>) -> String {
     resolve_noting(syntax, text, lookup, &mut Substitutes::default())
 }
 
 /// The variables for which [`Syntax::ComposeWithStandIns`] has substituted something else.
 #[derive(Default)]
-pub(crate) struct Substitutes {
+pub struct Substitutes {
     pub unset: BTreeSet<String>,
     pub secrets: BTreeSet<String>,
 }
 
-pub(crate) fn resolve_noting<'a>(
+pub fn resolve_noting<'a>(
     syntax: Syntax,
     text: &str,
     lookup: &dyn Fn(&str) -> Option<&'a str>,
@@ -54,7 +54,7 @@ pub(crate) fn resolve_noting<'a>(
 }
 
 /// Whether some tool has yet to fill in or decrypt a value.
-pub(crate) fn is_unresolved(text: &str) -> bool {
+pub fn is_unresolved(text: &str) -> bool {
     ["${", "{{", "#{", "$(", "{cipher}", "ENC("]
         .iter()
         .any(|mark| text.contains(mark))

@@ -3,7 +3,7 @@
 use super::message::Message;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Property {
+pub struct Property {
     pub name: String,
     /// Without the spaces around it, which Kafka trims.
     pub value: String,
@@ -37,14 +37,14 @@ const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The text of a file in any format, with Unix line endings.
-pub(crate) fn text(path: &str, bytes: &[u8]) -> Result<String, Message> {
+pub fn text(path: &str, bytes: &[u8]) -> Result<String, Message> {
     let hint = "give a file with lines such as `acks=all`";
     let text =
         sim_scenario::encoding::decode(bytes).ok_or_else(|| Message::new(path, "this is not a text file", hint))?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-pub(crate) fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> {
+pub fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> {
     let text = text(path, bytes)?;
     let mut lines = (1..).zip(text.lines().map(|line| line.trim_start_matches(BLANKS)));
     let mut properties = Vec::new();
@@ -80,7 +80,7 @@ pub(crate) fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> 
 }
 
 /// The warning about a file in which Kafka's `Utils.loadProps`, which reads Latin-1, misses settings that Trial finds.
-pub(crate) fn encoding_warning(path: &str, bytes: &[u8], properties: &[Property]) -> Option<Message> {
+pub fn encoding_warning(path: &str, bytes: &[u8], properties: &[Property]) -> Option<Message> {
     let hint = "save it as UTF-8 without a byte order mark, or remove from the scenario what your cluster lacks";
     if bytes.contains(&0) {
         let text = "the file is in UTF-16, so Kafka finds none of its settings; Trial has read them";

@@ -33,12 +33,12 @@ pub struct Options<'a> {
 
 impl Options<'_> {
     /// The file that `name` means in the file at `path`, if it exists.
-    pub(crate) fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
+    pub fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
         self.open(&folder(path).join(name))
     }
 
     /// The file at `path`, if it exists.
-    pub(crate) fn open(&self, path: &Path) -> Result<Option<Source>, Message> {
+    pub fn open(&self, path: &Path) -> Result<Option<Source>, Message> {
         let path = path.display().to_string();
         match (self.read)(Path::new(&path)) {
             Ok(bytes) => Ok(Some(Source {
@@ -56,11 +56,11 @@ impl Options<'_> {
     }
 }
 
-pub(crate) fn folder(path: &str) -> &Path {
+pub fn folder(path: &str) -> &Path {
     Path::new(path).parent().unwrap_or(Path::new(""))
 }
 
-pub(crate) fn stem(path: &str) -> &str {
+pub fn stem(path: &str) -> &str {
     Path::new(path)
         .file_stem()
         .and_then(|stem| stem.to_str())
@@ -69,7 +69,7 @@ pub(crate) fn stem(path: &str) -> &str {
 
 /// The settings of a node, a topic or a client, under Kafka's names.
 #[derive(Default)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// The file, and the part of it.
     pub title: String,
     pub name: String,
@@ -86,7 +86,7 @@ pub(crate) struct Settings {
 
 /// Where a node's owner changes its settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum ConfiguredBy {
+pub enum ConfiguredBy {
     #[default]
     File,
     /// Environment variables with this prefix.
@@ -99,7 +99,7 @@ pub(crate) enum ConfiguredBy {
 
 /// The numbers that a deployment states besides its settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Size {
+pub struct Size {
     /// How many nodes or consumers have the settings.
     pub instances: Option<u32>,
     pub partitions: Option<u32>,
@@ -108,7 +108,7 @@ pub(crate) struct Size {
 
 /// What the readers have found.
 #[derive(Default)]
-pub(crate) struct Found {
+pub struct Found {
     pub settings: Vec<Settings>,
     nodes: u32,
     /// The names of users that are declared outside of Kafka's settings.
@@ -153,7 +153,7 @@ impl Found {
 const MAX_NODES: u32 = 200;
 
 /// A number of nodes, partitions, replicas or consumers.
-pub(crate) fn count(location: &str, name: &str, text: &str) -> Result<u32, Message> {
+pub fn count(location: &str, name: &str, text: &str) -> Result<u32, Message> {
     let count = text.trim().parse().ok().filter(|count| *count <= 10_000);
     count.ok_or_else(|| {
         Message::new(

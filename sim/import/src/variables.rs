@@ -10,24 +10,24 @@ use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::{self, Property};
 use super::source::Source;
 
-pub(crate) type Variables = BTreeMap<String, Property>;
+pub type Variables = BTreeMap<String, Property>;
 
-pub(crate) const PREFIX: &str = "KAFKA_";
-pub(crate) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
+pub const PREFIX: &str = "KAFKA_";
+pub const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
 /// What the images' scripts read themselves, written as settings.
 const OF_IMAGES: &str = "opts *.opts jmx.* log4j.* tools.* *cluster.id enable.kraft version tls.* ssl.* *.user *.users \
                          *.password *.passwords client.listener.name *host.name port advertised.port rest.*";
 
 /// Reads a `.env` file as Compose does. Its placeholders may name earlier lines.
-pub(crate) fn parse(source: &Source) -> Result<Variables, Message> {
+pub fn parse(source: &Source) -> Result<Variables, Message> {
     parse_with(source, &|text, earlier| {
         resolve(Syntax::Compose, text, &|name| Some(&earlier.get(name)?.value))
     })
 }
 
 /// Reads an env file of the format `raw`, in which quotes and `$` mean nothing.
-pub(crate) fn parse_raw(source: &Source) -> Result<Variables, Message> {
+pub fn parse_raw(source: &Source) -> Result<Variables, Message> {
     let text = properties::text(&source.path, &source.bytes)?;
     let variable = |(line, text): (usize, &str)| {
         let (name, value) = text
@@ -40,7 +40,7 @@ pub(crate) fn parse_raw(source: &Source) -> Result<Variables, Message> {
 }
 
 /// Kafka and Spring ignore the spaces around a setting's value.
-pub(crate) fn trimmed(mut variables: Variables) -> Variables {
+pub fn trimmed(mut variables: Variables) -> Variables {
     for variable in variables.values_mut() {
         variable.value = variable.value.trim().to_owned();
     }
@@ -48,10 +48,7 @@ pub(crate) fn trimmed(mut variables: Variables) -> Variables {
 }
 
 /// Like [`parse`]. `interpolate` gets each value, and the variables of the lines before it.
-pub(crate) fn parse_with(
-    source: &Source,
-    interpolate: &dyn Fn(&str, &Variables) -> String,
-) -> Result<Variables, Message> {
+pub fn parse_with(source: &Source, interpolate: &dyn Fn(&str, &Variables) -> String) -> Result<Variables, Message> {
     let text = properties::text(&source.path, &source.bytes)?;
     let (mut lines, mut variables) = ((1..).zip(text.lines()), Variables::new());
     while let Some((line, first)) = lines.next() {
@@ -108,7 +105,7 @@ fn variable_at(source: &Source, line: usize, name: &str, value: &str) -> Propert
 }
 
 /// The name and the rest of a line that sets a variable.
-pub(crate) fn assignment(line: &str) -> Option<(&str, &str)> {
+pub fn assignment(line: &str) -> Option<(&str, &str)> {
     let (name, rest) = line.split_once(['=', ':'])?;
     let name = name.trim().trim_start_matches("export ").trim_start();
     name.chars()
@@ -138,7 +135,7 @@ fn quoted<'a>(quote: char, lines: impl Iterator<Item = &'a str>) -> Option<Strin
 }
 
 /// The setting that a variable stands for: `_` is a dot, `__` an underscore and `___` a hyphen.
-pub(crate) fn setting(variable: &Property) -> Option<Property> {
+pub fn setting(variable: &Property) -> Option<Property> {
     let name = variable
         .name
         .strip_prefix(BITNAMI_PREFIX)
@@ -157,7 +154,7 @@ pub(crate) fn setting(variable: &Property) -> Option<Property> {
 }
 
 /// Whether there is a setting that only a running node needs.
-pub(crate) fn starts_node(settings: &[Property]) -> bool {
+pub fn starts_node(settings: &[Property]) -> bool {
     const NAMES: [&str; 5] = [
         "process.roles",
         "node.id",

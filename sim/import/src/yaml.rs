@@ -16,7 +16,7 @@ const MAX_BYTES: usize = 8 << 20;
 const MAX_REPARSED: usize = 2 << 20;
 
 #[derive(Clone)]
-pub(crate) struct Node {
+pub struct Node {
     path: Rc<str>,
     line: usize,
     /// Whether Compose's `!override` or `!reset` makes it replace what an earlier file has.
@@ -140,11 +140,11 @@ impl Node {
 ///
 /// YAML 1.2 demands indentation between brackets and between quotes, where it means nothing. The parsers of Compose,
 /// Spring and kubectl do not, and files rely on that. So such a line is indented, and the text is parsed again.
-pub(crate) fn parse(path: &str, text: &str) -> Result<Vec<Node>, Message> {
+pub fn parse(path: &str, text: &str) -> Result<Vec<Node>, Message> {
     parse_in_scope(path, text, 0)
 }
 
-pub(crate) fn parse_in_scope(path: &str, text: &str, scope: usize) -> Result<Vec<Node>, Message> {
+pub fn parse_in_scope(path: &str, text: &str, scope: usize) -> Result<Vec<Node>, Message> {
     let (mut lines, padding, mut parsed) = (
         Vec::from_iter(text.lines().map(str::to_owned)),
         " ".repeat(MAX_DEPTH),

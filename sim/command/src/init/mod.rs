@@ -1,43 +1,20 @@
 //! `trial init`: writes a scenario, and its schema. It is the starter, has the settings of a deployment, or
 //! describes a service that was watched.
 
-mod draft;
-mod error;
-mod explore;
-mod fields;
-mod flow;
-mod hosts;
-mod ids;
-mod images;
-mod inference;
-mod load;
-mod names;
-mod omissions;
-mod pipelines;
-mod places;
-mod rate;
-mod records;
-mod report;
-mod runs;
-mod service;
-mod sources;
-mod start;
-mod writes;
-
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use reports::escape;
 use sim_import::{Options, import};
-
-pub use service::init_service;
-
+use sim_init::{Console, Error, Inputs, infer, sources};
 use sim_scenario::scenario::schema;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 
-use super::args::SCENARIO_FILE;
+use super::args::{InitArgs, SCENARIO_FILE};
 use super::exit::Exit;
+use super::plan::PlanError;
 use super::voice::Voice;
 
 /// The schema's file name, as the first line of [`STARTER`] has it.
@@ -75,6 +52,58 @@ pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[Str
         }
     };
     voice.end(exit)
+}
+
+/// Writes the scenario of the programs that `command` and `--program` start, or else of the services' images.
+pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
+    let mut voice = Voice::new(false, false);
+    let file = scenario_path(&args.path);
+    if file.exists() {
+        let exit = refuse_existing(&file, &mut voice);
+        return voice.end(exit);
+    }
+    let inputs = Inputs {
+        from: args.from.clone(),
+        profile: args.profile.clone(),
+        request: args.request.clone(),
+        records: args.records.clone(),
+        real_time: args.real_time,
+        topic: args.topic.clone(),
+        sql: args.sql.clone(),
+        program: args.program.clone(),
+        service: args.service.clone(),
+    };
+    let exit = match infer(&file, &inputs, command, &mut voice) {
+        Ok(text) => write(&args.path, &text, ["hunt", " --exec --for 2m"], &mut voice),
+        Err(Error::Load(error)) => {
+            let error = PlanError::from(error);
+            voice.report(error.render(voice.terminal));
+            error.exit()
+        }
+        Err(error) => {
+            voice.report(format!("error: {error}"));
+            Exit::Usage
+        }
+    };
+    voice.end(exit)
+}
+
+impl Console for Voice {
+    fn say(&mut self, text: String) {
+        Voice::say(self, text);
+    }
+
+    fn remark(&mut self, text: String) {
+        Voice::remark(self, text);
+    }
+
+    fn report(&mut self, text: String) {
+        Voice::report(self, text);
+    }
+
+    fn flush(&mut self) {
+        Voice::flush(self);
+    }
 }
 
 /// `usage` is the command to suggest, before and after the file.

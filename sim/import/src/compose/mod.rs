@@ -1,6 +1,6 @@
 //! The Kafka nodes and the Spring applications among the services of Compose files.
 
-pub(crate) mod container;
+pub mod container;
 mod project;
 mod service;
 
@@ -15,18 +15,18 @@ use super::variables::{self, Variables};
 use super::yaml::Node;
 use container::Container;
 pub use project::OVERRIDES;
-pub(crate) use project::{Project, Services, split_image};
-pub(crate) use service::{PRODUCTS, Service};
+pub use project::{Project, Services, split_image};
+pub use service::{PRODUCTS, Service};
 
 /// A service that is no node, and its variables.
-pub(crate) struct Application {
+pub struct Application {
     pub title: String,
     pub name: String,
     pub variables: Variables,
 }
 
 /// Reads files of which each overrides those before it. `given` overrides the `.env` beside the first.
-pub(crate) fn read(
+pub fn read(
     files: &[(&Source, Node)],
     given: &Variables,
     options: Options<'_>,

@@ -29,7 +29,7 @@ pub const OVERRIDES: [&str; 4] = [
 /// The scope of the files that the user gave.
 const MAIN: usize = 0;
 
-pub(crate) type Services = BTreeMap<String, Service>;
+pub type Services = BTreeMap<String, Service>;
 
 /// What the paths and placeholders of a file refer to.
 struct Scope {
@@ -37,7 +37,7 @@ struct Scope {
     variables: Rc<Variables>,
 }
 
-pub(crate) struct Project<'a> {
+pub struct Project<'a> {
     /// Indexed by [`Node::scope`].
     scopes: Vec<Scope>,
     /// The entries of the top-level `configs`.
@@ -430,7 +430,7 @@ fn parse(file: &Source, scope: usize) -> Result<Vec<Node>, Message> {
 }
 
 /// The repository of an image, and its tag, which may be empty.
-pub(crate) fn split_image(image: &str) -> (&str, &str) {
+pub fn split_image(image: &str) -> (&str, &str) {
     let image = image.split('@').next().unwrap_or_default();
     image
         .rsplit_once(':')

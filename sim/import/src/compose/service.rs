@@ -9,7 +9,7 @@ use crate::variables::{self, Variables, starts_node};
 use crate::yaml::Node;
 
 /// The last parts of the names of images that contain a broker.
-pub(crate) const PRODUCTS: [&str; 7] = [
+pub const PRODUCTS: [&str; 7] = [
     "kafka",
     "kafka-native",
     "cp-kafka",
@@ -21,7 +21,7 @@ pub(crate) const PRODUCTS: [&str; 7] = [
 
 /// The definitions of a service, of which each overrides those before it.
 #[derive(Default)]
-pub(crate) struct Service(pub(super) Vec<Node>);
+pub struct Service(pub(super) Vec<Node>);
 
 impl Service {
     /// The files that define it.

@@ -20,7 +20,7 @@ use crate::source::{ConfiguredBy, Found, Settings, Source};
 use crate::variables::{self, Variables};
 use command::Command;
 use image::{Image, SAMPLE};
-pub(crate) use mounts::Mount;
+pub use mounts::Mount;
 
 const GIVE_FILE: &str = "if the broker uses these settings, give them with `--from`, as a properties file";
 
@@ -31,7 +31,7 @@ enum Base {
     Unknown,
 }
 
-pub(crate) struct Container<'a> {
+pub struct Container<'a> {
     title: &'a str,
     image: Image,
     command: Command,

@@ -7,7 +7,7 @@ use crate::compose::{Project, Service};
 use crate::source::Source;
 use crate::yaml::Node;
 
-pub(crate) struct Mount<'a> {
+pub struct Mount<'a> {
     /// Its entry in the Compose file.
     pub node: &'a Node,
     origin: Origin<'a>,

@@ -1,0 +1,68 @@
+//! What a Dockerfile adds to a database's image. Only its last stage counts.
+
+use std::path::PathBuf;
+
+use sim_import::compose::{Project, Service, split_image};
+use sim_import::properties;
+
+use super::script::words;
+
+#[derive(Default)]
+pub(super) struct Dockerfile {
+    /// The repository of the image that it starts from.
+    pub base: String,
+    pub env: Vec<(String, String)>,
+    /// The files and folders that it copies, each with its target.
+    pub copies: Vec<(PathBuf, String)>,
+    /// The arguments of `ENTRYPOINT` and `CMD`.
+    pub argv: Vec<String>,
+    pub has_run_steps: bool,
+}
+
+impl Dockerfile {
+    /// `None` if the service is not built, or its Dockerfile cannot be read.
+    pub fn of(service: &Service, project: &Project<'_>) -> Option<Dockerfile> {
+        let builds = service.all("build");
+        let context = builds
+            .iter()
+            .rev()
+            .find_map(|build| project.path(build.get("context").unwrap_or(build)));
+        let context = context.or_else(|| project.locate(service.get("build")?, "."))?;
+        let value = |key: &str| project.text(service.get(key)?);
+        let text = value("build.dockerfile_inline").or_else(|| {
+            let path = context.join(value("build.dockerfile").as_deref().unwrap_or("Dockerfile"));
+            let file = project.options.open(&path).ok()??;
+            properties::text(&file.path, &file.bytes).ok()
+        })?;
+
+        let mut file = Dockerfile::default();
+        for line in text.replace("\\\n", " ").lines() {
+            let (instruction, rest) = line.trim().split_once([' ', '\t']).unwrap_or_default();
+            let arguments: Vec<String> = serde_json::from_str(rest).unwrap_or_else(|_| words(rest));
+            let flags = arguments.iter().take_while(|word| word.starts_with("--")).count();
+            match (&*instruction.to_ascii_uppercase(), &arguments[flags..]) {
+                ("FROM", [image, ..]) => {
+                    file = Dockerfile {
+                        base: split_image(image.split(":$").next().unwrap_or_default()).0.to_owned(),
+                        ..Dockerfile::default()
+                    };
+                }
+                ("ENV", [name, value @ ..]) if !name.contains('=') => file.env.push((name.clone(), value.join(" "))),
+                ("ENV", entries) => {
+                    let pairs = entries.iter().filter_map(|entry| entry.split_once('='));
+                    file.env
+                        .extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+                }
+                ("COPY" | "ADD", [sources @ .., target]) => {
+                    let path = |source: &String| context.join(source.trim_start_matches("./").trim_start_matches('/'));
+                    file.copies
+                        .extend(sources.iter().map(|source| (path(source), target.clone())));
+                }
+                ("ENTRYPOINT" | "CMD", _) => file.argv.extend(arguments),
+                ("RUN", _) => file.has_run_steps = true,
+                _ => {}
+            }
+        }
+        Some(file)
+    }
+}

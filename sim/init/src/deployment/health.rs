@@ -1,0 +1,100 @@
+//! When a service's health check would call it ready.
+
+use sim_import::compose::{Project, Service};
+use sim_import::yaml::Node;
+use sim_scenario::scenario::{Command, Ready};
+
+use super::{Program, script};
+
+/// The text of a service's health check. It is written for the container, so it only runs in the image.
+pub(super) struct HealthCheck(pub String);
+
+impl HealthCheck {
+    pub fn of(service: &Service, project: &Project<'_>) -> Option<HealthCheck> {
+        let words = Vec::from_iter(
+            service
+                .get("healthcheck.test")?
+                .items()
+                .iter()
+                .filter_map(|node| project.text(node)),
+        );
+        let is_disabled = service.get("healthcheck.disable").and_then(Node::text) == Some("true");
+        (!is_disabled && words.first()? != "NONE").then(|| HealthCheck(words.join(" ")))
+    }
+
+    /// The command that the container runs.
+    pub fn command(service: &Service, project: &Project<'_>) -> Option<Ready> {
+        let items = service.get("healthcheck.test")?.items();
+        let words = Vec::from_iter(items.iter().map(|node| script::text(node, project)));
+        let in_shell = |line: String| vec!["/bin/sh".to_owned(), "-c".to_owned(), line];
+        let argv = match words.split_first()? {
+            (line, []) => in_shell(line.clone()),
+            (form, rest) if form == "CMD-SHELL" => in_shell(rest.join(" ")),
+            (form, rest) if form == "CMD" => rest.to_vec(),
+            _ => return None,
+        };
+        Some(Ready::Command(Command::Argv(argv)))
+    }
+
+    /// The port that it probes, as in a URL, `nc -z localhost 80`, `/dev/tcp/localhost/80` or `-addr=:80`.
+    pub fn port(&self, program: &Program) -> Option<u16> {
+        if let Some((port, _)) = self.url(program) {
+            return Some(port);
+        }
+        let text = self.0.replace("=:", " localhost ");
+        let words = text.split(|letter| !super::is_in_host_name(letter));
+        let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+        let mut pairs = words.windows(2).filter(|pair| is_local(pair[0], program));
+        pairs.find_map(|pair| pair[1].parse().ok().filter(|port| *port > 0))
+    }
+
+    /// A request for its URL. If another program has the same port, `localhost` could reach that one.
+    pub fn probe(&self, program: &Program, is_port_shared: bool) -> Option<Ready> {
+        let (port, path) = self.url(program)?;
+        // The probe would lack the check's credentials.
+        let logs_in = self
+            .0
+            .split(' ')
+            .any(|word| matches!(word, "-u" | "-H") || word.starts_with("--user") || word.starts_with("--header"));
+        if logs_in || path.contains(['?', '$']) {
+            return None;
+        }
+        // Without `-f`, curl accepts any status.
+        let has_fail_flag = self
+            .0
+            .split(' ')
+            .any(|word| word.starts_with('-') && word.contains('f'));
+        let flags = if self.0.contains("curl") && !has_fail_flag && !self.0.contains("grep") {
+            "-sS"
+        } else {
+            "-fsS"
+        };
+        let mut argv = Vec::from(["curl", flags, "--noproxy", "*"].map(str::to_owned));
+        if is_port_shared {
+            argv.extend(["--connect-to".to_owned(), format!("::{}:", program.name)]);
+        }
+        argv.push(format!("http://localhost:{port}/{path}"));
+        Some(Ready::Command(Command::Argv(argv)))
+    }
+
+    /// The port and the path of a URL of the service itself.
+    fn url(&self, program: &Program) -> Option<(u16, &str)> {
+        let url = self
+            .0
+            .split_once("http://")?
+            .1
+            .split([' ', '\n', '"', '\'', '\\', ';', '|', '>', ')'])
+            .next()?;
+        let (address, path) = url.split_once('/').unwrap_or((url, ""));
+        let (host, port) = address.split_once(':').unwrap_or((address, "80"));
+        let port = program
+            .env
+            .get(port.trim_matches(['$', '{', '}']))
+            .map_or(port, String::as_str);
+        is_local(host, program).then_some((port.parse().ok().filter(|port| *port > 0)?, path))
+    }
+}
+
+fn is_local(host: &str, program: &Program) -> bool {
+    matches!(host, "localhost" | "127.0.0.1" | "0.0.0.0") || program.is_named(host)
+}

@@ -1,0 +1,216 @@
+//! Connects each stage of a trace to the one that it follows from.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::trace::{Stage, Trace};
+use super::{Carrier, End, Flow, Hop, Kind, Omitted, Place, Reason};
+use crate::names;
+
+struct Connector<'a> {
+    trace: &'a Trace<'a>,
+    is_self_fed: bool,
+    /// The tracer of the first hop into each place. A pipeline can search a topic's bytes only for that one.
+    tracer_into: BTreeMap<usize, usize>,
+    /// The indices of the stages that a hop leads to.
+    connected: BTreeSet<usize>,
+}
+
+pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, flow: &mut Flow) {
+    let mut connector = Connector {
+        trace,
+        is_self_fed,
+        tracer_into: BTreeMap::new(),
+        connected: BTreeSet::new(),
+    };
+    for (index, stage) in trace.stages.iter().enumerate().skip(1) {
+        if connector.connected.contains(&index) {
+            continue;
+        }
+        match connector.hop_to(index) {
+            Ok(hop) => flow.hops.push(hop),
+            Err(_) if flow.omitted.last().is_some_and(|last| last.place == stage.place) => {}
+            Err(reason) => flow.omitted.push(Omitted {
+                place: stage.place,
+                reason,
+                reached: stage.inputs().len(),
+                inputs: trace.stages[0].rows.len(),
+            }),
+        }
+    }
+}
+
+fn unfit(place: &Place) -> Option<Reason> {
+    if names::is_for_dead_letters(&place.name) {
+        Some(Reason::DeadLetters)
+    } else {
+        place.is_temporary.then_some(Reason::Temporary)
+    }
+}
+
+/// Whether every row has a status such as `failed`.
+fn has_failed(stage: &Stage<'_>) -> bool {
+    let fields = stage.fields().filter(|field| names::is_state(field));
+    let mut states = fields.filter_map(|field| stage.categories(field));
+    states.any(|states| states.iter().all(|(state, _)| names::is_for_dead_letters(state)))
+}
+
+impl<'a> Connector<'a> {
+    fn place(&self, stage: &Stage<'_>) -> &'a Place {
+        &self.trace.places[stage.place]
+    }
+
+    fn hop_to(&mut self, index: usize) -> Result<Hop, Reason> {
+        let stage = &self.trace.stages[index];
+        if let Some(reason) = unfit(self.place(stage)) {
+            return Err(reason);
+        }
+        if has_failed(stage) {
+            return Err(Reason::DeadLetters);
+        }
+        let reached = stage.inputs();
+        let is_topic = self.place(stage).kind == Kind::Topic;
+        // In a saga, the replies to a stage have its inputs too, but they are not its cause.
+        let is_earlier = |from: &Stage<'_>| !is_topic || from.rows[0].1.time <= stage.rows[0].1.time;
+        let mut reason = Reason::Partial;
+        for from in self.predecessors(index) {
+            let attempt = match self.alternatives(from, index) {
+                Some(to) => Some((from.clone(), to)),
+                None => selection(from, &reached)
+                    .filter(is_earlier)
+                    .map(|from| (from, vec![index])),
+            };
+            if let Some((from, to)) = attempt {
+                match self.hop(&from, &to) {
+                    Some(hop) => return Ok(hop),
+                    None => reason = Reason::Unrelated,
+                }
+            } else if from.inputs().difference(&reached).last() < reached.first() {
+                reason = Reason::LateStart;
+            }
+        }
+        Err(reason)
+    }
+
+    /// The stages that one may follow from, the likeliest first: what its writer has read last, and then the origin.
+    fn predecessors(&self, index: usize) -> Vec<&'a Stage<'a>> {
+        let stages = &self.trace.stages;
+        let stage = &stages[index];
+        let reached = stage.inputs();
+        let is_input = |from: &&Stage<'_>| {
+            let place = self.place(from);
+            from.place != stage.place && !place.readers.is_empty() && from.inputs().is_superset(&reached)
+        };
+        let (mut read, others): (Vec<_>, Vec<_>) = stages[..index]
+            .iter()
+            .filter(is_input)
+            .partition(|from| !self.place(from).readers.is_disjoint(&stage.writers));
+        // A row has no time. Its writer probably inserts it on its first input, and changes it on a later one.
+        if self.place(stage).kind == Kind::Topic || stage.only.is_some() {
+            read.reverse();
+        }
+        read.extend(others);
+        read.sort_by_key(|from| from.inputs().len());
+        read.push(&stages[0]);
+        read
+    }
+
+    /// A stage, and those that have the other inputs of `from`. Dead letters count, but are not among them.
+    fn alternatives(&self, from: &Stage<'_>, index: usize) -> Option<Vec<usize>> {
+        let stages = &self.trace.stages;
+        let stage = &stages[index];
+        let reached = stage.inputs();
+        let mut missing = &from.inputs() - &reached;
+        if self.is_self_fed && reached.len() * 3 >= from.inputs().len() {
+            // Such a program writes before its readers have started, and after they have stopped.
+            missing.retain(|input| (reached.first()..reached.last()).contains(&Some(input)));
+        }
+        let mut chosen = vec![index];
+        for (other_index, other) in stages.iter().enumerate() {
+            let place = self.place(other);
+            let inputs = other.inputs();
+            if other.writers != stage.writers || !inputs.is_subset(&missing) {
+                continue;
+            }
+            let is_alike = place.kind == self.place(stage).kind && place.kind != Kind::Stub && other.only == stage.only;
+            match unfit(place) {
+                Some(Reason::DeadLetters) if place.kind == Kind::Topic => {}
+                None if is_alike => chosen.push(other_index),
+                _ => continue,
+            }
+            missing = &missing - &inputs;
+        }
+        missing.is_empty().then_some(chosen)
+    }
+
+    fn hop(&mut self, from: &Stage<'_>, indices: &[usize]) -> Option<Hop> {
+        let to = Vec::from_iter(indices.iter().map(|index| &self.trace.stages[*index]));
+        let (tracer, input, outputs) = self.shared_id(from, &to)?;
+        self.connected.extend(indices);
+        for stage in &to {
+            self.tracer_into.entry(stage.place).or_insert(tracer);
+        }
+        let end = |stage: &Stage<'_>, id| End {
+            place: stage.place,
+            id,
+            only: stage.only.clone(),
+        };
+        let is_once = |stage: &&Stage<'_>| {
+            stage.rows.len() == stage.inputs().len() && (stage.only.is_none() || self.place(stage).kind == Kind::Stub)
+        };
+        let mut programs = &to[0].writers & &self.place(from).readers;
+        if programs.is_empty() {
+            programs.clone_from(&to[0].writers);
+        }
+        Some(Hop {
+            from: end(from, input),
+            to: to.iter().zip(outputs).map(|(stage, id)| end(stage, id)).collect(),
+            programs,
+            is_once: to.iter().all(is_once),
+            is_first: from.place == self.trace.stages[0].place,
+            is_shared: to.iter().any(|stage| stage.rows.len() < self.place(stage).rows.len()),
+        })
+    }
+
+    /// The best tracer that both ends have, with its fields in them.
+    fn shared_id(&self, from: &Stage<'_>, to: &[&Stage<'_>]) -> Option<(usize, Carrier, Vec<Carrier>)> {
+        let mut candidates = Vec::new();
+        for (index, tracer) in self.trace.tracers.iter().enumerate() {
+            let best = |stage: &&Stage<'_>| self.trace.carriers(stage, tracer).into_iter().next();
+            let Some(outputs) = to.iter().map(best).collect::<Option<Vec<_>>>() else {
+                continue;
+            };
+            let is_searchable = self.tracer_into.get(&from.place) == Some(&index);
+            let mut inputs = self.trace.carriers(from, tracer);
+            inputs.retain(|input| input.is_exact || is_searchable);
+            // The fields of a guessed record all have one number.
+            let Some(input) = inputs
+                .into_iter()
+                .min_by_key(|input| (!input.is_exact, input.field != outputs[0].field))
+            else {
+                continue;
+            };
+            let is_uniform = outputs.iter().all(|output| *output == outputs[0]);
+            if is_uniform || tracer.is_distinctive || self.place(to[0]).kind != Kind::Topic {
+                let is_id = names::is_id(tracer.field);
+                let rank = (!outputs[0].is_exact, !tracer.is_distinctive, !is_id);
+                // Only what nothing else matches is matched by its whole value.
+                candidates.push(((tracer.field == "value", rank), (index, input, outputs)));
+            }
+        }
+        let (_, best) = candidates.into_iter().min_by_key(|(rank, _)| *rank)?;
+        Some(best)
+    }
+}
+
+/// The part of a stage that has just these inputs, if the values of one field describe it.
+fn selection<'a>(stage: &Stage<'a>, inputs: &BTreeSet<usize>) -> Option<Stage<'a>> {
+    let mut fields = Vec::from_iter(stage.fields().filter(|field| field.starts_with("json:")));
+    fields.sort_by_key(|field| !names::is_kind(field));
+    fields.into_iter().find_map(|field| {
+        let categories = stage.categories(field)?.into_iter();
+        let kept = categories.filter(|(_, members)| members.is_subset(inputs));
+        let selected = stage.select(field, kept.map(|(value, _)| value).collect(), false);
+        let is_expressible = stage.only.as_ref().is_none_or(|only| only.field == field);
+        (is_expressible && selected.inputs() == *inputs).then_some(selected)
+    })
+}

@@ -1,0 +1,60 @@
+//! `trial init --exec`: runs a deployment, and writes the scenario that it fits.
+//!
+//! Internal to Trial: depend on `sim`, which re-exports what is stable.
+#![forbid(unsafe_code)]
+#![expect(missing_docs, reason = "its items are public only for `sim-command`")]
+
+mod deployment;
+mod request;
+mod draft;
+mod error;
+mod explore;
+mod fields;
+mod flow;
+mod hosts;
+mod ids;
+mod images;
+mod inference;
+mod load;
+mod names;
+mod omissions;
+mod pipelines;
+mod places;
+mod rate;
+mod records;
+mod report;
+mod runs;
+mod service;
+pub mod sources;
+mod start;
+mod writes;
+
+use std::path::PathBuf;
+
+pub use error::Error;
+pub use service::infer;
+
+/// The flags of `trial init --exec`, under their names.
+#[derive(Default)]
+pub struct Inputs {
+    pub from: Vec<PathBuf>,
+    pub profile: Vec<String>,
+    pub request: Vec<String>,
+    pub records: Option<PathBuf>,
+    pub real_time: bool,
+    pub topic: Vec<String>,
+    pub sql: Vec<String>,
+    pub program: Vec<String>,
+    pub service: Option<String>,
+}
+
+/// Where messages go. They are already escaped for a terminal.
+pub trait Console {
+    /// Prints a part of the result.
+    fn say(&mut self, text: String);
+    /// Prints progress.
+    fn remark(&mut self, text: String);
+    /// Prints a warning.
+    fn report(&mut self, text: String);
+    fn flush(&mut self);
+}

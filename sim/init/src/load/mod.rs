@@ -1,0 +1,312 @@
+//! The `[[requests]]` of a draft: which values of the samples are made unique, captured or kept secret.
+
+mod markup;
+mod responses;
+mod sample;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim_check::IdSet;
+use sim_scenario::toml_file::writer::{inline, quoted};
+
+use super::flow::{Place, Row};
+use super::ids::Shape;
+use super::names;
+use crate::request::SampleRequest;
+use sample::{Sample, Slot, Syntax};
+
+/// Requests per second.
+pub(super) const RATE: f64 = 2.0;
+/// The name of the last request.
+pub(super) const NAME: &str = "load";
+/// A digit tells the values of one request apart.
+const MOST_VARIED: usize = 9;
+
+#[derive(Clone, PartialEq)]
+pub(super) struct Load {
+    /// Never empty. The last is the load, and the others prepare for it.
+    samples: Vec<Sample>,
+    /// The values of this risk or less are made unique.
+    risk: Risk,
+    /// The load's slots that are made unique whatever their risk, because some place has no other tracer.
+    needed: BTreeSet<usize>,
+    /// The load's slots whose change was refused.
+    fixed: BTreeSet<usize>,
+    /// By name, the sample whose response has a value, and where.
+    captures: BTreeMap<String, (usize, String)>,
+    /// The status with which the API accepts a form.
+    redirect: Option<u16>,
+    /// Whether it tries each change by itself, instead of sending a load.
+    is_probe: bool,
+}
+
+/// How likely it is that an application needs a value as it is.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Risk {
+    /// The request's own id, or free text.
+    Low,
+    /// A string that may refer to something that exists, such as a customer.
+    Reference,
+    /// Any other string, and a number that refers to something.
+    High,
+}
+
+impl Load {
+    pub fn new(requests: Vec<SampleRequest>) -> Option<Load> {
+        (!requests.is_empty()).then(|| Load {
+            samples: requests.into_iter().map(Sample::new).collect(),
+            risk: Risk::Low,
+            needed: BTreeSet::new(),
+            fixed: BTreeSet::new(),
+            captures: BTreeMap::new(),
+            redirect: None,
+            is_probe: false,
+        })
+    }
+
+    /// How many samples it has.
+    pub fn len(&self) -> usize {
+        self.samples.len()
+    }
+
+    fn last(&self) -> usize {
+        self.samples.len() - 1
+    }
+
+    fn slots(&self) -> &[Slot] {
+        &self.samples[self.last()].slots
+    }
+
+    fn name(&self, sample: usize) -> String {
+        if sample == self.last() {
+            NAME.to_owned()
+        } else {
+            format!("{}-{}", self.samples[sample].resource(), sample + 1)
+        }
+    }
+
+    /// `POST /orders`, for the request of this name.
+    pub fn title(&self, name: &str) -> String {
+        let index = (0..self.last()).find(|index| self.name(*index) == name);
+        let sample = &self.samples[index.unwrap_or(self.last())];
+        self.redact(&format!("{} {}", sample.method, sample.path()))
+    }
+
+    /// `POST /orders (new id, email)`.
+    pub fn summary(&self) -> String {
+        match &Vec::from_iter(self.varied().iter().map(|slot| self.slots()[*slot].name.as_str()))[..] {
+            [] => self.title(NAME),
+            names => format!("{} (new {})", self.title(NAME), names.join(", ")),
+        }
+    }
+
+    fn risk_of(&self, slot: &Slot) -> Option<Risk> {
+        const TEXTS: &str = "email name username title message msg text content body comment note description subject";
+        let name = &slot.name;
+        if slot.is_secret() || self.capture_for(self.last(), slot).is_some() {
+            return None;
+        }
+        let is_request_id = names::is_id_of(name, "request event message correlation transaction external")
+            || names::has_word(name, "idempotency");
+        // A `product_name` may have to be in a catalogue.
+        let is_general = names::words(name).len() == 1 || names::has_word(name, "email data payload first last full");
+        let is_text = names::ends_in(name, TEXTS) && slot.syntax != Syntax::JsonNumber;
+        let is_own = is_request_id
+            || names::is_id_of(name, self.samples[self.last()].resource())
+            || is_general && (is_text || names::is_id(name));
+        let is_prepared = (0..self.last()).any(|sample| self.shares(sample, slot));
+        match slot.syntax {
+            Syntax::Header => is_request_id.then_some(Risk::Low),
+            Syntax::Segment => Some(Risk::Reference),
+            _ if is_own && !is_prepared && !slot.is_nested => Some(Risk::Low),
+            Syntax::JsonNumber => names::is_id(name).then_some(Risk::High),
+            _ if names::is_kind(name) || names::is_time(name) => None,
+            _ if slot.is_nested || names::has_word(name, "product item sku") => Some(Risk::High),
+            _ if is_text || names::is_id(name) || names::ends_in(name, "customer user") => Some(Risk::Reference),
+            _ => Some(Risk::High),
+        }
+    }
+
+    fn shares(&self, sample: usize, slot: &Slot) -> bool {
+        self.samples[sample].slots.iter().any(|other| is_same(slot, other))
+    }
+
+    /// The indices of the load's slots that are made unique.
+    fn varied(&self) -> Vec<usize> {
+        let slots = self.slots();
+        let is_first = |index: &usize| !slots[..*index].iter().any(|other| is_same(other, &slots[*index]));
+        let candidates = (0..slots.len())
+            .filter(is_first)
+            .filter(|index| !self.fixed.contains(index));
+        let risks = BTreeSet::from_iter(candidates.filter_map(|index| Some((self.risk_of(&slots[index])?, index))));
+        let allowed = risks
+            .into_iter()
+            .filter(|(risk, index)| *risk <= self.risk || self.needed.contains(index));
+        allowed.map(|(_, index)| index).take(MOST_VARIED).collect()
+    }
+
+    fn shape(&self, slot: usize) -> Shape {
+        let position = self.varied().iter().position(|index| *index == slot);
+        Shape::of(&self.slots()[slot].value).distinctive(position.unwrap_or_default() + 1)
+    }
+
+    /// Makes more values unique. Returns `false` if there are none.
+    pub fn widen(&mut self) -> bool {
+        let before = (self.varied(), self.first_step());
+        [Risk::Reference, Risk::High].into_iter().any(|risk| {
+            self.risk = self.risk.max(risk);
+            (self.varied(), self.first_step()) != before
+        })
+    }
+
+    /// Sends the sample as it is. Returns `false` if it already does.
+    pub fn fix_all(&mut self) -> bool {
+        let varied = self.varied();
+        self.fixed.extend(&varied);
+        !varied.is_empty()
+    }
+
+    /// Makes a value unique that is in every row of a place. Returns `false` if there is none.
+    pub fn trace(&mut self, place: &Place) -> bool {
+        let varied = self.varied();
+        let candidates = self.slots().iter().enumerate().filter(|(index, slot)| {
+            let mut search = IdSet::default();
+            search.insert(slot.value.as_bytes());
+            let has_value = |row: &Row| row.fields.iter().any(|(_, value)| !search.find(value).is_empty());
+            !self.fixed.contains(index) && !varied.contains(index) && place.rows.iter().all(has_value)
+        });
+        let safest = candidates
+            .filter_map(|(index, slot)| Some((self.risk_of(slot)?, index)))
+            .min();
+        safest.is_some_and(|(_, index)| self.needed.insert(index))
+    }
+
+    /// The first sample that is sent for each request of the load, because that uses up what it creates.
+    fn first_step(&self) -> usize {
+        let is_step = |sample: &usize| {
+            let mut ids = self.captures.iter().filter(|(name, _)| names::is_id(name));
+            self.varied()
+                .iter()
+                .any(|slot| self.shares(*sample, &self.slots()[*slot]))
+                || self.risk > Risk::Low && ids.any(|(_, (source, _))| source == sample)
+        };
+        (0..self.last()).find(is_step).unwrap_or(self.last())
+    }
+
+    /// The samples' secrets, each with the variable that stands for it in the file.
+    fn secrets(&self) -> Vec<(String, &Slot)> {
+        let mut secrets: Vec<(String, &Slot)> = Vec::new();
+        for (index, sample) in self.samples.iter().enumerate() {
+            for slot in sample.slots.iter().filter(|slot| slot.is_secret()) {
+                let is_known = secrets.iter().any(|(_, other)| other.value == slot.value);
+                if is_known || self.capture_for(index, slot).is_some() {
+                    continue;
+                }
+                // With this prefix, the value is also redacted from the programs' output.
+                let mut variable = format!("SECRET_{}", identifier(&slot.name).to_ascii_uppercase());
+                if secrets.iter().any(|(other, _)| *other == variable) {
+                    variable += &secrets.len().to_string();
+                }
+                secrets.push((variable, slot));
+            }
+        }
+        secrets
+    }
+
+    pub fn variables(&self) -> Vec<String> {
+        self.secrets().into_iter().map(|(variable, _)| variable).collect()
+    }
+
+    pub fn redact(&self, text: &str) -> String {
+        let slots = self.samples.iter().flat_map(|sample| &sample.slots);
+        let secrets = slots.filter(|slot| slot.is_secret() && slot.value.len() >= 4);
+        secrets.fold(text.to_owned(), |text, slot| text.replace(&slot.value, "[redacted]"))
+    }
+
+    /// What was decided about the samples, as a sentence each.
+    pub fn guesses(&self) -> Vec<String> {
+        let name = |slot: &usize| format!("`{}`", self.slots()[*slot].name);
+        let varied = Vec::from_iter(self.varied().iter().map(name)).join(", ");
+        let mut guesses = Vec::from_iter((!varied.is_empty()).then(|| format!("each request gets a new {varied}")));
+        for slot in &self.fixed {
+            guesses.push(format!(
+                "{} stays as it is, because a new value was refused",
+                name(slot)
+            ));
+        }
+        for sample in self.first_step()..self.last() {
+            guesses.push(format!(
+                "{} is sent before each request",
+                self.title(&self.name(sample))
+            ));
+        }
+        for (name, (sample, _)) in &self.captures {
+            guesses.push(format!(
+                "`{name}` comes from the response to {}",
+                self.title(&self.name(*sample))
+            ));
+        }
+        guesses.extend(
+            self.redirect
+                .map(|status| format!("status {status} means that a request is accepted")),
+        );
+        guesses
+    }
+
+    /// Its tables. `timing` has the load's `rate` and the like.
+    pub fn tables(&self, timing: &str, hides_secrets: bool) -> Vec<String> {
+        let secrets = if hides_secrets { self.secrets() } else { Vec::new() };
+        let table = |sample: usize, suffix: &str, varied: &[usize], rest: &str| {
+            let mut lines = self.samples[sample].lines(|slot| {
+                let secret = secrets
+                    .iter()
+                    .find(|(_, secret)| slot.is_secret() && secret.value == slot.value);
+                if let Some(name) = self.capture_for(sample, slot).or(secret.map(|(variable, _)| variable)) {
+                    return Some(format!("${{{name}}}"));
+                }
+                let index = varied.iter().find(|index| is_same(slot, &self.slots()[**index]))?;
+                Some(self.shape(*index).encoded(|text| slot.encode(text)))
+            });
+            let redirect = self.redirect.filter(|_| sample == self.last());
+            lines.extend(redirect.map(|status| format!("accept = [{status}]")));
+            let captures = self.captures.iter().filter(|(_, (source, _))| *source == sample);
+            let captures = Vec::from_iter(captures.map(|(name, (_, part))| format!("{name} = {}", quoted(part))));
+            lines.extend((!captures.is_empty()).then(|| format!("capture = {}", inline(captures.into_iter()))));
+            format!(
+                "[[requests]]\nname = \"{}{suffix}\"\n{}\n{rest}",
+                self.name(sample),
+                lines.join("\n")
+            )
+        };
+        let mut tables = Vec::from_iter((0..self.first_step()).map(|sample| table(sample, "", &[], "")));
+        let mut add_load = |suffix: &str, varied: &[usize], timing: &str| {
+            let steps = self.first_step()..self.last();
+            tables.extend(steps.map(|sample| table(sample, suffix, varied, "before_each = true\n")));
+            tables.push(table(self.last(), suffix, varied, timing));
+        };
+        if self.is_probe {
+            for (index, varied) in self.variants().iter().enumerate() {
+                let start = index * 400;
+                let timing = format!("rate = 1\nstart = \"{start}ms\"\nstop = \"{}ms\"\n", start + 1_000);
+                add_load(&format!("-{index}"), varied, &timing);
+            }
+        } else {
+            add_load("", &self.varied(), timing);
+        }
+        tables
+    }
+}
+
+/// Whether two slots mean one thing. Short values are equal by chance.
+fn is_same(one: &Slot, other: &Slot) -> bool {
+    let are_ids = names::is_id(&one.name) && names::is_id(&other.name);
+    one.value == other.value && (one.name == other.name || are_ids && one.value.len() > 3)
+}
+
+fn identifier(name: &str) -> String {
+    names::words(name)
+        .join("_")
+        .replace(|letter: char| !letter.is_ascii(), "_")
+}

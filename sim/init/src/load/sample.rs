@@ -1,0 +1,266 @@
+//! A sample request, and the values in it that can be replaced. All its other bytes stay as the user wrote them.
+
+use core::ops::Range;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde_json::{Deserializer, Value};
+use sim_import::named;
+use sim_scenario::toml_file::writer::{inline, quoted, text};
+
+use super::markup;
+use crate::names;
+use crate::request::SampleRequest;
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+#[derive(Clone, PartialEq)]
+pub(super) struct Sample {
+    pub method: String,
+    pub url: String,
+    headers: Vec<(String, String)>,
+    body: Option<String>,
+    /// In the order of their positions within each part.
+    pub slots: Vec<Slot>,
+}
+
+/// A field of the body or the query, a segment of the path, or a header.
+#[derive(Clone, PartialEq)]
+pub(super) struct Slot {
+    /// A segment is named after the one before it: the 7 of `/carts/7` is `carts_id`.
+    pub name: String,
+    /// Decoded.
+    pub value: String,
+    pub syntax: Syntax,
+    /// Whether it is in an array, or deeper than an envelope would put it.
+    pub is_nested: bool,
+    part: Part,
+    range: Range<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Url,
+    Header(usize),
+    Body,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Syntax {
+    JsonString,
+    JsonNumber,
+    Form,
+    Segment,
+    Header,
+    Text,
+}
+
+impl Sample {
+    pub fn new(request: SampleRequest) -> Sample {
+        let mut sample = Sample {
+            method: request.method,
+            url: request.url,
+            headers: Vec::new(),
+            body: request.body,
+            slots: Vec::new(),
+        };
+        sample.slots = body_slots(sample.body.as_deref().unwrap_or_default());
+        sample.slots.extend(url_slots(&sample.url));
+        for (name, value) in &request.headers {
+            sample.add_header(name, value);
+        }
+        sample
+    }
+
+    pub fn add_header(&mut self, name: &str, value: &str) {
+        if self.headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
+            return;
+        }
+        let scheme = value.find(' ').filter(|_| names::ends_in(name, "authorization"));
+        let range = scheme.map_or(0, |end| end + 1)..value.len();
+        let part = Part::Header(self.headers.len());
+        self.slots.push(Slot::new(name, value, range, part, Syntax::Header));
+        self.headers.push((name.to_owned(), value.to_owned()));
+    }
+
+    pub fn path(&self) -> &str {
+        &self.url[path_range(&self.url)]
+    }
+
+    /// The last word of its path that is no id.
+    pub fn resource(&self) -> &str {
+        let is_word = |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphabetic());
+        self.path().rsplit(['/', '-', '_']).find(is_word).unwrap_or("root")
+    }
+
+    /// Its keys in `[[requests]]`. `fill` gives the template of each slot that does not stay as it is.
+    pub fn lines(&self, fill: impl Fn(&Slot) -> Option<String>) -> Vec<String> {
+        let template = |part: Part, original: &str| {
+            let mut template = String::new();
+            let mut end = 0;
+            for slot in self.slots.iter().filter(|slot| slot.part == part) {
+                if let Some(filled) = fill(slot) {
+                    template += &original[end..slot.range.start].replace('$', "$$");
+                    template += &filled;
+                    end = slot.range.end;
+                }
+            }
+            template + &original[end..].replace('$', "$$")
+        };
+        let mut lines = vec![
+            format!("method = {}", quoted(&self.method)),
+            format!("url = {}", quoted(&template(Part::Url, &self.url))),
+        ];
+        let headers = self.headers.iter().enumerate().map(|(index, (name, value))| {
+            format!("{} = {}", quoted(name), quoted(&template(Part::Header(index), value)))
+        });
+        lines.extend((!self.headers.is_empty()).then(|| format!("headers = {}", inline(headers))));
+        let body = self.body.as_ref().map(|body| template(Part::Body, body));
+        lines.extend(body.map(|body| format!("body = {}", text(&body))));
+        lines
+    }
+}
+
+impl Slot {
+    fn new(name: &str, whole: &str, range: Range<usize>, part: Part, syntax: Syntax) -> Slot {
+        let written = &whole[range.clone()];
+        let unescaped = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let value = match syntax {
+            Syntax::JsonString => serde_json::from_str(&format!("\"{written}\"")).unwrap_or_default(),
+            Syntax::Form => unescaped(&written.replace('+', " ")),
+            Syntax::Segment => unescaped(written),
+            Syntax::JsonNumber | Syntax::Header | Syntax::Text => written.to_owned(),
+        };
+        Slot {
+            name: name.to_owned(),
+            value,
+            syntax,
+            is_nested: false,
+            part,
+            range,
+        }
+    }
+
+    /// A text as it has to be written in this slot.
+    pub fn encode(&self, text: &str) -> String {
+        match self.syntax {
+            Syntax::JsonString => {
+                let string = Value::from(text).to_string();
+                string[1..string.len() - 1].to_owned()
+            }
+            Syntax::Form | Syntax::Segment => utf8_percent_encode(text, RESERVED).to_string(),
+            Syntax::JsonNumber | Syntax::Header | Syntax::Text => text.to_owned(),
+        }
+    }
+
+    pub fn is_secret(&self) -> bool {
+        let is_web_token = self.value.starts_with("eyJ") && self.value.split('.').count() == 3;
+        let is_named = names::ends_in(&self.name, "authorization cookie") || named::is_secret(&self.name, &self.value);
+        is_web_token || is_named && !self.value.is_empty() && !names::has_word(&self.name, "idempotency")
+    }
+}
+
+fn path_range(url: &str) -> Range<usize> {
+    let end = url.find(['?', '#']).unwrap_or(url.len());
+    let start = url[..end].match_indices('/').nth(2);
+    start.map_or(end, |(start, _)| start)..end
+}
+
+fn url_slots(url: &str) -> Vec<Slot> {
+    let path = path_range(url);
+    let mut slots = Vec::new();
+    let mut start = path.start;
+    let mut previous = "";
+    for segment in url[path.clone()].split('/') {
+        let is_version = matches!(segment.as_bytes(), [b'v', _] | [b'v', _, b'.', _]);
+        if segment.contains(|letter: char| letter.is_ascii_digit()) && !is_version {
+            let range = start..start + segment.len();
+            slots.push(Slot::new(
+                &format!("{previous}_id"),
+                url,
+                range,
+                Part::Url,
+                Syntax::Segment,
+            ));
+        }
+        start += segment.len() + 1;
+        previous = segment;
+    }
+    if url[path.end..].starts_with('?') {
+        slots.extend(form_slots(url, path.end + 1, Part::Url));
+    }
+    slots
+}
+
+fn form_slots(whole: &str, mut start: usize, part: Part) -> Vec<Slot> {
+    let mut slots = Vec::new();
+    for pair in whole[start..].split('&') {
+        if let Some((name, _)) = pair.split_once('=') {
+            let range = start + name.len() + 1..start + pair.len();
+            slots.push(Slot::new(name, whole, range, part, Syntax::Form));
+        }
+        start += pair.len() + 1;
+    }
+    slots
+}
+
+fn body_slots(body: &str) -> Vec<Slot> {
+    if serde_json::from_str::<Value>(body).is_ok() {
+        json_slots(body)
+    } else if body.is_empty() || body.trim_end().contains(['\n', '<', '{']) {
+        secret_slots(body)
+    } else if body.contains('=') {
+        form_slots(body, 0, Part::Body)
+    } else {
+        vec![Slot::new(
+            "body",
+            body,
+            0..body.trim_end().len(),
+            Part::Body,
+            Syntax::Text,
+        )]
+    }
+}
+
+fn secret_slots(body: &str) -> Vec<Slot> {
+    let values = markup::named_values(body).into_iter();
+    let mut slots = Vec::from_iter(values.map(|(name, range)| Slot::new(&name, body, range, Part::Body, Syntax::Text)));
+    slots.retain(Slot::is_secret);
+    slots.sort_by_key(|slot| slot.range.start);
+    slots.dedup_by(|slot, previous| slot.range.start < previous.range.end);
+    slots
+}
+
+/// The strings and numbers of valid JSON, which a parser would not locate.
+fn json_slots(body: &str) -> Vec<Slot> {
+    let mut slots = Vec::new();
+    // The current key of each open object, and `None` for each open array.
+    let mut path: Vec<Option<String>> = Vec::new();
+    let mut start = 0;
+    while let Some(byte) = body.as_bytes().get(start) {
+        let mut end = start + 1;
+        match byte {
+            b'{' | b'[' => path.push(None),
+            b'}' | b']' => drop(path.pop()),
+            b'"' | b'-' | b'0'..=b'9' => {
+                let mut tokens = Deserializer::from_str(&body[start..]).into_iter::<Value>();
+                let token = tokens.next().and_then(Result::ok).expect("the body is valid JSON");
+                end = start + tokens.byte_offset();
+                let name = Vec::from_iter(path.iter().flatten().map(String::as_str)).join(".");
+                let name = if name.is_empty() { "body" } else { &name };
+                let is_nested = path.len() > 2 || path.iter().skip(1).any(Option::is_none);
+                let slot = |range, syntax| Slot {
+                    is_nested,
+                    ..Slot::new(name, body, range, Part::Body, syntax)
+                };
+                match (token, path.last_mut()) {
+                    (Value::String(key), Some(last)) if body[end..].trim_start().starts_with(':') => *last = Some(key),
+                    (Value::String(_), _) => slots.push(slot(start + 1..end - 1, Syntax::JsonString)),
+                    _ => slots.push(slot(start..end, Syntax::JsonNumber)),
+                }
+            }
+            _ => {}
+        }
+        start = end;
+    }
+    slots
+}

@@ -1,0 +1,162 @@
+use sim_history::requests::{RequestOutcome, RequestResult};
+
+use super::*;
+
+fn load(commands: &[&str]) -> Load {
+    let parse = |command: &&str| crate::request::requests(command, &|path| std::fs::read(path)).unwrap();
+    Load::new(commands.iter().flat_map(parse).collect()).unwrap()
+}
+
+fn result(name: &str, status: u16, body: &str) -> RequestResult {
+    let mut result = RequestResult::default();
+    result.name = name.to_owned();
+    result.status = Some(status);
+    result.body = body.to_owned();
+    result.outcome = if status < 300 {
+        RequestOutcome::Accepted
+    } else {
+        RequestOutcome::Refused
+    };
+    result
+}
+
+#[track_caller]
+fn assert_has(load: &Load, expected: &[&str]) {
+    let text = load.tables("rate = 1\n", true).concat();
+    text.parse::<toml::Table>().unwrap();
+    for part in expected {
+        assert!(text.contains(part), "no {part} in\n{text}");
+    }
+}
+
+#[test]
+fn ids_and_free_text_become_unique_but_references_do_not() {
+    for (arguments, expected) in [
+        (
+            r#"-d '{"orderId": 7, "customer_id": "c1", "items": [{"id": 7}], "price": 1.50, "tag": "${id}"}'"#,
+            r#"{"orderId": 1${id:7}, "customer_id": "c1", "items": [{"id": 7}], "price": 1.50, "tag": "$${id}"}"#,
+        ),
+        (r#"-d '{"note": "é \"a\""}'"#, r#"{"note": "é \"a\"1${id:7}"}"#),
+        (
+            "-d 'email=ada%40example.org&plan=2'",
+            "email=ada1${id:7}%40example.org&plan=2",
+        ),
+        ("-G -d message=hello", "/orders?message=hello1${id:7}"),
+        ("-d hello", "\"hello1${id:7}\""),
+        (
+            "-H 'Idempotency-Key: 3f2b8c1e-7a4d-4e6b-9c0f-5d1a2b3c4d01'",
+            "00000001-0000-4000-8000-${id:12}",
+        ),
+    ] {
+        assert_has(&load(&[&format!("curl api/orders {arguments}")]), &[expected]);
+    }
+}
+
+#[test]
+fn a_request_that_shares_a_unique_value_is_repeated() {
+    let mut load = load(&[
+        "curl api/cart/user_001/items -d n=1",
+        "curl -X POST api/cart/user_001/checkout",
+    ]);
+    assert_has(&load, &["user_001/items", "user_001/checkout"]);
+    assert!(load.widen());
+    assert_has(&load, &["user_${id:3}/items", "before_each", "user_${id:3}/checkout"]);
+    assert!(!load.widen());
+}
+
+#[test]
+fn secrets_become_variables_unless_a_response_has_them() {
+    let mut load = load(&[
+        "curl api/login -d password=hunter22",
+        "curl api/customers -d plan=2",
+        "curl 'api/orders?api_key=k3y-k3y' -H 'Authorization: Bearer stale' -b s=1234 -d customerId=3",
+    ]);
+    assert_has(
+        &load,
+        &[
+            "=${SECRET_PASSWORD}",
+            "=${SECRET_API_KEY}",
+            "Bearer ${SECRET_AUTHORIZATION}",
+            "${SECRET_COOKIE}",
+        ],
+    );
+    assert_eq!(load.redact("stale has expired"), "[redacted] has expired");
+    load.link(&[
+        result("login-1", 200, r#"{"refresh_token": "a", "access_token": "b"}"#),
+        result("customers-2", 201, r#"{"id": 9}"#),
+    ]);
+    assert_has(
+        &load,
+        &[
+            "token = \"json:access_token\"",
+            "Bearer ${token}",
+            "customerId=${customer_id}",
+        ],
+    );
+}
+
+#[test]
+fn secrets_are_found_in_xml_and_multipart_bodies() {
+    for (arguments, expected) in [
+        (
+            "-d '<credentials> <user>é</user><password>hunter22</password></credentials>'",
+            "<user>é</user><password>${SECRET_PASSWORD}</password>",
+        ),
+        (
+            "-d '<s:Token a=\"b\"><![CDATA[hunter22]]></s:Token>'",
+            ">${SECRET_S_TOKEN}<",
+        ),
+        ("-d '<login password=\"hunter22\"/>'", "${SECRET_PASSWORD}"),
+        ("-d '<secret>token=\"hunter22\"</secret>'", ">${SECRET_SECRET}<"),
+        ("-F user=ada -F password=hunter22", "${SECRET_PASSWORD}"),
+    ] {
+        let load = load(&[&format!("curl api/orders {arguments}")]);
+        assert_has(&load, &[expected]);
+        assert!(!load.tables("", true).concat().contains("hunter22"), "{arguments}");
+    }
+}
+
+#[test]
+fn a_probe_blames_only_the_values_that_the_api_checks() {
+    for (checked, expected) in [
+        (&[1][..], Ok(vec![0, 2])),
+        (&[1, 2], Ok(vec![0])),
+        (&[], Err(Some(401))),
+    ] {
+        let mut load = load(&["curl api/orders -d 'id=1&name=Ada&title=Dr'"]);
+        let results = Vec::from_iter(load.variants().iter().enumerate().map(|(index, varied)| {
+            let status = match index {
+                _ if checked.is_empty() => 401,
+                _ if varied.iter().any(|slot| checked.contains(slot)) => 422,
+                1.. if !varied.contains(&0) => 409,
+                _ => 201,
+            };
+            result(&format!("load-{index}"), status, "")
+        }));
+        let fixed = load
+            .fix_refused(&results)
+            .map_err(|unchanged| unchanged.unwrap().status);
+        assert_eq!(fixed.map(|()| load.varied()), expected);
+    }
+}
+
+#[test]
+fn a_redirect_accepts_a_form_unless_it_leads_to_a_login() {
+    for (location, expected) in [("/orders/7", Some(303)), ("/login?next=orders", None)] {
+        let mut load = load(&["curl api/orders -d name=Ada"]);
+        let mut redirect = result(NAME, 303, "");
+        redirect.location = Some(location.to_owned());
+        load.link(&[redirect]);
+        assert_eq!(load.redirect, expected);
+    }
+}
+
+#[test]
+fn only_a_value_that_the_request_lacks_is_captured() {
+    let mut load = load(&["curl api/orders -d name=Ada"]);
+    let mut response = result(NAME, 201, r#"{"name": "Ada10000007", "id": "order-7"}"#);
+    response.number = 7;
+    let place = load.place(&[response]);
+    let ids = Vec::from_iter(place.rows[0].fields.iter().map(|(field, _)| load.source_id(field)));
+    assert_eq!(ids, ["Ada1${id:7}", "${order_id}"]);
+}

@@ -1,0 +1,249 @@
+//! The `.http` files of JetBrains' IDEs, Visual Studio and VS Code's REST Client.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use sim_import::Message;
+use sim_import::source::folder;
+
+use super::{FORM, Read, SampleRequest, basic, curl, included};
+
+/// Those of `http-client.env.json` that are taken if it has several, the first by preference.
+const ENVIRONMENTS: [&str; 4] = ["local", "localhost", "dev", "development"];
+/// These two end variables that refer to themselves.
+const MAX_REPLACEMENTS: usize = 1_000;
+const MAX_EXPANDED: usize = 1 << 20;
+
+/// A line with its number.
+type Line<'a> = (usize, &'a str);
+
+pub(super) fn parse(path: &str, text: &str, read: Read<'_>) -> Result<Vec<SampleRequest>, Message> {
+    let mut file = File {
+        path,
+        read,
+        variables: environment(path, read),
+        has_earlier_request: false,
+    };
+    let lines: Vec<Line<'_>> = (1..).zip(text.lines()).collect();
+    let mut requests = Vec::new();
+    for block in lines.split(|(_, line)| line.trim_start().starts_with("###")) {
+        requests.extend(file.block(block)?);
+        file.has_earlier_request = !requests.is_empty();
+    }
+    if requests.is_empty() {
+        return Err(Message::new(
+            path,
+            "the file has no request",
+            "write a line such as `POST http://localhost:8080/orders`",
+        ));
+    }
+    Ok(requests)
+}
+
+/// The variables of the nearest environment files in the folders that `path` names. If one cannot be read, its
+/// variables are reported where they are used.
+fn environment(path: &str, read: Read<'_>) -> BTreeMap<String, String> {
+    let mut environments: BTreeMap<String, BTreeMap<String, Value>> = BTreeMap::new();
+    for name in ["http-client.env.json", "http-client.private.env.json"] {
+        let nearest = folder(path)
+            .ancestors()
+            .find_map(|folder| included(&folder.join(name), path, read).ok());
+        let text = nearest.unwrap_or_default();
+        let listed: BTreeMap<String, BTreeMap<String, Value>> = serde_json::from_str(&text).unwrap_or_default();
+        for (name, variables) in listed {
+            environments.entry(name).or_default().extend(variables);
+        }
+    }
+    let shared = environments.remove("$shared");
+    let only = environments.values().next().filter(|_| environments.len() == 1);
+    let chosen = only.or_else(|| ENVIRONMENTS.iter().find_map(|name| environments.get(*name)));
+    let variables = shared.iter().chain(chosen).flatten();
+    variables
+        .map(|(name, value)| {
+            (
+                name.clone(),
+                value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+            )
+        })
+        .collect()
+}
+
+struct File<'a> {
+    path: &'a str,
+    read: Read<'a>,
+    variables: BTreeMap<String, String>,
+    has_earlier_request: bool,
+}
+
+impl File<'_> {
+    /// Reads what stands between two `###` lines.
+    fn block(&mut self, lines: &[Line<'_>]) -> Result<Vec<SampleRequest>, Message> {
+        let mut name = None;
+        for (index, &(number, line)) in lines.iter().enumerate() {
+            let line = line.trim();
+            if let Some(comment) = comment(line) {
+                name = comment
+                    .strip_prefix("@name")
+                    .map(|name| name.trim_matches([' ', '=']).to_owned())
+                    .or(name);
+            } else if let Some((variable, value)) = line.strip_prefix('@').and_then(|rest| rest.split_once('=')) {
+                self.variables
+                    .insert(variable.trim().to_owned(), value.trim().to_owned());
+            } else if line.starts_with("< ") {
+                let hint = "remove it, and set its variables with `@name = value`";
+                return Err(Message::new(self.location(number), "scripts are not run", hint));
+            } else if curl::is_command(line) {
+                // Blank lines keep the line numbers of messages right.
+                let mut text = "\n".repeat(number - 1);
+                for line in &lines[index..] {
+                    text += &(self.expand(*line)? + "\n");
+                }
+                return curl::parse(self.path, &text, self.read);
+            } else if !line.is_empty() {
+                let request = self.request((number, line), &lines[index + 1..])?;
+                return Ok(vec![SampleRequest { name, ..request }]);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    fn request(&self, first: Line<'_>, lines: &[Line<'_>]) -> Result<SampleRequest, Message> {
+        let location = self.location(first.0);
+        let is_about_response = |(_, line): &Line<'_>| {
+            [">> ", ">>! ", "<> ", "> {%", ">{%"]
+                .iter()
+                .any(|start| line.starts_with(start))
+                || line.starts_with("> ") && line.trim_end().ends_with(".js")
+        };
+        let lines = lines.split(is_about_response).next().unwrap_or_default();
+        let mut parts = lines.splitn(2, |(_, line)| line.trim().is_empty());
+        let mut request = SampleRequest::default();
+        let mut request_line = self.expand(first)?;
+        for &(number, line) in parts
+            .next()
+            .unwrap_or_default()
+            .iter()
+            .filter(|(_, line)| comment(line).is_none())
+        {
+            let line = match self.expand((number, line.trim())) {
+                // The editor takes this token from a login's response, and so does `init`.
+                Err(_)
+                    if self.has_earlier_request && line.to_ascii_lowercase().starts_with("authorization: bearer ") =>
+                {
+                    "Authorization: Bearer token-of-the-login".to_owned()
+                }
+                expanded => expanded?,
+            };
+            if request.headers.is_empty() && (line.starts_with(['?', '&', '/']) || request_line.ends_with(['?', '&'])) {
+                request_line += &line;
+            } else {
+                request.add_header(&line, &self.location(number))?;
+            }
+        }
+        let request_line = request_line.split(" HTTP/").next().unwrap_or_default();
+        let (method, url) = request_line.split_once([' ', '\t']).unwrap_or(("GET", request_line));
+        request.method = method.to_ascii_uppercase();
+        if !["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].contains(&&*request.method) {
+            let hint = "write a line such as `POST http://localhost:8080/orders`";
+            return Err(Message::new(location, "this is not an HTTP request", hint));
+        }
+        let url = url.trim();
+        let host = request.header("Host").filter(|_| url.starts_with('/'));
+        request.url = format!("{}{url}", host.unwrap_or_default());
+        request
+            .headers
+            .retain(|(name, _)| !(url.starts_with('/') && name.eq_ignore_ascii_case("Host")));
+        for (_, value) in request
+            .headers
+            .iter_mut()
+            .filter(|(name, _)| name.eq_ignore_ascii_case("Authorization"))
+        {
+            // The editors encode a login that is given in clear.
+            if let Some((user, password)) = value
+                .strip_prefix("Basic ")
+                .and_then(|login| login.trim().split_once([' ', ':']))
+            {
+                *value = basic(&format!("{user}:{password}"));
+            }
+        }
+        request.body = self.body(
+            parts.next().unwrap_or_default(),
+            request.header("Content-Type").unwrap_or_default(),
+        )?;
+        request.normalized(&location)
+    }
+
+    fn body(&self, lines: &[Line<'_>], content_type: &str) -> Result<Option<String>, Message> {
+        let mut texts = Vec::new();
+        for &(number, line) in lines.iter().filter(|(_, line)| comment(line).is_none()) {
+            let content =
+                |path: &str| included(&folder(self.path).join(path.trim()), &self.location(number), self.read);
+            texts.push(match line.split_once(' ') {
+                Some(("<", path)) => content(path)?,
+                Some(("<@", path)) => self.expand((number, &content(path)?))?,
+                _ => self.expand((number, line))?,
+            });
+        }
+        let body = if content_type.starts_with(FORM) {
+            texts
+                .iter()
+                .map(|text| text.trim().replace(" = ", "=").replace(" &", "&"))
+                .collect()
+        } else if content_type.starts_with("multipart/") {
+            texts.join("\r\n").trim().to_owned() + "\r\n"
+        } else {
+            texts.join("\n").trim().to_owned()
+        };
+        Ok(Some(body).filter(|body| !body.is_empty()))
+    }
+
+    /// Replaces each `{{name}}`.
+    fn expand(&self, (number, line): Line<'_>) -> Result<String, Message> {
+        let mut text = line.to_owned();
+        for _ in 0..MAX_REPLACEMENTS {
+            let Some((before, (name, after))) = text
+                .split_once("{{")
+                .and_then(|(before, rest)| Some((before, rest.split_once("}}")?)))
+            else {
+                return Ok(text);
+            };
+            let name = name.trim();
+            let value = self.variables.get(name).map(String::as_str).or_else(|| sample(name)).ok_or_else(|| {
+                let hint = "write a value in its place, or define it above with `@name = value`; scripts are not run, and \
+                            responses are not read";
+                Message::new(self.location(number), format!("`{{{{{name}}}}}` has no value"), hint)
+            })?;
+            text = format!("{before}{value}{after}");
+            if text.len() > MAX_EXPANDED {
+                break;
+            }
+        }
+        Err(Message::new(
+            self.location(number),
+            "the variables of this line grow too large",
+            "check whether one refers to itself",
+        ))
+    }
+
+    fn location(&self, number: usize) -> String {
+        format!("{}:{number}", self.path)
+    }
+}
+
+fn comment(line: &str) -> Option<&str> {
+    let line = line.trim();
+    line.strip_prefix('#').or(line.strip_prefix("//")).map(str::trim)
+}
+
+/// One of the values that an editor's dynamic variable can have.
+fn sample(variable: &str) -> Option<&str> {
+    let mut words = variable.split([' ', '(', ',', ')']).filter(|word| !word.is_empty());
+    Some(match (words.next()?, words.next()) {
+        ("$uuid" | "$guid" | "$random.uuid" | "$randomUUID", _) => "3f2b8c1e-5d47-4a96-b0e3-7c19d2a4f658",
+        ("$randomInt" | "$random.integer", least) => least.unwrap_or("1"),
+        ("$random.email", _) => "ada@example.org",
+        ("$timestamp", None) => "1767225600",
+        ("$isoTimestamp", None) | ("$datetime", Some("iso8601")) => "2026-01-01T00:00:00Z",
+        _ => return None,
+    })
+}
