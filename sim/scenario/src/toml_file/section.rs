@@ -65,7 +65,18 @@ macro_rules! section {
                 $struct { $($field),+ }
             }
 
-            pub(crate) fn write(&self $($(, $argument: $of)+)?) -> $crate::toml_file::writer::Written {
+            /// The value of an empty table. The caller sets the fields of required keys.
+            #[doc(hidden)]
+            #[must_use]
+            pub fn blank($($($argument: $of),+)?) -> $struct {
+                let notes = $crate::toml_file::reader::Notes::default();
+                let empty = toml::de::DeTable::default();
+                Self::read(&$crate::toml_file::reader::Table::top(&notes, &empty, &$section) $($(, $argument)+)?)
+            }
+
+            #[doc(hidden)]
+            #[must_use]
+            pub fn write(&self $($(, $argument: $of)+)?) -> $crate::toml_file::writer::Written {
                 let mut written = $crate::toml_file::writer::Written::of(&$section);
                 let $struct { $($field),+ } = self.clone();
                 $(section!(@binding $($binding)?).write(&$field, &mut written, &[$($key),*]);)+
@@ -356,6 +367,21 @@ mod tests {
             true => pump.write(5).inline(),
             false => problems.join("; "),
         }
+    }
+
+    #[test]
+    fn concise_text_has_a_default_only_with_a_comment() {
+        let pump = Pump {
+            name: "a".to_owned(),
+            ..Pump::blank(5)
+        };
+        let mut written = pump.write(5);
+        assert_eq!(written.concise(), "name = \"a\"\nvalves = 4\n");
+        written.omit("valves");
+        written.annotate("stages", "assumed");
+        assert_eq!(written.concise(), "name = \"a\"\nstages = 2 # assumed\n");
+        written.annotate("stages", "two\nlines");
+        assert_eq!(written.concise().lines().count(), 2);
     }
 
     #[test]

@@ -3,15 +3,57 @@
 use core::fmt::{self, Display};
 use core::time::Duration;
 
-use super::keys::{Key, Section};
+use super::keys::{self, Key, Section, Type};
 use crate::units::{show_duration, show_signed_duration};
 
 /// A table that is being written. `Display` gives the lines of a file: its values, then each table in it under a header.
 pub struct Written {
     section: &'static Section,
-    values: Vec<String>,
+    values: Vec<Entry>,
     /// Each with whether it is an item of a list.
     tables: Vec<(Written, bool)>,
+}
+
+/// A key with its value.
+struct Entry {
+    key: &'static Key,
+    value: String,
+    comment: Option<String>,
+}
+
+impl Entry {
+    fn is_default(&self) -> bool {
+        match self.key.default {
+            keys::Default::Value(default) => self.value == default,
+            _ => false,
+        }
+    }
+
+    /// A table of more than two strings gets a line for each.
+    fn lines(&self) -> Vec<String> {
+        let name = self.key.name;
+        if matches!(self.key.takes, Type::Strings)
+            && let Ok(toml::Value::Table(table)) = self.value.parse()
+            && table.len() > 2
+        {
+            let line = |(key, value): (&String, &toml::Value)| {
+                let is_bare = !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+                let key = if is_bare { key.clone() } else { quoted(key) };
+                format!(
+                    "{name}.{key} = {}",
+                    value.as_str().map_or_else(|| value.to_string(), quoted)
+                )
+            };
+            return table.iter().map(line).collect();
+        }
+        vec![self.to_string()]
+    }
+}
+
+impl Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} = {}", self.key.name, self.value)
+    }
 }
 
 impl Written {
@@ -35,7 +77,11 @@ impl Written {
     /// # Panics
     /// When the section does not list `name`.
     pub fn put(&mut self, name: &str, value: impl Display) {
-        self.values.push(format!("{} = {value}", self.key(name).name));
+        self.values.push(Entry {
+            key: self.key(name),
+            value: value.to_string(),
+            comment: None,
+        });
     }
 
     /// Adds a value, if there is one.
@@ -58,7 +104,52 @@ impl Written {
     /// Its values as one: `{ a = 1, b = 2 }`.
     #[must_use]
     pub fn inline(&self) -> String {
-        inline(self.values.iter().cloned())
+        inline(self.values.iter().map(Entry::to_string))
+    }
+
+    /// Leaves out a key, such as one whose default follows from other keys.
+    pub fn omit(&mut self, name: &str) {
+        let key = self.key(name);
+        self.values.retain(|entry| entry.key.name != key.name);
+    }
+
+    /// Makes [`Written::concise`] show a key's value even if it is the default, followed by `comment` unless that is
+    /// empty.
+    pub fn annotate(&mut self, name: &str, comment: &str) {
+        let key = self.key(name);
+        if let Some(entry) = self.values.iter_mut().find(|entry| entry.key.name == key.name) {
+            entry.comment = Some(reports::escape::printable(comment));
+        }
+    }
+
+    /// The lines for a file that people edit: with comments, and without defaults or empty tables.
+    #[must_use]
+    pub fn concise(&self) -> String {
+        let mut text = String::new();
+        for entry in &self.values {
+            let end = match entry.comment.as_deref() {
+                None if entry.is_default() => continue,
+                None | Some("") => "\n".to_owned(),
+                Some(comment) => format!(" # {comment}\n"),
+            };
+            text += &entry.lines().join("\n");
+            text += &end;
+        }
+        for (table, is_item) in &self.tables {
+            let lines = table.concise();
+            if *is_item {
+                text += &format!("\n[[{}]]\n{lines}", table.section.name);
+            } else if !lines.is_empty() {
+                text += &format!("\n[{}]\n{lines}", table.section.name);
+            }
+        }
+        text
+    }
+
+    /// [`Written::concise`] below the header of an item of a list.
+    #[must_use]
+    pub fn concise_item(&self) -> String {
+        format!("[[{}]]\n{}", self.section.name, self.concise())
     }
 }
 
@@ -72,6 +163,12 @@ impl Display for Written {
             false => write!(f, "\n[{}]\n{table}", table.section.name),
         })
     }
+}
+
+/// Turns each line into a comment.
+#[must_use]
+pub fn commented(lines: &str) -> String {
+    lines.lines().flat_map(|line| ["# ", line, "\n"]).collect()
 }
 
 /// A string.
