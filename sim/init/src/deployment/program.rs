@@ -156,11 +156,3 @@ fn left_out(service: &Service, project: &Project<'_>) -> BTreeSet<String> {
     }
     keys.into_iter().map(str::to_owned).collect()
 }
-
-/// The service that publishes a port of the host, and the port at which it listens.
-#[must_use]
-pub fn publisher(programs: &[Program], published: u16) -> Option<(&Program, u16)> {
-    programs
-        .iter()
-        .find_map(|program| Some((program, program.target_of(published)?)))
-}
