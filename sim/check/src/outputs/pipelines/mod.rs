@@ -50,60 +50,26 @@ impl Outputs {
         if let Some(aggregate) = &spec.aggregate {
             return self.check_aggregate(scene, &service, aggregate, end);
         }
-        let all = || {
-            pipeline
-                .by_id
-                .iter()
-                .filter(|(_, records)| records.has_input() || !spec.is_shared())
-                .map(|(id, records)| (id, service.matched(id, records)))
-        };
-        let stored = |records: &[Traced]| records.iter().filter(|record| record.is_committed(model)).count();
         let mut tally = Tally {
-            unreadable: stored(&pipeline.without_id.outputs),
+            unreadable: service.count_stored(&pipeline.without_id.outputs),
             ..Tally::default()
         };
-        all().for_each(|(id, matched)| tally.add(id, &matched));
+        for (id, matched) in service.all_matched() {
+            tally.add(id, &matched);
+        }
 
-        let (input, matches) = (spec.origin(), spec.result_match());
-        let unmatched = tally.unreadable + tally.strays;
         let unread = unread(pipeline).or_else(|| invented::misread_sink(pipeline));
         let doubt = if let Some(limit) = &end.cut_off {
             Some(format!("the trial was cut off: {limit}"))
         } else if unread.is_some() {
             unread.clone()
-        } else if service.is_sink_outdated() {
-            Some("after more inputs had arrived, its sink failed or lacked rows that it had before".to_owned())
-        } else if tally.missing <= tally.unreadable || tally.outputs == 0 && unmatched > 0 {
-            let outputs = counted(unmatched as u64, "output");
-            Some(format!(
-                "{outputs} could not be matched by `{matches}`; match by a header, or by a key in plain text"
-            ))
         } else {
-            let relay = pipeline.busy_relay(model).or_else(|| service.interruption());
-            relay.map(|lag| format!("{lag}, so outputs may still follow; raise `settle`"))
+            service.doubt(&tally)
         };
-        // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress
-        // then.
-        let mut spare: Vec<At> = pipeline
-            .without_id
-            .outputs
-            .iter()
-            .filter(|output| output.is_committed(model))
-            .map(|output| output.at)
-            .collect();
         // Ids that were found by chance would also make up duplicates.
-        for (_, mut matched) in all().filter(|_| pipeline.ambiguity.is_none()) {
-            service.put_unanswered_last(&mut matched);
-            let mut doubt = doubt.as_deref();
-            if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
-                && let Some(index) = spare.iter().rposition(|at| (input.at..=matched.at).contains(at))
-            {
-                spare.remove(index);
-                doubt = Some("an output with nothing to match by may be its own");
-            }
-            judge(scene, &service, spec.guarantee, &matched, doubt);
+        if pipeline.ambiguity.is_none() {
+            service.judge_inputs(scene, doubt.as_deref());
         }
-
         if unread.is_none() {
             invented::check(scene, &service);
             order::check(scene, &service);
@@ -116,16 +82,34 @@ impl Outputs {
             }
         }
 
+        self.note_unchecked(&service, &tally, unread.as_deref());
+        if let Some(why) = service.why_undecided(&tally, doubt, unread.is_some()) {
+            self.undecided
+                .get_or_insert(format!("the pipeline from {} {why}", spec.origin()));
+        }
+        if unread.is_none() {
+            tally.counts
+        } else {
+            Counts::default()
+        }
+    }
+
+    /// Lists the records that could not be compared.
+    fn note_unchecked(&mut self, service: &Pipeline<'_>, tally: &Tally, unread: Option<&str>) {
+        let pipeline = service.pipeline;
+        let spec = &pipeline.spec;
+        let input = spec.origin();
+        let matches = spec.result_match();
         let without_id = format!("with nothing to match by `{matches}`");
         // An output cannot be said to lack an input while the inputs are unknown.
         let are_inputs_known = spec.source.is_none() || read_at(&pipeline.source).is_some();
-        let stray = match &unread {
+        let stray = match unread {
             Some(why) if !are_inputs_known => format!("that could not be compared: {why}"),
             _ => "without a matching input".to_owned(),
         };
         let notes = [
             (tally.pending, "input", "that had not been consumed when the run ended"),
-            (stored(&pipeline.without_id.inputs), "input", &without_id),
+            (service.count_stored(&pipeline.without_id.inputs), "input", &without_id),
             (tally.unreadable, "output", &without_id),
             (tally.strays, "output", &stray),
         ];
@@ -134,6 +118,69 @@ impl Outputs {
             self.unchecked
                 .push(format!("in the pipeline from {input}, {records} {why}"));
         }
+    }
+}
+
+impl<'a> Pipeline<'a> {
+    /// Each id with its inputs and outputs. A shared output also holds ids of other pipelines, which are skipped.
+    fn all_matched(&self) -> impl Iterator<Item = (&'a [u8], Matched<Pipeline<'a>>)> {
+        self.pipeline
+            .by_id
+            .iter()
+            .filter(|(_, records)| records.has_input() || !self.pipeline.spec.is_shared())
+            .map(|(id, records)| (&id[..], self.matched(id, records)))
+    }
+
+    fn count_stored(&self, records: &[Traced]) -> usize {
+        records.iter().filter(|record| record.is_committed(self.model)).count()
+    }
+
+    /// Why an input without an output may still have one, although the source and the sink were read.
+    fn doubt(&self, tally: &Tally) -> Option<String> {
+        let matches = self.pipeline.spec.result_match();
+        let unmatched = tally.unreadable + tally.strays;
+        if self.is_sink_outdated() {
+            Some("after more inputs had arrived, its sink failed or lacked rows that it had before".to_owned())
+        } else if tally.missing <= tally.unreadable || tally.outputs == 0 && unmatched > 0 {
+            let outputs = counted(unmatched as u64, "output");
+            Some(format!(
+                "{outputs} could not be matched by `{matches}`; match by a header, or by a key in plain text"
+            ))
+        } else {
+            let relay = self.pipeline.busy_relay(self.model).or_else(|| self.interruption());
+            relay.map(|lag| format!("{lag}, so outputs may still follow; raise `settle`"))
+        }
+    }
+
+    fn judge_inputs(&self, scene: &mut Scene<'_>, doubt: Option<&str>) {
+        // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress
+        // then.
+        let mut spare: Vec<At> = self
+            .pipeline
+            .without_id
+            .outputs
+            .iter()
+            .filter(|output| output.is_committed(self.model))
+            .map(|output| output.at)
+            .collect();
+        for (_, mut matched) in self.all_matched() {
+            self.put_unanswered_last(&mut matched);
+            let mut doubt = doubt;
+            if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
+                && let Some(index) = spare.iter().rposition(|at| (input.at..=matched.at).contains(at))
+            {
+                spare.remove(index);
+                doubt = Some("an output with nothing to match by may be its own");
+            }
+            judge(scene, self, self.pipeline.spec.guarantee, &matched, doubt);
+        }
+    }
+
+    /// Why the trial neither confirms nor refutes the pipeline, as the end of a sentence about it.
+    fn why_undecided(&self, tally: &Tally, doubt: Option<String>, is_unread: bool) -> Option<String> {
+        let pipeline = self.pipeline;
+        let spec = &pipeline.spec;
+        let matches = spec.result_match();
         let is_dead_letter = |output: &Traced| output.is_discarded;
         let mut results = pipeline
             .by_id
@@ -141,16 +188,11 @@ impl Outputs {
             .filter(|records| !records.outputs.is_empty() || !records.rows.is_empty());
         let has_only_dead_letters =
             results.all(|records| records.rows.is_empty() && records.outputs.iter().all(is_dead_letter));
-        let counts = if unread.is_none() {
-            tally.counts
-        } else {
-            Counts::default()
-        };
         // Such a pipeline cannot tell a wrong `output_match` from outputs that were never written.
         let ignores_outputs =
             spec.is_shared() || spec.only_outputs.is_some() || matches!(spec.sink, Some(Listed::Stub(_)));
         let why = match doubt {
-            Some(doubt) if tally.missing > 0 || unread.is_some() => format!("could not be judged: {doubt}"),
+            Some(doubt) if tally.missing > 0 || is_unread => format!("could not be judged: {doubt}"),
             _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
             _ if tally.outputs == 0 && ignores_outputs && spec.guarantee == Guarantee::AtMostOnce => {
                 format!("was not tested: no output matches an input by `{matches}`")
@@ -162,10 +204,9 @@ impl Outputs {
                 "had work left: the run ended with {} not consumed; keep the service running, or `stop` the producers earlier",
                 counted(tally.pending as u64, "input")
             ),
-            _ => return counts,
+            _ => return None,
         };
-        self.undecided.get_or_insert(format!("the pipeline from {input} {why}"));
-        counts
+        Some(why)
     }
 }
 
