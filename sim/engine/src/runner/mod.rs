@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
-use reports::record::FaultBand;
-use sim_check::{Checks, Contract, Finish};
+use reports::details::Details;
+use reports::record::{FaultBand, Measured};
+use sim_check::{Checks, Contract, Finish, Judged};
 
 use crate::faults::target::EXTERNAL;
 use crate::faults::{FaultPlan, Target};
@@ -16,13 +17,13 @@ use crate::history::SimTime;
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Conditions, Length, Metrics, SendTimes, Timer};
+use crate::observers::metrics::{Conditions, Length, Metrics, SendTimes, Series, Timer};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::program::OwnProgram;
 use crate::scenario::{Expectation, Scenario, Time};
-use crate::verdict::Check;
+use crate::verdict::{Check, Findings};
 use crate::world::external::{self, Gateway, Site};
 use crate::world::{self, End, Report, Setup};
 use guard::Guard;
@@ -247,21 +248,7 @@ fn conclude(
     if let Some(own) = observers.own {
         own.finish(&mut judged.findings);
     }
-    let has_stalled = scenario.is_judged_from_wire() && judged.findings.violations(Check::StalledConsumer) > 0;
-    for check in scenario.allow.iter().filter_map(|id| Check::from_name(id)) {
-        judged.findings.allow(check, "`allow` names this check");
-    }
-    // Where a stall is allowed, so is that the program never catches up.
-    let is_explained = judged.is_explained || has_stalled;
-    let undecided = match &report.end {
-        End::Limit(limit) => Some(limit.clone()),
-        _ if judged.undecided.is_some() => judged.undecided.take(),
-        // If it is explained, findings about clients say why it did not settle.
-        End::NotSettled(missing) if !is_explained => {
-            Some(format!("it did not settle after the heal: {}", missing.join("; ")))
-        }
-        End::NotSettled(_) | End::Settled => None,
-    };
+    let undecided = apply_allowances(scenario, &report, &mut judged);
     let (times, untimed) = match observers.send_times {
         Some(send_times) => send_times.finish(observers.timer.finish()),
         None => (observers.timer.finish(), Vec::new()),
@@ -275,33 +262,14 @@ fn conclude(
         end: report.sim_time,
         is_cut_off: matches!(report.end, End::Limit(_)),
     };
-    let measures = scenario.measures.iter();
-    let measures: Vec<_> = measures
-        .filter_map(|measure| {
-            let series = series.as_ref()?;
-            Some(if scenario.is_judged_from_wire() {
-                series.measured_from_wire(measure, length)
-            } else {
-                series.measured(measure, length)
-            })
-        })
-        .collect();
+    let measures = series
+        .as_ref()
+        .map_or_else(Vec::new, |series| measure(scenario, series, length));
     let open_measure = measures.iter().find(|measured| measured.is_met.is_none());
     let open_measure = open_measure.map(|measured| format!("a measure could not be judged: {}", measured.evidence));
     let verdict = Verdict::of(&judged.findings, undecided.or(open_measure));
 
-    let mut warnings = idle_faults(&plan, &report);
-    warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
-    warnings.extend(report.cold_start.clone().map(Warning::ColdStart));
-    if judged.promised == 0 && judged.totals.consumed == 0 {
-        warnings.push(Warning::NoContract);
-    }
-    if !length.is_cut_off {
-        let starved = observers.causes.starved(scenario, &clients(names));
-        warnings.extend(starved.iter().map(|name| Warning::NotConsumed(name.to_string())));
-    }
-    warnings.extend(judged.over_budget.clone().map(Warning::OverBudget));
-    warnings.extend(judged.unchecked.into_iter().map(Warning::NotChecked));
+    let mut warnings = warnings(scenario, &plan, &report, &judged, &observers.causes, names);
     warnings.extend(untimed.iter().map(|topic| Warning::NotChecked(topic.to_string())));
     warnings.extend(Unenforced::all(scenario, guests).map(Warning::Unenforced));
 
@@ -311,14 +279,8 @@ fn conclude(
     let mut details = observers.causes.details();
     details.checked = checked;
     details.account = judged.account;
-    for weakness in judged.findings.weaknesses() {
-        details.count_weakness(weakness.name(), weakness.link(), 1);
-    }
     details.slow_shutdown.clone_from(&report.slow_shutdown);
-    for (check, rule) in judged.findings.violated_rules() {
-        let rules = details.violated_rules.entry(check.id().to_owned()).or_default();
-        rules.insert(rule.to_owned());
-    }
+    note_findings(&mut details, &judged.findings);
     let mut outcome = Outcome {
         seed,
         judgement: Judgement::of(scenario, &judged.findings, &verdict, &measures),
@@ -361,6 +323,70 @@ fn conclude(
         outcome.record = Some(record);
     }
     outcome
+}
+
+/// Allows the checks that the scenario names, and returns why the trial is inconclusive, if it is.
+fn apply_allowances(scenario: &Scenario, report: &Report, judged: &mut Judged) -> Option<String> {
+    let has_stalled = scenario.is_judged_from_wire() && judged.findings.violations(Check::StalledConsumer) > 0;
+    for check in scenario.allow.iter().filter_map(|id| Check::from_name(id)) {
+        judged.findings.allow(check, "`allow` names this check");
+    }
+    // Where a stall is allowed, so is that the program never catches up.
+    let is_explained = judged.is_explained || has_stalled;
+    match &report.end {
+        End::Limit(limit) => Some(limit.clone()),
+        _ if judged.undecided.is_some() => judged.undecided.take(),
+        // If it is explained, findings about clients say why it did not settle.
+        End::NotSettled(missing) if !is_explained => {
+            Some(format!("it did not settle after the heal: {}", missing.join("; ")))
+        }
+        End::NotSettled(_) | End::Settled => None,
+    }
+}
+
+fn measure(scenario: &Scenario, series: &Series, length: Length) -> Vec<Measured> {
+    let measured = |measure| {
+        if scenario.is_judged_from_wire() {
+            series.measured_from_wire(measure, length)
+        } else {
+            series.measured(measure, length)
+        }
+    };
+    scenario.measures.iter().map(measured).collect()
+}
+
+/// What the trial left untested.
+fn warnings(
+    scenario: &Scenario,
+    plan: &FaultPlan,
+    report: &Report,
+    judged: &Judged,
+    causes: &Causes,
+    names: &SortedMap<NodeId, String>,
+) -> Vec<Warning> {
+    let mut warnings = idle_faults(plan, report);
+    warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
+    warnings.extend(report.cold_start.clone().map(Warning::ColdStart));
+    if judged.promised == 0 && judged.totals.consumed == 0 {
+        warnings.push(Warning::NoContract);
+    }
+    if !matches!(report.end, End::Limit(_)) {
+        let starved = causes.starved(scenario, &clients(names));
+        warnings.extend(starved.iter().map(|name| Warning::NotConsumed(name.to_string())));
+    }
+    warnings.extend(judged.over_budget.clone().map(Warning::OverBudget));
+    warnings.extend(judged.unchecked.iter().cloned().map(Warning::NotChecked));
+    warnings
+}
+
+fn note_findings(details: &mut Details, findings: &Findings) {
+    for weakness in findings.weaknesses() {
+        details.count_weakness(weakness.name(), weakness.link(), 1);
+    }
+    for (check, rule) in findings.violated_rules() {
+        let rules = details.violated_rules.entry(check.id().to_owned()).or_default();
+        rules.insert(rule.to_owned());
+    }
 }
 
 fn conditions(scenario: &Scenario, report: &Report) -> Conditions {
