@@ -1,6 +1,7 @@
 //! Selects the part of a trial that is printed: for `--follow`, `--since` and `--until` of `trial replay`, and for the
 //! variables that do the same in a user's test.
 
+mod inherited;
 mod moment;
 mod subject;
 mod trace;

@@ -2,19 +2,21 @@
 
 use std::sync::{Mutex, MutexGuard, mpsc};
 
-use tracing::dispatcher::{self, Dispatch};
-use tracing::span::{Attributes, Id, Record};
+use tracing::span::{Attributes, Id};
 use tracing::{Event, Level, Metadata, Subscriber};
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
+use super::inherited::Inherited;
 use super::moment::Window;
 use super::subject::Subject;
 use crate::history::{At, SimTime};
 use crate::traced::{self, Line};
 use crate::units::duration;
 
-/// Runs `work`, and gives `out` each of its events as it happens.
+/// Runs `work`, and gives `out` each of its events as it happens. The current subscriber still gets them too.
 pub fn with_lines<T>(out: impl FnMut(Line) + Send + 'static, work: impl FnOnce() -> T) -> T {
-    tracing::subscriber::with_default(Lines::new(Box::new(out)), work)
+    tracing::subscriber::with_default(Inherited::new(is_written).with(Lines::new(out)), work)
 }
 
 /// Runs `work`, and also returns the lines that users' programs logged meanwhile.
@@ -44,17 +46,14 @@ pub fn with_trace<T>(
             out(line);
         }
     };
-    with_lines(select, work)
+    let subscriber = tracing_subscriber::registry()
+        .with(Lines::new(select))
+        .with(filter_fn(is_written));
+    tracing::subscriber::with_default(subscriber, work)
 }
 
-/// Writes the events of the world, and of programs those of level `INFO` and above. Everything goes on to the subscriber
-/// that was there before.
-struct Lines {
-    before: Dispatch,
-    /// The id of spans that the subscriber before does not want. If that is one of these too, it has another.
-    unwanted: u64,
-    written: Mutex<Written>,
-}
+/// Writes the events of the world, and those of programs at level `INFO` and above.
+struct Lines(Mutex<Written>);
 
 struct Written {
     out: Box<dyn FnMut(Line) + Send>,
@@ -68,33 +67,36 @@ struct Written {
 const SAYS: &str = "says";
 
 impl Lines {
-    fn new(out: Box<dyn FnMut(Line) + Send>) -> Lines {
-        let before: Dispatch = dispatcher::get_default(Clone::clone);
-        Lines {
-            unwanted: before
-                .downcast_ref::<Lines>()
-                .map_or(u64::MAX, |outer| outer.unwanted - 1),
-            before,
-            written: Mutex::new(Written {
-                out,
-                step: 0,
-                running: None,
-            }),
-        }
+    fn new(out: impl FnMut(Line) + Send + 'static) -> Lines {
+        Lines(Mutex::new(Written {
+            out: Box::new(out),
+            step: 0,
+            running: None,
+        }))
     }
 
     fn written(&self) -> MutexGuard<'_, Written> {
-        self.written.lock().expect("nothing panics while it writes")
+        self.0.lock().expect("nothing panics while it writes")
     }
+}
 
-    /// Does this for a span that the subscriber before has.
-    fn go_on(&self, span: &Id, what: impl FnOnce(&Dispatch)) {
-        if span.into_u64() != self.unwanted {
-            what(&self.before);
+impl<S: Subscriber> Layer<S> for Lines {
+    fn on_new_span(&self, span: &Attributes<'_>, id: &Id, _: Context<'_, S>) {
+        if is_written(span.metadata()) {
+            let mut running = Line::default();
+            span.record(&mut running);
+            self.written().running = Some((id.clone(), running));
         }
     }
 
-    fn write(&self, event: &Event<'_>) {
+    fn on_exit(&self, span: &Id, _: Context<'_, S>) {
+        self.written().running.take_if(|(id, _)| id == span);
+    }
+
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if !is_written(event.metadata()) {
+            return;
+        }
         let mut line = Line::of(event);
         let mut written = self.written();
         if traced::is_of_world(event.metadata()) {
@@ -117,62 +119,5 @@ fn is_written(metadata: &Metadata<'_>) -> bool {
     match metadata.is_span() {
         true => metadata.target() == traced::PROGRAM,
         false => traced::is_of_world(metadata) || is_of_user,
-    }
-}
-
-impl Subscriber for Lines {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        is_written(metadata) || self.before.enabled(metadata)
-    }
-
-    fn event(&self, event: &Event<'_>) {
-        if is_written(event.metadata()) {
-            self.write(event);
-        }
-        if self.before.enabled(event.metadata()) {
-            self.before.event(event);
-        }
-    }
-
-    fn new_span(&self, span: &Attributes<'_>) -> Id {
-        let id = match self.before.enabled(span.metadata()) {
-            true => self.before.new_span(span),
-            false => Id::from_u64(self.unwanted),
-        };
-        if is_written(span.metadata()) {
-            let mut running = Line::default();
-            span.record(&mut running);
-            self.written().running = Some((id.clone(), running));
-        }
-        id
-    }
-
-    fn record(&self, span: &Id, values: &Record<'_>) {
-        self.go_on(span, |before| before.record(span, values));
-    }
-
-    fn record_follows_from(&self, span: &Id, other: &Id) {
-        self.go_on(span, |before| before.record_follows_from(span, other));
-    }
-
-    fn enter(&self, span: &Id) {
-        self.go_on(span, |before| before.enter(span));
-    }
-
-    fn exit(&self, span: &Id) {
-        let running = &mut self.written().running;
-        running.take_if(|(id, _)| id == span);
-        self.go_on(span, |before| before.exit(span));
-    }
-
-    fn clone_span(&self, span: &Id) -> Id {
-        match span.into_u64() == self.unwanted {
-            true => span.clone(),
-            false => self.before.clone_span(span),
-        }
-    }
-
-    fn try_close(&self, span: Id) -> bool {
-        span.into_u64() != self.unwanted && self.before.try_close(span)
     }
 }
