@@ -21,8 +21,8 @@ use super::voice::Voice;
 #[derive(Clone)]
 pub struct Backend<'a> {
     pub clients: Clients<'a>,
-    /// Whether programs in virtual time may start from images.
-    pub allows_images: bool,
+    /// Whether programs in virtual time may start from snapshots.
+    pub allows_snapshots: bool,
     pub threads: usize,
     /// Aborts the trials of real programs.
     pub stop: Arc<AtomicBool>,
@@ -41,7 +41,7 @@ impl<'a> Backend<'a> {
         self.executor(VirtualTime::clone)
     }
 
-    /// Starts programs from images, if that is allowed.
+    /// Starts programs from snapshots, if that is allowed.
     pub fn warm(&self) -> Box<dyn Executor + 'a> {
         if self.is_warm() {
             self.executor(VirtualTime::warm)
@@ -72,7 +72,7 @@ impl<'a> Backend<'a> {
     }
 
     pub fn is_warm(&self) -> bool {
-        self.allows_images && matches!(self.clients, Clients::VirtualTime(_))
+        self.allows_snapshots && matches!(self.clients, Clients::VirtualTime(_))
     }
 
     pub fn runs_programs(&self) -> bool {

@@ -190,7 +190,7 @@ fn with_failure(
         let programs = args.exec.then(VirtualTime::new).transpose().map_err(PlanError::from)?;
         let backend = Backend {
             clients: programs.map_or(Clients::Simulated(host.simulator), Clients::VirtualTime),
-            allows_images: !args.no_snapshots,
+            allows_snapshots: !args.no_snapshots,
             threads: threads(args.jobs),
             stop: Default::default(),
         };

@@ -59,7 +59,7 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
 pub fn host(command: &mut Command, kind: &str, plan: &impl Serialize) -> io::Result<()> {
     command.argv = vec![env::current_exe()?.into(), ARGUMENT.into(), kind.into()];
     command.plan = Some(serde_json::to_vec(plan)?);
-    // It starts in less time than an image takes to restore.
-    command.wants_image = false;
+    // It starts in less time than a snapshot takes to restore.
+    command.wants_snapshot = false;
     Ok(())
 }

@@ -112,7 +112,7 @@ pub fn commands(
         watch,
         redacted: redacted.clone(),
         container: None,
-        wants_image: false,
+        wants_snapshot: false,
         cores: 1,
         plan: None,
         secrets: None,
@@ -137,7 +137,7 @@ pub fn commands(
             };
             let mut command = of(name, log, &group.command, watch);
             // A database opens its files at once.
-            command.wants_image = group.database.is_none();
+            command.wants_snapshot = group.database.is_none();
             command.cores = group.cores.unwrap_or(1);
             command.env.clone_from(&group.env);
             if let Some((_, server)) = servers.iter().find(|(name, _)| *name == group.name) {
@@ -186,7 +186,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         watch: Watch::Failure,
         redacted: Vec::new(),
         container: None,
-        wants_image: true,
+        wants_snapshot: true,
         cores: 1,
         plan: None,
         secrets: None,

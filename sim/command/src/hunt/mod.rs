@@ -117,7 +117,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         } else {
             Clients::Simulated(host.simulator)
         },
-        allows_images: !args.no_snapshots,
+        allows_snapshots: !args.no_snapshots,
         // A trial in real time mostly waits.
         threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
         stop: interruption(),
@@ -237,7 +237,7 @@ fn derive(
                 voice.remark(format!(
                     "note: {name} failed when it was started from snapshots, so this hunt uses none"
                 ));
-                backend.allows_images = false;
+                backend.allows_snapshots = false;
             }
         }
         match observed {

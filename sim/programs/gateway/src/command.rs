@@ -47,8 +47,8 @@ pub struct Command {
     pub watch: Watch,
     /// The values that are kept out of its output.
     pub redacted: Vec<String>,
-    /// Whether it starts from an image in a trial that has images.
-    pub wants_image: bool,
+    /// Whether it starts from a snapshot in a trial that has snapshots.
+    pub wants_snapshot: bool,
     /// How many cores it sees in virtual time.
     pub cores: u32,
     /// For one of Trial's own hosts, the standard input of each run.

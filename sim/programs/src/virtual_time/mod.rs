@@ -9,7 +9,7 @@ mod fingerprint;
 #[cfg(virtual_time)]
 mod hosts;
 #[cfg(virtual_time)]
-mod images;
+mod snapshots;
 #[cfg(virtual_time)]
 mod trial;
 #[cfg(virtual_time)]
@@ -103,7 +103,7 @@ impl VirtualTime {
         })
     }
 
-    /// The same executor, but its programs start from images. A seed then gives another trial than it does cold.
+    /// The same executor, but its programs start from snapshots. A seed then gives another trial than it does cold.
     pub fn warm(&self) -> VirtualTime {
         VirtualTime {
             is_warm: true,

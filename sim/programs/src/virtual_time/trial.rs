@@ -22,7 +22,7 @@ use sim_scenario::scenario::{Scenario, Time};
 use sim_world::panics;
 use sim_world::world::external::{Gateway, Site};
 
-use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, images, unused};
+use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, snapshots, unused};
 use crate::RECORDING;
 use crate::{containers, databases, portable, programs, temporary};
 
@@ -63,7 +63,7 @@ pub(super) fn probe() -> io::Result<()> {
         wall_clock: 0,
         busy_limit: BUSY_LIMIT,
         realm: None,
-        images: None,
+        snapshots: None,
         kafka: None,
         interrupted: Arc::default(),
     };
@@ -256,7 +256,7 @@ fn run_on(
     let started = escapes::changed_at(&scratch.folder).unwrap_or_default();
     programs::raise_limits(&mut scratch.scenario);
     let Scratch { folder, scenario } = &scratch;
-    // An image holds its passwords, so all warm trials have the same.
+    // A snapshot holds its passwords, so all warm trials have the same.
     let entropy = Entropy::from_seed(if executor.is_warm { 0 } else { seed });
     let options = Options {
         brokers: scenario.cluster.all_brokers(),
@@ -269,7 +269,7 @@ fn run_on(
         captured: hosts::captured(scenario),
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
         realm: Realm::of(scenario, HOST, entropy, |name| std::env::var_os(name))?,
-        images: executor.is_warm.then(images::shared),
+        snapshots: executor.is_warm.then(snapshots::shared),
         kafka: kafka.map(|cluster| (cluster, folder.clone())),
         interrupted: Arc::clone(&executor.interrupted),
     };
@@ -305,7 +305,7 @@ fn run_on(
         }
         Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
     })?;
-    images::print_notes();
+    snapshots::print_notes();
     let finished = Finished {
         scratch: Some(scratch),
         ..Finished::new(outcome, stopwatch.elapsed())

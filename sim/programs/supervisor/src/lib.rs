@@ -12,7 +12,7 @@
 //! | `disk` | the unsynced changes of each host, and how a power loss undoes them |
 //! | `network` | hosts, their names and ports, and the relay between TCP sockets |
 //! | `snapshot` | saving and restoring the memory, descriptors and threads of processes |
-//! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `images` starts from snapshots |
+//! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `snapshots` starts from snapshots |
 //!
 //! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![cfg(virtual_time)]
@@ -40,4 +40,4 @@ pub use journal::{Difference, Journal};
 pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, survey};
 pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
 pub use root::{Mount, Root, Source, User};
-pub use supervisor::{Account, Event, FileUse, Images, Options, ProgramId, Stall, Supervisor};
+pub use supervisor::{Account, Event, FileUse, Options, ProgramId, Snapshots, Stall, Supervisor};

@@ -47,7 +47,7 @@ fn start(backend: &mut Scripted) -> Lifecycle {
         watch: Watch::Failure,
         redacted: Vec::new(),
         container: None,
-        wants_image: false,
+        wants_snapshot: false,
         cores: 1,
         plan: None,
         secrets: None,

@@ -89,7 +89,7 @@ impl Brokers {
                 watch: Watch::KafkaNode,
                 redacted: Vec::new(),
                 container: None,
-                wants_image: false,
+                wants_snapshot: false,
                 cores: 1,
                 plan: None,
                 secrets: None,

@@ -94,7 +94,7 @@ impl FirstStart {
             wall_clock: self.wall_clock.saturating_sub(LEAD.as_nanos() as u64),
             busy_limit: BUSY_LIMIT,
             realm: None,
-            images: None,
+            snapshots: None,
             kafka: None,
             interrupted: Arc::default(),
         }

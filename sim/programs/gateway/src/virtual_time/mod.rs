@@ -27,7 +27,7 @@ use broker_core::digest::digest_of;
 use sim_history::history::{Printed, SimTime, ThreadStall};
 use sim_security::Realm;
 pub use sim_supervisor::{Account, on_isolated_thread, survey};
-pub use sim_supervisor::{Attachment, Host, HostId, Images, Refusal, Topology};
+pub use sim_supervisor::{Attachment, Host, HostId, Refusal, Snapshots, Topology};
 use sim_supervisor::{ConnectionId, Event, STATE, Stall, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
@@ -88,7 +88,7 @@ pub struct Options {
     /// What secures the brokers' ports.
     pub realm: Option<Realm>,
     /// Without them, every program starts cold.
-    pub images: Option<Arc<Images>>,
+    pub snapshots: Option<Arc<Snapshots>>,
     /// The real nodes that replace the model, and the folder for their output.
     pub kafka: Option<(sim_kafka::Cluster, PathBuf)>,
     /// Set when the trial has to end at once.
@@ -126,8 +126,8 @@ impl Supervised {
             busy_limit: options.busy_limit,
             namespaces: true,
         };
-        let mut supervisor = match &options.images {
-            Some(images) => Supervisor::start_warm(&supervision, Arc::clone(images))?,
+        let mut supervisor = match &options.snapshots {
+            Some(snapshots) => Supervisor::start_warm(&supervision, Arc::clone(snapshots))?,
             None => Supervisor::start(&supervision)?,
         };
         let folders = [supervisor.folder().join(STATE)];
@@ -197,7 +197,7 @@ impl Supervised {
                 server.registry().try_clone()?,
                 options.seed,
                 options.wall_clock,
-                options.images,
+                options.snapshots,
             )?,
             server,
             addresses,

@@ -13,7 +13,7 @@ use broker_core::random::Random;
 use mio::Registry;
 use sim_history::clocks::{EPOCH, FRACTION_BITS, NodeClocks};
 use sim_history::history::{Printed, SimTime};
-use sim_supervisor::{Clock, Clocks, HostId, Images, Launch, ProgramId, STATE, Supervisor, TEMPORARY};
+use sim_supervisor::{Clock, Clocks, HostId, Launch, ProgramId, STATE, Snapshots, Supervisor, TEMPORARY};
 
 use super::output::Stream;
 use super::roots;
@@ -61,7 +61,7 @@ pub(super) struct Programs {
     running: BTreeMap<usize, Run>,
     seed: u64,
     lines: Lines,
-    images: Option<Arc<Images>>,
+    snapshots: Option<Arc<Snapshots>>,
 }
 
 struct Run {
@@ -108,7 +108,7 @@ impl Programs {
         registry: Registry,
         seed: u64,
         wall_clock: u64,
-        images: Option<Arc<Images>>,
+        snapshots: Option<Arc<Snapshots>>,
     ) -> io::Result<Programs> {
         for folder in [STATE, TEMPORARY].map(|name| supervisor.folder().join(name)) {
             fs::create_dir(&folder)?;
@@ -123,7 +123,7 @@ impl Programs {
             running: BTreeMap::new(),
             seed,
             lines: Lines::default(),
-            images,
+            snapshots,
         })
     }
 
@@ -169,8 +169,8 @@ impl Programs {
         }
     }
 
-    fn may_use_image(&self, command: &Command) -> bool {
-        let Some(images) = self.images.as_ref().filter(|_| command.wants_image) else {
+    fn may_use_snapshot(&self, command: &Command) -> bool {
+        let Some(snapshots) = self.snapshots.as_ref().filter(|_| command.wants_snapshot) else {
             return false;
         };
         let uses_seed = command
@@ -179,7 +179,7 @@ impl Programs {
             .any(|word| word.to_string_lossy().contains(SEED_VARIABLE))
             || command.env.iter().any(|(_, value)| value.contains(SEED_VARIABLE));
         if uses_seed {
-            images.note_cold(&command.name, &format!("its command uses {SEED_VARIABLE}"));
+            snapshots.note_cold(&command.name, &format!("its command uses {SEED_VARIABLE}"));
         }
         !uses_seed
     }
@@ -223,7 +223,7 @@ impl Backend for Programs {
         });
         let [stdout_lines, stderr_lines] = self.lines.splitters(command);
         let [stdout_sink, stderr_sink] = command.sinks()?;
-        let (program, [stdout, stderr]) = if self.may_use_image(command) {
+        let (program, [stdout, stderr]) = if self.may_use_snapshot(command) {
             self.supervisor.spawn_warm(&launch, seed, clocks)?
         } else {
             self.supervisor.spawn(&launch, seed, clocks)?

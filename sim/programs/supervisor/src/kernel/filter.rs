@@ -49,7 +49,7 @@ const WITH_IDS: &[c_long] = &[
     SYS_capset, SYS_readlink, SYS_readlinkat, SYS_access, SYS_faccessat, SYS_faccessat2,
 ];
 
-/// Those of the rest that name or list files, or change what an image does not hold.
+/// Those of the rest that name or list files, or change what a snapshot does not hold.
 #[rustfmt::skip]
 pub const REHEARSED: &[c_long] = &[
     SYS_chdir, SYS_execve, SYS_execveat, SYS_statfs, SYS_getdents, SYS_getxattr, SYS_lgetxattr,
@@ -73,7 +73,7 @@ pub enum Traps {
     None,
     /// Process ids are translated.
     Ids,
-    /// A program runs to make an image.
+    /// A program runs to make a snapshot.
     Contacts,
 }
 

@@ -52,7 +52,7 @@ struct Entry {
     contents: Option<Vec<u8>>,
 }
 
-/// Counts the bytes of an image, before they are copied.
+/// Counts the bytes of a snapshot, before they are copied.
 pub struct Quota {
     pub used: usize,
     pub limit: usize,

@@ -1,6 +1,6 @@
 //! The mappings of a process, and the pages in which they differ from their files or from zeros.
 //!
-//! Pages are copied into the new process. A mapped page would keep the image's bytes after `MADV_DONTNEED`.
+//! Pages are copied into the new process. A mapped page would keep the snapshot's bytes after `MADV_DONTNEED`.
 
 use core::ops::Range;
 use std::fs::{self, File};

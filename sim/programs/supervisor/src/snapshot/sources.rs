@@ -1,4 +1,4 @@
-//! The host's files that a program has looked at. Its image is current while they would all look the same.
+//! The host's files that a program has looked at. Its snapshot is current while they would all look the same.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

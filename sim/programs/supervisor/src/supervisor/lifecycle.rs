@@ -37,7 +37,7 @@ pub(super) struct Program {
     pub stop_signal: i32,
     pub cores: u32,
     pub clocks: Clocks,
-    /// How far its monotonic clock is ahead of its host's. That of an image goes on from where it was saved.
+    /// How far its monotonic clock is ahead of its host's. That of a snapshot goes on from where it was saved.
     pub monotonic_lead: i64,
     /// What its wall clock showed when it started.
     pub started: Nanos,

@@ -5,10 +5,10 @@ mod call;
 mod calls;
 mod connections;
 mod disks;
-mod images;
 mod lifecycle;
 mod roots;
 mod slice;
+mod snapshots;
 mod spins;
 mod stalls;
 mod waits;
@@ -46,8 +46,8 @@ use crate::scheduler::{Scheduler, ThreadId};
 use crate::timers::Timers;
 pub use calls::FileUse;
 use calls::Files;
-pub use images::Images;
 use lifecycle::{Process, Program, Thread};
+pub use snapshots::Snapshots;
 pub use stalls::Stall;
 
 /// Descriptors are looked at when no thread is due, and after this many slices even if some are.
@@ -137,11 +137,11 @@ pub struct Supervisor {
     storage: Storage,
     segments: calls::Segments,
     /// Only a warm supervisor has them.
-    images: Option<Arc<Images>>,
+    snapshots: Option<Arc<Snapshots>>,
     /// The restored programs that do not run yet.
-    starts: BTreeMap<ProgramId, images::Start>,
-    /// It is set if the only program runs to make an image.
-    rehearsal: Option<images::Rehearsal>,
+    starts: BTreeMap<ProgramId, snapshots::Start>,
+    /// It is set if the only program runs to make a snapshot.
+    rehearsal: Option<snapshots::Rehearsal>,
     events: VecDeque<Event>,
     warnings: Vec<String>,
     /// How many slices have run since descriptors were looked at. Whatever else may make one ready counts too.
@@ -206,7 +206,7 @@ impl Supervisor {
             containers: Vec::new(),
             storage: Storage::new(folder.clone()),
             segments: calls::Segments::default(),
-            images: None,
+            snapshots: None,
             starts: BTreeMap::new(),
             rehearsal: None,
             events: VecDeque::new(),

@@ -14,23 +14,23 @@ mod disks;
 #[cfg(virtual_time)]
 mod harness;
 #[cfg(virtual_time)]
-mod images;
-#[cfg(virtual_time)]
 mod programs;
 #[cfg(virtual_time)]
 mod roots;
+#[cfg(virtual_time)]
+mod snapshots;
 
 fn main() {
     #[cfg(virtual_time)]
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [flag, name, arguments @ ..] if flag == "--program" => programs::run(name, arguments),
-        [flag, name, arguments @ ..] if flag == "--service" => images::services::run(name, arguments),
+        [flag, name, arguments @ ..] if flag == "--service" => snapshots::services::run(name, arguments),
         [flag, script] if flag == "--files" => disks::script::run(script),
         [flag, script] if flag == "--root" => roots::script::run(script),
         _ => {
             let tests = cases::all()
                 .into_iter()
-                .chain(images::all())
+                .chain(snapshots::all())
                 .chain(disks::all())
                 .chain(roots::all())
                 .collect();

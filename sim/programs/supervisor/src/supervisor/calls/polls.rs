@@ -41,7 +41,7 @@ pub(super) fn epoll_wait(
     mask: Ptr<u64>,
 ) -> Result<Step> {
     let thread = call.caller.thread;
-    let is_tick = supervisor.images.is_some() && timeout == Some(MILLISECOND);
+    let is_tick = supervisor.snapshots.is_some() && timeout == Some(MILLISECOND);
     if call.wait.is_none() {
         let timeout = if is_tick {
             Some(tick_delay(supervisor.thread(thread).idle_ticks))

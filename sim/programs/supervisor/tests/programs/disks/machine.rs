@@ -9,7 +9,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use sim_supervisor::{
-    DiskEvent, DiskSettings, Event, HostId, Images, Launch, Loss, Options, ProgramId, Supervisor, TEMPORARY,
+    DiskEvent, DiskSettings, Event, HostId, Launch, Loss, Options, ProgramId, Snapshots, Supervisor, TEMPORARY,
     on_isolated_thread,
 };
 
@@ -34,16 +34,16 @@ pub struct Machine {
     running: Vec<(HostId, ProgramId, File)>,
 }
 
-pub fn with_machine(namespaces: bool, images: Option<Arc<Images>>, test: impl FnOnce(&mut Machine) + Send) {
+pub fn with_machine(namespaces: bool, snapshots: Option<Arc<Snapshots>>, test: impl FnOnce(&mut Machine) + Send) {
     let work = || {
         let options = Options {
             seed: 1,
             busy_limit: Duration::from_secs(5),
             namespaces,
         };
-        let is_warm = images.is_some();
-        let supervisor = match images {
-            Some(images) => Supervisor::start_warm(&options, images)?,
+        let is_warm = snapshots.is_some();
+        let supervisor = match snapshots {
+            Some(snapshots) => Supervisor::start_warm(&options, snapshots)?,
             None => Supervisor::start(&options)?,
         };
         let state = supervisor.folder().join("state");

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use libtest_mimic::Trial;
-use sim_supervisor::{ChangeKind, DiskEvent, DiskSettings, FileChange, Images};
+use sim_supervisor::{ChangeKind, DiskEvent, DiskSettings, FileChange, Snapshots};
 
 use machine::{HEALTHY, HOST, Machine, OTHER_HOST, listing, with_machine};
 
@@ -350,12 +350,15 @@ fn nothing_outside_is_undone(machine: &mut Machine) {
 }
 
 fn a_restored_program_has_a_disk(namespaces: bool) {
-    let images = Arc::new(Images::new(1 << 30, crate::images::seed_variable()));
-    with_machine(namespaces, Some(Arc::clone(&images)), |machine| {
+    let snapshots = Arc::new(Snapshots::new(1 << 30, crate::snapshots::seed_variable()));
+    with_machine(namespaces, Some(Arc::clone(&snapshots)), |machine| {
         let left = outcomes(machine, FEW_SEEDS, |machine| {
             assert_eq!(machine.run(HOST, "append a 1; fsync a; append a 2"), "fsync a: 10 ms");
         });
         assert_eq!(left[0], "a=1");
     });
-    assert_eq!((images.take_notes(), images.rehearsals()), (vec![], FEW_SEEDS as usize));
+    assert_eq!(
+        (snapshots.take_notes(), snapshots.rehearsals()),
+        (vec![], FEW_SEEDS as usize)
+    );
 }

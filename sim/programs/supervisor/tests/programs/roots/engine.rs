@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use sim_supervisor::{
-    Event, HostId, Images, Launch, Mount, Options, ProgramId, Root, Source, Supervisor, User, on_isolated_thread,
+    Event, HostId, Launch, Mount, Options, ProgramId, Root, Snapshots, Source, Supervisor, User, on_isolated_thread,
 };
 use tempfile::TempDir;
 
@@ -20,7 +20,7 @@ use crate::harness::{CLOCKS, SECOND};
 
 pub struct Engine {
     folder: TempDir,
-    pub snapshots: Option<Arc<Images>>,
+    pub snapshots: Option<Arc<Snapshots>>,
     pub namespaces: bool,
 }
 

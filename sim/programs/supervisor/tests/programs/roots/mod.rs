@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use libtest_mimic::Trial;
-use sim_supervisor::{DiskSettings, Images, STATE, Source, User, survey};
+use sim_supervisor::{DiskSettings, STATE, Snapshots, Source, User, survey};
 
 use crate::disks::machine::{HEALTHY, HOST, listing};
 use engine::Engine;
@@ -283,7 +283,7 @@ fn a_first_start_is_kept(engine: Engine) {
 fn a_snapshot_is_used_while_its_files_look_the_same(mut engine: Engine) {
     const SCRIPT: &str = "read file; read /app/file; append /dev/shm/tmp/a 1; load; \
         append file +; remove /dev/shm/tmp/a; is-first; id";
-    let snapshots = Arc::new(Images::new(1 << 30, crate::images::seed_variable()));
+    let snapshots = Arc::new(Snapshots::new(1 << 30, crate::snapshots::seed_variable()));
     engine.snapshots = Some(Arc::clone(&snapshots));
     let mut root = engine.root("one", &[("/app", Source::Host(engine.path("project")))]);
     root.user.uid = 7;

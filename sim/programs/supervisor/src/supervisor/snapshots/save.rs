@@ -1,8 +1,8 @@
-//! Turns the one program of a rehearsal into an image.
+//! Turns the one program of a rehearsal into a snapshot.
 
 use std::io;
 
-use super::image::{Image, SavedProcess, SavedThread, SavedWait};
+use super::snapshot::{SavedProcess, SavedThread, SavedWait, Snapshot};
 use crate::kernel::procfs::Status;
 use crate::kernel::sys::ChildInfo;
 use crate::kernel::tracee::Tracee;
@@ -18,7 +18,7 @@ use crate::supervisor::call::{Call, Caller};
 
 impl Supervisor {
     /// `pipes` are the inodes through which the `output` has come. The program cannot run on afterwards.
-    pub(super) fn save(&mut self, output: [Vec<u8>; 2], pipes: [u64; 2], max_size: usize) -> io::Result<Image> {
+    pub(super) fn save(&mut self, output: [Vec<u8>; 2], pipes: [u64; 2], max_size: usize) -> io::Result<Snapshot> {
         let mut quota = Quota {
             used: 0,
             limit: max_size,
@@ -30,7 +30,7 @@ impl Supervisor {
             .collect::<io::Result<_>>()?;
         let waiters = self.futexes.private_waiters();
         let monotonic = self.programs[0].clocks.monotonic;
-        Ok(Image {
+        Ok(Snapshot {
             processes,
             futex_waiters: waiters
                 .map(|(thread, address, bits)| (self.shown_id(thread), address, bits))

@@ -1,13 +1,13 @@
-//! Starts programs from images, which skips the work that they do before they first touch anything outside themselves.
+//! Starts programs from snapshots, which skips the work that they do before they first touch anything outside themselves.
 //!
-//! An image comes from a rehearsal: the program runs alone under a supervisor of its own, up to that first contact. So
-//! an image depends only on its [`Recipe`] and on the host's files, and never on the trial that first needed it.
+//! A snapshot comes from a rehearsal: the program runs alone under a supervisor of its own, up to that first contact. So
+//! a snapshot depends only on its [`Recipe`] and on the host's files, and never on the trial that first needed it.
 
 mod contacts;
-mod image;
 mod rehearsal;
 mod restore;
 mod save;
+mod snapshot;
 mod store;
 
 use std::ffi::{OsStr, OsString};
@@ -23,54 +23,56 @@ use crate::kernel::filter::Traps;
 use crate::kernel::launcher::Launch;
 use crate::snapshot::folder::Renaming;
 pub(super) use contacts::Rehearsal;
-use image::Recipe;
 pub(super) use restore::Start;
-pub use store::Images;
+use snapshot::Recipe;
+pub use store::Snapshots;
 
-/// Each life of an instance has its own image, so that no two share an id that is drawn at the start.
+/// Each life of an instance has its own snapshot, so that no two share an id that is drawn at the start.
 const MAX_LIVES: usize = 8;
-/// The wall clock jumps from the image's time to the trial's. An image serves the starts within one such period, so
+/// The wall clock jumps from the snapshot's time to the trial's. A snapshot serves the starts within one such period, so
 /// that the jump is shorter than the minute for which Kafka's clients block.
 const WALL_PERIOD: Nanos = 50 * SECOND;
 
 impl Supervisor {
-    /// Like [`Supervisor::start`], for a supervisor that can use images. It also lets rapid timers fire late.
+    /// Like [`Supervisor::start`], for a supervisor that can use snapshots. It also lets rapid timers fire late.
     ///
     /// # Errors
     /// As for [`Supervisor::start`].
-    pub fn start_warm(options: &Options, images: Arc<Images>) -> io::Result<Supervisor> {
+    pub fn start_warm(options: &Options, snapshots: Arc<Snapshots>) -> io::Result<Supervisor> {
         let mut supervisor = Supervisor::start_trapping(options, Traps::Ids)?;
-        supervisor.images = Some(images);
+        supervisor.snapshots = Some(snapshots);
         Ok(supervisor)
     }
 
-    /// Like [`Supervisor::spawn`], but from an image if the supervisor is warm and the program can have one.
+    /// Like [`Supervisor::spawn`], but from a snapshot if the supervisor is warm and the program can have one.
     ///
     /// # Errors
     /// When the program cannot be executed.
     pub fn spawn_warm(&mut self, launch: &Launch, seed: u64, clocks: Clocks) -> io::Result<(ProgramId, [OwnedFd; 2])> {
-        if let Some(images) = self.images.clone()
-            && let Some(recipe) = self.recipe(&images, launch, clocks)
+        if let Some(snapshots) = self.snapshots.clone()
+            && let Some(recipe) = self.recipe(&snapshots, launch, clocks)
         {
-            match &images.get(&recipe, || rehearsal::rehearse(&recipe)).image {
-                Ok(image) => match self.restore(image, launch, seed, clocks) {
+            match &snapshots.get(&recipe, || rehearsal::rehearse(&recipe)).snapshot {
+                Ok(snapshot) => match self.restore(snapshot, launch, seed, clocks) {
                     Ok(spawned) => return Ok(spawned),
-                    Err(error) => images.note_cold(&launch.name, &format!("its snapshot cannot be restored: {error}")),
+                    Err(error) => {
+                        snapshots.note_cold(&launch.name, &format!("its snapshot cannot be restored: {error}"))
+                    }
                 },
-                Err(reason) => images.note_cold(&launch.name, &reason.to_string()),
+                Err(reason) => snapshots.note_cold(&launch.name, &reason.to_string()),
             }
         }
         self.spawn(launch, seed, clocks)
     }
 
-    fn recipe(&self, images: &Images, launch: &Launch, clocks: Clocks) -> Option<Recipe> {
+    fn recipe(&self, snapshots: &Snapshots, launch: &Launch, clocks: Clocks) -> Option<Recipe> {
         let life = self
             .programs
             .iter()
             .filter(|program| program.host == launch.host)
             .count();
         if life >= MAX_LIVES {
-            images.note_cold(
+            snapshots.note_cold(
                 &launch.name,
                 &format!("only its first {MAX_LIVES} lives have snapshots"),
             );
@@ -87,10 +89,10 @@ impl Supervisor {
                 new: &placeholder(old),
             },
         );
-        if let Some(seed) = launch.environment.get_mut(OsStr::new(images.seed_variable)) {
+        if let Some(seed) = launch.environment.get_mut(OsStr::new(snapshots.seed_variable)) {
             *seed = "0".into();
         }
-        // A rehearsal ends before it connects, so its image also serves a trial with more brokers.
+        // A rehearsal ends before it connects, so its snapshot also serves a trial with more brokers.
         let mut topology = self.network.hosts.topology().clone();
         topology.redirected.clear();
         for host in &mut topology.hosts {
@@ -104,8 +106,8 @@ impl Supervisor {
             topology,
             has_namespaces: self.launcher.has_namespaces,
             busy_limit: self.busy_limit,
-            max_size: images.max_image_size(),
-            seed_variable: images.seed_variable,
+            max_size: snapshots.max_snapshot_size(),
+            seed_variable: snapshots.seed_variable,
         })
     }
 

@@ -1,24 +1,24 @@
-//! The images that all warm trials of this process share.
+//! The snapshots that all warm trials of this process share.
 
 use std::io::{self, Write as _};
 use std::sync::{Arc, LazyLock};
 
 use reports::escape::terminal;
 use sim_gateway::SEED_VARIABLE;
-use sim_gateway::virtual_time::Images;
+use sim_gateway::virtual_time::Snapshots;
 
-/// Enough for about ten images of a Spring service.
+/// Enough for about ten snapshots of a Spring service.
 const CAPACITY: usize = 1_536 << 20;
 
-static IMAGES: LazyLock<Arc<Images>> = LazyLock::new(|| Arc::new(Images::new(CAPACITY, SEED_VARIABLE)));
+static SNAPSHOTS: LazyLock<Arc<Snapshots>> = LazyLock::new(|| Arc::new(Snapshots::new(CAPACITY, SEED_VARIABLE)));
 
-pub(super) fn shared() -> Arc<Images> {
-    Arc::clone(&IMAGES)
+pub(super) fn shared() -> Arc<Snapshots> {
+    Arc::clone(&SNAPSHOTS)
 }
 
 /// Says which programs have started cold, and why. Each is named once.
 pub(super) fn print_notes() {
-    for note in IMAGES.take_notes() {
+    for note in SNAPSHOTS.take_notes() {
         // The trial counts even if nobody reads this.
         let _ = io::stderr().write_all(format!("note: {}\n", terminal(&note)).as_bytes());
     }

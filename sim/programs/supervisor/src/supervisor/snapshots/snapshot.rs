@@ -1,4 +1,4 @@
-//! What an image is made from, and what it holds.
+//! What a snapshot is made from, and what it holds.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -35,11 +35,11 @@ pub(super) struct Recipe {
 
 /// The result of a rehearsal. A refusal is kept too, so that it is paid for once.
 pub(super) struct Rehearsed {
-    pub image: io::Result<Image>,
+    pub snapshot: io::Result<Snapshot>,
     pub sources: Sources,
 }
 
-pub(super) struct Image {
+pub(super) struct Snapshot {
     /// A parent comes before its children.
     pub processes: Vec<SavedProcess>,
     pub descriptors: Descriptors,
@@ -62,7 +62,7 @@ pub(super) struct Image {
 }
 
 pub(super) struct SavedProcess {
-    /// An index into [`Image::processes`].
+    /// An index into [`Snapshot::processes`].
     pub parent: Option<usize>,
     pub state: ProcessState,
     pub memory: Memory,

@@ -1,4 +1,4 @@
-//! Programs that start from images. Every test runs with and without namespaces.
+//! Programs that start from snapshots. Every test runs with and without namespaces.
 
 pub mod services;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use libtest_mimic::Trial;
-use sim_supervisor::{Event, HostId, Images, Launch, Nanos, Options, Supervisor, TEMPORARY, on_isolated_thread};
+use sim_supervisor::{Event, HostId, Launch, Nanos, Options, Snapshots, Supervisor, TEMPORARY, on_isolated_thread};
 
 use crate::harness::{CLOCKS, SECOND};
 
@@ -19,7 +19,7 @@ pub fn all() -> Vec<Trial> {
     let mut tests = Vec::new();
     macro_rules! add {
         ($($test:ident,)+) => {
-            $(tests.push(Trial::test(concat!("images::", stringify!($test)), || {
+            $(tests.push(Trial::test(concat!("snapshots::", stringify!($test)), || {
                 for namespaces in [true, false] {
                     $test(&Hunt::new(namespaces, 1 << 30));
                 }
@@ -31,9 +31,9 @@ pub fn all() -> Vec<Trial> {
         a_restored_program_goes_on_where_it_was,
         a_shell_is_restored_with_its_children,
         lives_share_no_id,
-        a_trial_does_not_depend_on_who_made_its_images,
+        a_trial_does_not_depend_on_who_made_its_snapshots,
         a_restart_finds_what_earlier_lives_wrote,
-        an_image_is_remade_when_a_file_changes,
+        a_snapshot_is_remade_when_a_file_changes,
         a_server_listens_once_its_start_is_over,
         a_start_takes_its_time_and_only_the_wall_clock_jumps,
         what_cannot_be_saved_starts_cold_with_a_note,
@@ -43,9 +43,9 @@ pub fn all() -> Vec<Trial> {
     tests
 }
 
-/// Trials that share images.
+/// Trials that share snapshots.
 struct Hunt {
-    images: Arc<Images>,
+    snapshots: Arc<Snapshots>,
     namespaces: bool,
 }
 
@@ -61,13 +61,13 @@ pub fn seed_variable() -> &'static str {
 
 impl Hunt {
     fn new(namespaces: bool, capacity: usize) -> Hunt {
-        let images = Arc::new(Images::new(capacity, seed_variable()));
-        Hunt { images, namespaces }
+        let snapshots = Arc::new(Snapshots::new(capacity, seed_variable()));
+        Hunt { snapshots, namespaces }
     }
 
     fn trial<T: Send>(&self, seed: u64, script: impl FnOnce(&mut Session) -> T + Send) -> T {
         self.trial_with(
-            |options| Supervisor::start_warm(options, Arc::clone(&self.images)),
+            |options| Supervisor::start_warm(options, Arc::clone(&self.snapshots)),
             seed,
             script,
         )
@@ -102,7 +102,7 @@ impl Hunt {
     #[track_caller]
     fn assert_warm(&self, rehearsals: usize) {
         assert_eq!(
-            (self.images.take_notes(), self.images.rehearsals()),
+            (self.snapshots.take_notes(), self.snapshots.rehearsals()),
             (vec![], rehearsals)
         );
     }
@@ -195,12 +195,12 @@ fn lives_share_no_id(hunt: &Hunt) {
     let ids: BTreeSet<_> = lives.iter().flat_map(|life| life.split(' ').enumerate()).collect();
     assert_eq!(ids.len(), 10 * 5, "{lives:#?}");
     assert_eq!(
-        hunt.images.take_notes(),
+        hunt.snapshots.take_notes(),
         ["job/1 starts cold: only its first 8 lives have snapshots"]
     );
 }
 
-fn a_trial_does_not_depend_on_who_made_its_images(hunt: &Hunt) {
+fn a_trial_does_not_depend_on_who_made_its_snapshots(hunt: &Hunt) {
     let parallel = thread::scope(|scope| {
         let trials = [1, 2, 3].map(|seed| scope.spawn(move || hunt.lives(seed, 2, "ids")));
         trials.map(|trial| trial.join().unwrap())
@@ -227,10 +227,10 @@ fn a_restart_finds_what_earlier_lives_wrote(hunt: &Hunt) {
     hunt.assert_warm(7);
 
     assert_eq!(hunt.lives(0, 3, "recovers TMPDIR"), ["0", "1", "2"]);
-    assert!(hunt.images.take_notes()[0].ends_with("it was saved without `lives` in TMPDIR"));
+    assert!(hunt.snapshots.take_notes()[0].ends_with("it was saved without `lives` in TMPDIR"));
 }
 
-fn an_image_is_remade_when_a_file_changes(hunt: &Hunt) {
+fn a_snapshot_is_remade_when_a_file_changes(hunt: &Hunt) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("settings");
     let read = || hunt.lives(0, 1, &format!("reads '{}'", path.display())).concat();
@@ -282,16 +282,16 @@ fn what_cannot_be_saved_starts_cold_with_a_note(hunt: &Hunt) {
     ] {
         let hunt = Hunt::new(hunt.namespaces, 8 << 20);
         assert_eq!(hunt.lives(0, 1, service), hunt.lives(1, 1, service));
-        let notes = hunt.images.take_notes();
+        let notes = hunt.snapshots.take_notes();
         assert!(matches!(&notes[..], [note] if note.contains(reason)), "{notes:?}");
-        assert_eq!((hunt.images.rehearsals(), hunt.images.size()), (1, 0));
+        assert_eq!((hunt.snapshots.rehearsals(), hunt.snapshots.size()), (1, 0));
     }
 }
 
 fn the_store_keeps_to_its_capacity(hunt: &Hunt) {
     let hunt = Hunt::new(hunt.namespaces, 24 << 20);
     hunt.lives(0, 4, "large");
-    assert!((16 << 20..=24 << 20).contains(&hunt.images.size()));
+    assert!((16 << 20..=24 << 20).contains(&hunt.snapshots.size()));
     hunt.lives(0, 1, "large");
     hunt.assert_warm(5);
 }

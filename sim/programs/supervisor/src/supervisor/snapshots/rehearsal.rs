@@ -13,7 +13,7 @@ use rustix::net::AddressFamily;
 use rustix::net::sockopt::socket_domain;
 
 use super::contacts::{Access, Rehearsal};
-use super::image::{Image, Recipe, Rehearsed};
+use super::snapshot::{Recipe, Rehearsed, Snapshot};
 use super::{TEMPORARY, placeholder, renamed};
 use crate::clock::{Clock, Clocks, MILLISECOND, Nanos, SECOND};
 use crate::kernel::filter::Traps;
@@ -35,11 +35,11 @@ const MAX_OUTPUT: usize = 256 << 10;
 const MIN_FILE_CALLS: usize = 400;
 /// Larger files are not searched for the seed's variable. They are runtimes, such as the JDK's modules.
 const MAX_SEARCHED: u64 = 32 << 20;
-/// Each image has its own range of process ids, above those of cold programs, and of ephemeral ports.
+/// Each snapshot has its own range of process ids, above those of cold programs, and of ephemeral ports.
 const FIRST_ID: usize = 10_000_000;
-const IDS_PER_IMAGE: usize = 10_000;
+const IDS_PER_SNAPSHOT: usize = 10_000;
 const FIRST_PORT_OFFSET: usize = 16_000;
-const PORTS_PER_IMAGE: usize = 16;
+const PORTS_PER_SNAPSHOT: usize = 16;
 const UPTIME: Nanos = 1_000 * SECOND;
 
 pub(super) fn rehearse(recipe: &Recipe) -> Rehearsed {
@@ -49,24 +49,24 @@ pub(super) fn rehearse(recipe: &Recipe) -> Rehearsed {
         namespaces: recipe.has_namespaces,
     };
     let mut sources = Sources::default();
-    let image = on_isolated_thread(thread::Builder::new().name("rehearsal".to_owned()), || {
+    let snapshot = on_isolated_thread(thread::Builder::new().name("rehearsal".to_owned()), || {
         let mut supervisor = Supervisor::start_trapping(&options, Traps::Contacts)?;
         supervisor.rehearsal = Some(Rehearsal::default());
-        let image = supervisor.make_image(recipe);
+        let snapshot = supervisor.make_snapshot(recipe);
         sources = std::mem::take(&mut supervisor.rehearsal().sources);
-        image
+        snapshot
     });
-    Rehearsed { image, sources }
+    Rehearsed { snapshot, sources }
 }
 
 impl Supervisor {
-    fn make_image(&mut self, recipe: &Recipe) -> io::Result<Image> {
+    fn make_snapshot(&mut self, recipe: &Recipe) -> io::Result<Snapshot> {
         fs::create_dir(self.folder.join(TEMPORARY))?;
         self.set_topology(recipe.topology.clone());
         self.ids
-            .continue_after((FIRST_ID + recipe.number * IDS_PER_IMAGE) as i32);
+            .continue_after((FIRST_ID + recipe.number * IDS_PER_SNAPSHOT) as i32);
         self.network
-            .skip_ports(FIRST_PORT_OFFSET + recipe.number * PORTS_PER_IMAGE);
+            .skip_ports(FIRST_PORT_OFFSET + recipe.number * PORTS_PER_SNAPSHOT);
         let new = self.folder_name();
         let launch = renamed(
             &recipe.launch,
@@ -97,17 +97,17 @@ impl Supervisor {
             self.finish_view(&launch, recipe.seed_variable)?;
         }
         let inodes = [pipes[0].metadata()?.ino(), pipes[1].metadata()?.ino()];
-        let image = self.save(output, inodes, recipe.max_size)?;
-        for file in image.processes.iter().flat_map(|process| process.memory.files()) {
+        let snapshot = self.save(output, inodes, recipe.max_size)?;
+        for file in snapshot.processes.iter().flat_map(|process| process.memory.files()) {
             if !file.starts_with(&self.launcher.folder)
                 && let Some(file) = self.host_path(program, file)
             {
                 self.rehearsal().sources.add(&file);
             }
         }
-        match image.inputs.iter().find(|file| mentions(file, recipe.seed_variable)) {
+        match snapshot.inputs.iter().find(|file| mentions(file, recipe.seed_variable)) {
             Some(file) => Err(uses(file, recipe.seed_variable)),
-            None => Ok(image),
+            None => Ok(snapshot),
         }
     }
 

@@ -1,5 +1,5 @@
 //! Finds the call before which a rehearsal ends: the first that could see the trial, change the host, or create
-//! something that an image cannot hold.
+//! something that a snapshot cannot hold.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

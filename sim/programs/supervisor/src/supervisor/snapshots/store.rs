@@ -1,17 +1,17 @@
-//! Keeps images for all the trials of a process.
+//! Keeps snapshots for all the trials of a process.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use super::image::{Recipe, Rehearsed};
+use super::snapshot::{Recipe, Rehearsed};
 
 /// Refusals have no size, so the number of entries is bounded too.
 const MAX_ENTRIES: usize = 512;
 
-/// The images of programs. They hold the programs' secrets, and exist only in the memory of this process.
+/// The snapshots of programs. They hold the programs' secrets, and exist only in the memory of this process.
 ///
-/// An image that has been dropped comes out the same when it is made again, so no trial depends on what is kept.
-pub struct Images {
+/// A snapshot that has been dropped comes out the same when it is made again, so no trial depends on what is kept.
+pub struct Snapshots {
     capacity: usize,
     pub(super) seed_variable: &'static str,
     state: Mutex<State>,
@@ -30,13 +30,13 @@ struct State {
     notes: Vec<String>,
 }
 
-impl Images {
-    /// Keeps at most `capacity` bytes, and no image above half of that.
+impl Snapshots {
+    /// Keeps at most `capacity` bytes, and no snapshot above half of that.
     ///
-    /// `seed_variable` differs in each trial, and is 0 in an image. A program whose files mention it gets no image.
+    /// `seed_variable` differs in each trial, and is 0 in a snapshot. A program whose files mention it gets no snapshot.
     #[must_use]
-    pub fn new(capacity: usize, seed_variable: &'static str) -> Images {
-        Images {
+    pub fn new(capacity: usize, seed_variable: &'static str) -> Snapshots {
+        Snapshots {
             capacity,
             seed_variable,
             state: Mutex::default(),
@@ -48,12 +48,12 @@ impl Images {
         self.state().size()
     }
 
-    /// How often a program has been run to make an image.
+    /// How often a program has been run to make a snapshot.
     pub fn rehearsals(&self) -> usize {
         self.state().rehearsals
     }
 
-    /// Notes why a program starts without an image, unless it has a note already.
+    /// Notes why a program starts without a snapshot, unless it has a note already.
     pub fn note_cold(&self, program: &str, reason: &str) {
         let mut state = self.state();
         if state.noted.insert(program.to_owned()) {
@@ -66,7 +66,7 @@ impl Images {
         std::mem::take(&mut self.state().notes)
     }
 
-    pub(super) fn max_image_size(&self) -> usize {
+    pub(super) fn max_snapshot_size(&self) -> usize {
         self.capacity / 2
     }
 
@@ -107,10 +107,10 @@ impl State {
     }
 
     fn size(&self) -> usize {
-        let images = self
+        let snapshots = self
             .entries
             .iter()
-            .filter_map(|(_, slot)| slot.get()?.image.as_ref().ok());
-        images.map(|image| image.size).sum()
+            .filter_map(|(_, slot)| slot.get()?.snapshot.as_ref().ok());
+        snapshots.map(|snapshot| snapshot.size).sum()
     }
 }

@@ -1,4 +1,4 @@
-//! Starts a program from its image: each process executes its real file, and gets everything else by injected calls.
+//! Starts a program from its snapshot: each process executes its real file, and gets everything else by injected calls.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 
 use rustix::fs::{fstat, lstat};
 
-use super::image::{Image, SavedProcess, SavedWait};
+use super::snapshot::{SavedProcess, SavedWait, Snapshot};
 use crate::clock::{ClockKind, Clocks, Deadline, NEVER, Nanos};
 use crate::futexes::Key;
 use crate::kernel::arch::Registers;
@@ -46,14 +46,14 @@ impl Supervisor {
     /// Leaves nothing behind if it fails, so that the program can start cold.
     pub(super) fn restore(
         &mut self,
-        image: &Image,
+        snapshot: &Snapshot,
         launch: &Launch,
         seed: u64,
         clocks: Clocks,
     ) -> io::Result<(ProgramId, [OwnedFd; 2])> {
         let container = self.container_for(launch)?;
         let temporary = self.temporary_folder(container);
-        if let Some(name) = image
+        if let Some(name) = snapshot
             .temporary_names
             .iter()
             .find(|name| lstat(temporary.join(name)).is_ok())
@@ -64,29 +64,34 @@ impl Supervisor {
             )));
         }
         let mut created = Created::new();
-        let (start, pipes) = self.rebuild(image, launch, container, &mut created).inspect_err(|_| {
-            for threads in created.iter().rev() {
-                let _ = sys::kill(threads[0].0, libc::SIGKILL);
-                for thread in threads.iter().rev() {
-                    self.tracer.reap(*thread);
+        let (start, pipes) = self
+            .rebuild(snapshot, launch, container, &mut created)
+            .inspect_err(|_| {
+                for threads in created.iter().rev() {
+                    let _ = sys::kill(threads[0].0, libc::SIGKILL);
+                    for thread in threads.iter().rev() {
+                        self.tracer.reap(*thread);
+                    }
                 }
-            }
-            image.temporary_files.remove(&temporary);
-        })?;
+                snapshot.temporary_files.remove(&temporary);
+            })?;
 
-        let lead = image.started.wrapping_sub(clocks.monotonic.at(self.now)) as i64;
+        let lead = snapshot.started.wrapping_sub(clocks.monotonic.at(self.now)) as i64;
         let program = self.add_program(launch, container, seed, clocks.with_monotonic_lead(lead, self.now));
         self.programs[program.0].monotonic_lead = lead;
         let mut ids = BTreeMap::new();
-        for (saved, threads) in image.processes.iter().zip(created) {
+        for (saved, threads) in snapshot.processes.iter().zip(created) {
             self.adopt_restored(program, saved, &threads, &mut ids);
         }
-        for &(id, address, bits) in &image.futex_waiters {
+        for &(id, address, bits) in &snapshot.futex_waiters {
             let process = self.thread(ids[&id]).caller.process;
             self.futexes.wait(ids[&id], Key::Private { process, address }, bits);
         }
-        image.inputs.iter().for_each(|path| self.files.note_input(path.clone()));
-        image.warnings.iter().for_each(|warning| self.warn(warning.clone()));
+        snapshot
+            .inputs
+            .iter()
+            .for_each(|path| self.files.note_input(path.clone()));
+        snapshot.warnings.iter().for_each(|warning| self.warn(warning.clone()));
         self.starts.insert(program, start);
         self.apply_pauses();
         Ok((program, pipes))
@@ -94,24 +99,24 @@ impl Supervisor {
 
     fn rebuild(
         &mut self,
-        image: &Image,
+        snapshot: &Snapshot,
         launch: &Launch,
         container: Option<usize>,
         created: &mut Created,
     ) -> io::Result<(Start, [OwnedFd; 2])> {
         let folder_name = self.folder_name().to_vec();
         let renaming = Renaming {
-            old: &image.folder_name,
+            old: &snapshot.folder_name,
             new: &folder_name,
         };
-        for path in image
+        for path in snapshot
             .temporary_files
             .restore(&self.temporary_folder(container), &renaming)?
         {
             self.forget_inode(&path);
         }
         let bare = Launch {
-            argv: vec![renaming.path(&image.processes[0].state.executable).into()],
+            argv: vec![renaming.path(&snapshot.processes[0].state.executable).into()],
             environment: BTreeMap::new(),
             ..launch.clone()
         };
@@ -119,7 +124,7 @@ impl Supervisor {
         let may_differ = container.is_some_and(|index| !self.containers[index].is_pristine());
         let (root, pipes) = self.launch(&bare, container)?;
         created.push(vec![root]);
-        if may_differ && let Some(path) = image.view.difference(&procfs::root(root)?) {
+        if may_differ && let Some(path) = snapshot.view.difference(&procfs::root(root)?) {
             return Err(io::Error::other(format!(
                 "{} has changed in its container",
                 path.display()
@@ -129,23 +134,23 @@ impl Supervisor {
 
         let mut remote = Remote::new(&mut self.tracer, root)?;
         let mut output = Vec::new();
-        for (fd, printed) in (1..).zip(&image.output) {
+        for (fd, printed) in (1..).zip(&snapshot.output) {
             if printed.len() > DEFAULT_PIPE_SIZE {
                 remote.call(libc::SYS_fcntl, &[fd, libc::F_SETPIPE_SZ as u64, printed.len() as u64])?;
             }
             output.push((remote.borrow(fd)?.into(), renaming.bytes(printed)));
         }
-        let sockets = image.descriptors.open(&mut remote, &renaming)?;
+        let sockets = snapshot.descriptors.open(&mut remote, &renaming)?;
         let start = Start {
             ends: Deadline {
                 clock: ClockKind::Monotonic,
-                reading: image.saved,
+                reading: snapshot.saved,
             },
             output,
             listeners: self.bind_restored(sockets, launch.host)?,
         };
 
-        for saved in &image.processes {
+        for saved in &snapshot.processes {
             if let Some(parent) = saved.parent {
                 let child = Remote::new(&mut self.tracer, created[parent][0])?.create(libc::SIGCHLD)?;
                 created.push(vec![child]);
@@ -153,10 +158,10 @@ impl Supervisor {
                 vdso::install(&mut self.tracer, child, &page, [0; 16])?;
             }
         }
-        for (index, (saved, threads)) in image.processes.iter().zip(created).enumerate() {
+        for (index, (saved, threads)) in snapshot.processes.iter().zip(created).enumerate() {
             let mut remote = Remote::new(&mut self.tracer, threads[0])?;
             saved.memory.restore(&mut remote, &renaming)?;
-            image.descriptors.assign(&mut remote, index)?;
+            snapshot.descriptors.assign(&mut remote, index)?;
             saved.state.restore(&mut remote, &renaming)?;
             while threads.len() < saved.threads.len() {
                 threads.push(remote.create(THREAD)?);

@@ -1,4 +1,4 @@
-//! Programs with a start that is worth an image. Each prints what it finds after its first contact.
+//! Programs with a start that is worth a snapshot. Each prints what it finds after its first contact.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
