@@ -6,11 +6,15 @@
 
 use core::arch::x86_64::__cpuid_count;
 use core::{mem, ptr};
+use std::env;
 use std::sync::OnceLock;
 
 use libc::{REG_RAX, REG_RBX, REG_RCX, REG_RDX, REG_RIP, c_int, c_void, siginfo_t, ucontext_t};
 
 pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
+
+/// Setting this variable keeps the handler out of the process, for debuggers and others that handle SIGSEGV.
+const OFF_SWITCH: &str = "TRIAL_NO_CPUID_HANDLER";
 
 type Handler = unsafe extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
 
@@ -41,8 +45,11 @@ pub fn prepare_tracer_thread() {
     }
 }
 
-/// Returns the handler's address, or `None` if there is no handler to pass other faults to.
+/// Returns the handler's address, or `None` if it is switched off or there is no handler to pass other faults to.
 fn install_handler() -> Option<usize> {
+    if env::var_os(OFF_SWITCH).is_some_and(|value| !value.is_empty()) {
+        return None;
+    }
     let mut action = current_action();
     let is_function = !matches!(action.sa_sigaction, libc::SIG_DFL | libc::SIG_IGN);
     if !is_function || action.sa_flags & (libc::SA_SIGINFO | libc::SA_RESETHAND) != libc::SA_SIGINFO {
@@ -105,7 +112,7 @@ fn execute(leaf: u32, subleaf: u32) -> [u32; 4] {
 mod tests {
     use core::hint::black_box;
     use std::process::Command;
-    use std::{env, fs, thread};
+    use std::{fs, thread};
 
     use super::*;
 
@@ -123,6 +130,22 @@ mod tests {
         });
         let can_fault = fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault");
         assert_eq!(prepared.join().unwrap(), (answers(), can_fault));
+    }
+
+    #[test]
+    fn the_handler_can_be_switched_off() {
+        if env::var_os(OFF_SWITCH).is_some() {
+            let before = current_action().sa_sigaction;
+            prepare_tracer_thread();
+            assert_eq!(current_action().sa_sigaction, before);
+            return;
+        }
+        let child = Command::new(env::current_exe().unwrap())
+            .arg("the_handler_can_be_switched_off")
+            .env(OFF_SWITCH, "1")
+            .output()
+            .unwrap();
+        assert!(String::from_utf8_lossy(&child.stdout).contains("1 passed"), "{child:?}");
     }
 
     #[test]
