@@ -1,13 +1,14 @@
 //! The scenario of a service, as far as it is known, and its text.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::ApiKey;
 use chrono::{DateTime, Utc};
 use reports::escape::terminal;
 use sim_history::verdict::Check;
-use sim_scenario::scenario::Guarantee;
-use sim_scenario::toml_file::writer::{list, quoted, text};
+use sim_scenario::scenario::{Guarantee, Request};
+use sim_scenario::toml_file::writer::{Written, list, quoted, text};
 
 use super::hosts::Hosts;
 use super::load::{self, Load};
@@ -149,11 +150,17 @@ impl Draft {
             }
             parts.push(table);
         }
-        parts.extend(
-            self.load
-                .iter()
-                .flat_map(|load| load.tables(&timing, purpose == Purpose::File)),
-        );
+        if let Some(load) = &self.load {
+            let mut timing = Request::blank();
+            timing.rate = Some(self.rate());
+            timing.start = Duration::from_secs(self.start());
+            timing.stop = waits.then(|| Duration::from_secs(stop));
+            parts.extend(
+                load.tables(&timing, purpose == Purpose::File)
+                    .iter()
+                    .map(Written::concise_item),
+            );
+        }
         if purpose == Purpose::Explore {
             parts.extend(self.hosts.databases().map(|(program, _)| listing(&program.name)));
         }

@@ -5,7 +5,6 @@
 #![expect(missing_docs, reason = "its items are public only for `sim-command`")]
 
 mod deployment;
-mod request;
 mod draft;
 mod error;
 mod explore;
@@ -23,6 +22,7 @@ mod places;
 mod rate;
 mod records;
 mod report;
+mod request;
 mod runs;
 mod service;
 pub mod sources;

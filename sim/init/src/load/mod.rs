@@ -3,13 +3,14 @@
 mod markup;
 mod responses;
 mod sample;
+mod tables;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim_check::IdSet;
-use sim_scenario::toml_file::writer::{inline, quoted};
+use sim_scenario::scenario::Capture;
 
 use super::flow::{Place, Row};
 use super::ids::Shape;
@@ -35,7 +36,7 @@ pub(super) struct Load {
     /// The load's slots whose change was refused.
     fixed: BTreeSet<usize>,
     /// By name, the sample whose response has a value, and where.
-    captures: BTreeMap<String, (usize, String)>,
+    captures: BTreeMap<String, (usize, Capture)>,
     /// The status with which the API accepts a form.
     redirect: Option<u16>,
     /// Whether it tries each change by itself, instead of sending a load.
@@ -105,7 +106,7 @@ impl Load {
     fn risk_of(&self, slot: &Slot) -> Option<Risk> {
         const TEXTS: &str = "email name username title message msg text content body comment note description subject";
         let name = &slot.name;
-        if slot.is_secret() || self.capture_for(self.last(), slot).is_some() {
+        if slot.is_secret || self.capture_for(self.last(), slot).is_some() {
             return None;
         }
         let is_request_id = names::is_id_of(name, "request event message correlation transaction external")
@@ -130,15 +131,15 @@ impl Load {
     }
 
     fn shares(&self, sample: usize, slot: &Slot) -> bool {
-        self.samples[sample].slots.iter().any(|other| is_same(slot, other))
+        self.samples[sample].identities.contains(&slot.identity)
     }
 
     /// The indices of the load's slots that are made unique.
     fn varied(&self) -> Vec<usize> {
         let slots = self.slots();
-        let is_first = |index: &usize| !slots[..*index].iter().any(|other| is_same(other, &slots[*index]));
+        let mut seen = BTreeSet::new();
         let candidates = (0..slots.len())
-            .filter(is_first)
+            .filter(|index| seen.insert(&slots[*index].identity))
             .filter(|index| !self.fixed.contains(index));
         let risks = BTreeSet::from_iter(candidates.filter_map(|index| Some((self.risk_of(&slots[index])?, index))));
         let allowed = risks
@@ -147,9 +148,10 @@ impl Load {
         allowed.map(|(_, index)| index).take(MOST_VARIED).collect()
     }
 
-    fn shape(&self, slot: usize) -> Shape {
-        let position = self.varied().iter().position(|index| *index == slot);
-        Shape::of(&self.slots()[slot].value).distinctive(position.unwrap_or_default() + 1)
+    /// Each varied slot, with the form of its unique values.
+    fn shapes(&self) -> Vec<(usize, Shape)> {
+        let shape = |(slot, digit): (usize, usize)| (slot, Shape::of(&self.slots()[slot].value).distinctive(digit));
+        self.varied().into_iter().zip(1..).map(shape).collect()
     }
 
     /// Makes more values unique. Returns `false` if there are none.
@@ -171,11 +173,15 @@ impl Load {
     /// Makes a value unique that is in every row of a place. Returns `false` if there is none.
     pub fn trace(&mut self, place: &Place) -> bool {
         let varied = self.varied();
-        let candidates = self.slots().iter().enumerate().filter(|(index, slot)| {
-            let mut search = IdSet::default();
+        let mut search = IdSet::default();
+        for slot in self.slots() {
             search.insert(slot.value.as_bytes());
-            let has_value = |row: &Row| row.fields.iter().any(|(_, value)| !search.find(value).is_empty());
-            !self.fixed.contains(index) && !varied.contains(index) && place.rows.iter().all(has_value)
+        }
+        let values_of = |row: &Row| BTreeSet::from_iter(row.fields.iter().flat_map(|(_, value)| search.find(value)));
+        let rows = Vec::from_iter(place.rows.iter().map(values_of));
+        let candidates = self.slots().iter().enumerate().filter(|(index, slot)| {
+            let is_in_every_row = rows.iter().all(|values| values.contains(slot.value.as_bytes()));
+            is_in_every_row && !self.fixed.contains(index) && !varied.contains(index)
         });
         let safest = candidates
             .filter_map(|(index, slot)| Some((self.risk_of(slot)?, index)))
@@ -185,43 +191,42 @@ impl Load {
 
     /// The first sample that is sent for each request of the load, because that uses up what it creates.
     fn first_step(&self) -> usize {
+        let varied = self.varied();
         let is_step = |sample: &usize| {
             let mut ids = self.captures.iter().filter(|(name, _)| names::is_id(name));
-            self.varied()
-                .iter()
-                .any(|slot| self.shares(*sample, &self.slots()[*slot]))
+            varied.iter().any(|slot| self.shares(*sample, &self.slots()[*slot]))
                 || self.risk > Risk::Low && ids.any(|(_, (source, _))| source == sample)
         };
         (0..self.last()).find(is_step).unwrap_or(self.last())
     }
 
     /// The samples' secrets, each with the variable that stands for it in the file.
-    fn secrets(&self) -> Vec<(String, &Slot)> {
-        let mut secrets: Vec<(String, &Slot)> = Vec::new();
+    fn secrets(&self) -> BTreeMap<&str, String> {
+        let mut secrets = BTreeMap::new();
+        let mut variables = BTreeSet::new();
         for (index, sample) in self.samples.iter().enumerate() {
-            for slot in sample.slots.iter().filter(|slot| slot.is_secret()) {
-                let is_known = secrets.iter().any(|(_, other)| other.value == slot.value);
-                if is_known || self.capture_for(index, slot).is_some() {
+            for slot in sample.slots.iter().filter(|slot| slot.is_secret) {
+                if secrets.contains_key(&*slot.value) || self.capture_for(index, slot).is_some() {
                     continue;
                 }
                 // With this prefix, the value is also redacted from the programs' output.
                 let mut variable = format!("SECRET_{}", identifier(&slot.name).to_ascii_uppercase());
-                if secrets.iter().any(|(other, _)| *other == variable) {
+                while !variables.insert(variable.clone()) {
                     variable += &secrets.len().to_string();
                 }
-                secrets.push((variable, slot));
+                secrets.insert(&*slot.value, variable);
             }
         }
         secrets
     }
 
-    pub fn variables(&self) -> Vec<String> {
-        self.secrets().into_iter().map(|(variable, _)| variable).collect()
+    pub fn variables(&self) -> BTreeSet<String> {
+        self.secrets().into_values().collect()
     }
 
     pub fn redact(&self, text: &str) -> String {
         let slots = self.samples.iter().flat_map(|sample| &sample.slots);
-        let secrets = slots.filter(|slot| slot.is_secret() && slot.value.len() >= 4);
+        let secrets = slots.filter(|slot| slot.is_secret && slot.value.len() >= 4);
         secrets.fold(text.to_owned(), |text, slot| text.replace(&slot.value, "[redacted]"))
     }
 
@@ -254,55 +259,6 @@ impl Load {
         );
         guesses
     }
-
-    /// Its tables. `timing` has the load's `rate` and the like.
-    pub fn tables(&self, timing: &str, hides_secrets: bool) -> Vec<String> {
-        let secrets = if hides_secrets { self.secrets() } else { Vec::new() };
-        let table = |sample: usize, suffix: &str, varied: &[usize], rest: &str| {
-            let mut lines = self.samples[sample].lines(|slot| {
-                let secret = secrets
-                    .iter()
-                    .find(|(_, secret)| slot.is_secret() && secret.value == slot.value);
-                if let Some(name) = self.capture_for(sample, slot).or(secret.map(|(variable, _)| variable)) {
-                    return Some(format!("${{{name}}}"));
-                }
-                let index = varied.iter().find(|index| is_same(slot, &self.slots()[**index]))?;
-                Some(self.shape(*index).encoded(|text| slot.encode(text)))
-            });
-            let redirect = self.redirect.filter(|_| sample == self.last());
-            lines.extend(redirect.map(|status| format!("accept = [{status}]")));
-            let captures = self.captures.iter().filter(|(_, (source, _))| *source == sample);
-            let captures = Vec::from_iter(captures.map(|(name, (_, part))| format!("{name} = {}", quoted(part))));
-            lines.extend((!captures.is_empty()).then(|| format!("capture = {}", inline(captures.into_iter()))));
-            format!(
-                "[[requests]]\nname = \"{}{suffix}\"\n{}\n{rest}",
-                self.name(sample),
-                lines.join("\n")
-            )
-        };
-        let mut tables = Vec::from_iter((0..self.first_step()).map(|sample| table(sample, "", &[], "")));
-        let mut add_load = |suffix: &str, varied: &[usize], timing: &str| {
-            let steps = self.first_step()..self.last();
-            tables.extend(steps.map(|sample| table(sample, suffix, varied, "before_each = true\n")));
-            tables.push(table(self.last(), suffix, varied, timing));
-        };
-        if self.is_probe {
-            for (index, varied) in self.variants().iter().enumerate() {
-                let start = index * 400;
-                let timing = format!("rate = 1\nstart = \"{start}ms\"\nstop = \"{}ms\"\n", start + 1_000);
-                add_load(&format!("-{index}"), varied, &timing);
-            }
-        } else {
-            add_load("", &self.varied(), timing);
-        }
-        tables
-    }
-}
-
-/// Whether two slots mean one thing. Short values are equal by chance.
-fn is_same(one: &Slot, other: &Slot) -> bool {
-    let are_ids = names::is_id(&one.name) && names::is_id(&other.name);
-    one.value == other.value && (one.name == other.name || are_ids && one.value.len() > 3)
 }
 
 fn identifier(name: &str) -> String {

@@ -1,7 +1,7 @@
 //! What the responses to the samples say: their tokens and ids, and which changes the API refuses.
 
 use sim_history::requests::{RequestOutcome, RequestResult};
-use sim_scenario::scenario::Template;
+use sim_scenario::scenario::{Capture, Template};
 
 use super::sample::{Slot, Syntax};
 use super::{Load, NAME, identifier};
@@ -31,6 +31,15 @@ fn values(result: &RequestResult) -> Vec<(String, Vec<u8>)> {
         .filter_map(|url| url.trim_end_matches('/').rsplit('/').next());
     values.extend(segment.map(|segment| ("location".to_owned(), segment.into())));
     values
+}
+
+/// The capture of a part that [`values`] has named.
+fn capture(part: &str) -> Capture {
+    match part.strip_prefix("json:") {
+        Some(path) => Capture::Json(path.to_owned()),
+        None if part == "location" => Capture::Location,
+        None => Capture::Body,
+    }
 }
 
 impl Load {
@@ -68,7 +77,7 @@ impl Load {
             let is_token =
                 |part: &&String| names::ends_in(part, "token jwt access") && !names::has_word(part, "refresh csrf");
             if let Some(part) = parts.iter().find(is_token) {
-                self.captures.entry(TOKEN.to_owned()).or_insert((sample, part.clone()));
+                self.captures.entry(TOKEN.to_owned()).or_insert((sample, capture(part)));
                 for later in &mut self.samples[sample + 1..] {
                     later.add_header("Authorization", "Bearer ");
                 }
@@ -79,17 +88,18 @@ impl Load {
             let mut later = self.samples[sample + 1..].iter().flat_map(|later| &later.slots);
             let is_used = later.any(|slot| names::is_id(&slot.name) && names::is_id_of(&id, &slot.name));
             if let Some(part) = parts.iter().find(is_id).filter(|_| is_used) {
-                self.captures.entry(id).or_insert((sample, part.clone()));
+                self.captures.entry(id).or_insert((sample, capture(part)));
             }
         }
     }
 
     /// The accepted requests, with the unique values that they had and got.
     pub fn place(&self, results: &[RequestResult]) -> Place {
+        let shapes = self.shapes();
         let row = |result: &RequestResult| {
-            let sent = self.varied().into_iter().map(|slot| {
-                let template: Template = self.shape(slot).template().parse().expect("a shape is a template");
-                let field = format!("{REQUEST}{slot}:{}", self.slots()[slot].name);
+            let sent = shapes.iter().map(|(slot, shape)| {
+                let template: Template = shape.template().parse().expect("a shape is a template");
+                let field = format!("{REQUEST}{slot}:{}", self.slots()[*slot].name);
                 (field, template.render(result.number, b"", 0, 0))
             });
             let sent = Vec::from_iter(sent);
@@ -117,10 +127,10 @@ impl Load {
         let slot = field
             .strip_prefix(REQUEST)
             .and_then(|rest| rest.split(':').next()?.parse().ok());
-        if let Some(slot) = slot {
-            return self.shape(slot).template();
+        if let Some((_, shape)) = self.shapes().iter().find(|(index, _)| Some(*index) == slot) {
+            return shape.template();
         }
-        let capture = (self.last(), field.to_owned());
+        let capture = (self.last(), capture(field));
         let mut name = self.id_name(self.last());
         while name == "id" || self.captures.get(&name).is_some_and(|other| *other != capture) {
             name = format!("other_{name}");

@@ -1,11 +1,12 @@
 //! A sample request, and the values in it that can be replaced. All its other bytes stay as the user wrote them.
 
 use core::ops::Range;
+use std::collections::BTreeSet;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Deserializer, Value};
 use sim_import::named;
-use sim_scenario::toml_file::writer::{inline, quoted, text};
+use sim_scenario::scenario::Request;
 
 use super::markup;
 use crate::names;
@@ -21,6 +22,8 @@ pub(super) struct Sample {
     body: Option<String>,
     /// In the order of their positions within each part.
     pub slots: Vec<Slot>,
+    /// Those of its slots.
+    pub identities: BTreeSet<Identity>,
 }
 
 /// A field of the body or the query, a segment of the path, or a header.
@@ -33,8 +36,18 @@ pub(super) struct Slot {
     pub syntax: Syntax,
     /// Whether it is in an array, or deeper than an envelope would put it.
     pub is_nested: bool,
+    pub is_secret: bool,
+    pub identity: Identity,
     part: Part,
     range: Range<usize>,
+}
+
+/// Equal for slots that mean one thing.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Identity {
+    value: String,
+    /// `None` for an id that is too long to equal another by chance.
+    name: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,12 +75,14 @@ impl Sample {
             headers: Vec::new(),
             body: request.body,
             slots: Vec::new(),
+            identities: BTreeSet::new(),
         };
         sample.slots = body_slots(sample.body.as_deref().unwrap_or_default());
         sample.slots.extend(url_slots(&sample.url));
         for (name, value) in &request.headers {
             sample.add_header(name, value);
         }
+        sample.identities = sample.slots.iter().map(|slot| slot.identity.clone()).collect();
         sample
     }
 
@@ -92,8 +107,8 @@ impl Sample {
         self.path().rsplit(['/', '-', '_']).find(is_word).unwrap_or("root")
     }
 
-    /// Its keys in `[[requests]]`. `fill` gives the template of each slot that does not stay as it is.
-    pub fn lines(&self, fill: impl Fn(&Slot) -> Option<String>) -> Vec<String> {
+    /// `fill` gives the template of each slot that does not stay as it is.
+    pub fn request(&self, fill: impl Fn(&Slot) -> Option<String>) -> Request {
         let template = |part: Part, original: &str| {
             let mut template = String::new();
             let mut end = 0;
@@ -106,17 +121,16 @@ impl Sample {
             }
             template + &original[end..].replace('$', "$$")
         };
-        let mut lines = vec![
-            format!("method = {}", quoted(&self.method)),
-            format!("url = {}", quoted(&template(Part::Url, &self.url))),
-        ];
-        let headers = self.headers.iter().enumerate().map(|(index, (name, value))| {
-            format!("{} = {}", quoted(name), quoted(&template(Part::Header(index), value)))
-        });
-        lines.extend((!self.headers.is_empty()).then(|| format!("headers = {}", inline(headers))));
-        let body = self.body.as_ref().map(|body| template(Part::Body, body));
-        lines.extend(body.map(|body| format!("body = {}", text(&body))));
-        lines
+        let mut request = Request::blank();
+        request.method.clone_from(&self.method);
+        request.url = template(Part::Url, &self.url);
+        for (index, (name, value)) in self.headers.iter().enumerate() {
+            request
+                .headers
+                .push((name.clone(), template(Part::Header(index), value)));
+        }
+        request.body = self.body.as_ref().map(|body| template(Part::Body, body));
+        request
     }
 }
 
@@ -130,8 +144,14 @@ impl Slot {
             Syntax::Segment => unescaped(written),
             Syntax::JsonNumber | Syntax::Header | Syntax::Text => written.to_owned(),
         };
+        let is_distinctive = names::is_id(name) && value.len() > 3;
         Slot {
             name: name.to_owned(),
+            is_secret: is_secret(name, &value),
+            identity: Identity {
+                value: value.clone(),
+                name: (!is_distinctive).then(|| name.to_owned()),
+            },
             value,
             syntax,
             is_nested: false,
@@ -151,12 +171,12 @@ impl Slot {
             Syntax::JsonNumber | Syntax::Header | Syntax::Text => text.to_owned(),
         }
     }
+}
 
-    pub fn is_secret(&self) -> bool {
-        let is_web_token = self.value.starts_with("eyJ") && self.value.split('.').count() == 3;
-        let is_named = names::ends_in(&self.name, "authorization cookie") || named::is_secret(&self.name, &self.value);
-        is_web_token || is_named && !self.value.is_empty() && !names::has_word(&self.name, "idempotency")
-    }
+fn is_secret(name: &str, value: &str) -> bool {
+    let is_web_token = value.starts_with("eyJ") && value.split('.').count() == 3;
+    let is_named = names::ends_in(name, "authorization cookie") || named::is_secret(name, value);
+    is_web_token || is_named && !value.is_empty() && !names::has_word(name, "idempotency")
 }
 
 fn path_range(url: &str) -> Range<usize> {
@@ -224,7 +244,7 @@ fn body_slots(body: &str) -> Vec<Slot> {
 fn secret_slots(body: &str) -> Vec<Slot> {
     let values = markup::named_values(body).into_iter();
     let mut slots = Vec::from_iter(values.map(|(name, range)| Slot::new(&name, body, range, Part::Body, Syntax::Text)));
-    slots.retain(Slot::is_secret);
+    slots.retain(|slot| slot.is_secret);
     slots.sort_by_key(|slot| slot.range.start);
     slots.dedup_by(|slot, previous| slot.range.start < previous.range.end);
     slots

@@ -1,4 +1,6 @@
 use sim_history::requests::{RequestOutcome, RequestResult};
+use sim_scenario::scenario::Request;
+use sim_scenario::toml_file::writer::Written;
 
 use super::*;
 
@@ -20,9 +22,16 @@ fn result(name: &str, status: u16, body: &str) -> RequestResult {
     result
 }
 
+fn text(load: &Load) -> String {
+    load.tables(&Request::blank(), true)
+        .iter()
+        .map(Written::concise_item)
+        .collect()
+}
+
 #[track_caller]
 fn assert_has(load: &Load, expected: &[&str]) {
-    let text = load.tables("rate = 1\n", true).concat();
+    let text = text(load);
     text.parse::<toml::Table>().unwrap();
     for part in expected {
         assert!(text.contains(part), "no {part} in\n{text}");
@@ -88,7 +97,7 @@ fn secrets_become_variables_unless_a_response_has_them() {
     assert_has(
         &load,
         &[
-            "token = \"json:access_token\"",
+            "\"token\" = \"json:access_token\"",
             "Bearer ${token}",
             "customerId=${customer_id}",
         ],
@@ -112,7 +121,7 @@ fn secrets_are_found_in_xml_and_multipart_bodies() {
     ] {
         let load = load(&[&format!("curl api/orders {arguments}")]);
         assert_has(&load, &[expected]);
-        assert!(!load.tables("", true).concat().contains("hunter22"), "{arguments}");
+        assert!(!text(&load).contains("hunter22"), "{arguments}");
     }
 }
 
