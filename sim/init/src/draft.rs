@@ -198,16 +198,6 @@ impl Draft {
             .directory
             .as_ref()
             .map(|directory| format!("directory = {}\n", text(directory)));
-        let share_state = if self.share_groups.is_empty() {
-            ""
-        } else {
-            "\"share.coordinator.state.topic.num.partitions\" = 3\n"
-        };
-        let auto_creation = if self.topic_settings.forbids_auto_creation {
-            "\"auto.create.topics.enable\" = false # as in the Compose file\n"
-        } else {
-            ""
-        };
         let time = if self.is_real_time {
             "time = \"real\"".to_owned()
         } else {
@@ -218,19 +208,9 @@ impl Draft {
         format!(
             "#:schema ./trial.schema.json\n\
              # It has no faults: `trial hunt --exec` derives them from what the service does.\n\
-             duration = \"{seconds}s\"\nsettle = \"{settle}\"\n{time}\n{forbid}{}\n\
-             [cluster]\nversion = \"4.4\"\nbrokers = 3\n{}\n\
-             # Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.\n\
-             [cluster.config]\n\
-             \"offsets.topic.num.partitions\" = 3\n\
-             \"transaction.state.log.num.partitions\" = 3\n\
-             {share_state}\
-             \"broker.heartbeat.interval.ms\" = 1000\n\
-             \"broker.session.timeout.ms\" = 4000\n\
-             \"group.initial.rebalance.delay.ms\" = 0\n\
-             {auto_creation}",
+             duration = \"{seconds}s\"\nsettle = \"{settle}\"\n{time}\n{forbid}{}\n{}",
             directory.unwrap_or_default(),
-            self.hosts.broker_aliases().unwrap_or_default()
+            crate::cluster::table(&self.hosts, &self.topic_settings, !self.share_groups.is_empty())
         )
     }
 

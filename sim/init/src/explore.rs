@@ -243,7 +243,7 @@ fn details(draft: &Draft) -> Vec<String> {
             .map(|(host, port)| format!("a broker at {host}:{port}")),
     );
     for (program, database) in draft.hosts.databases() {
-        let settings = program.env.keys().chain(&database.args);
+        let settings = program.env.iter().map(|(name, _)| name).chain(&database.args);
         parts.extend(settings.map(|setting| format!("{setting} for {}", program.name)));
     }
     parts.extend(draft.starts_late.then(|| "later inputs".to_owned()));

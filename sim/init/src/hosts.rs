@@ -1,13 +1,13 @@
 //! The programs of a draft, and the addresses at which they find each other and the brokers.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
-use sim_scenario::scenario::{Command, Database, DatabaseKind, Ready, Restart, Stub, StubKind};
-use sim_scenario::toml_file::writer::{inline, list, quoted};
+use sim_scenario::scenario::{Command, Database, DatabaseKind, ProgramGroup, Ready, Restart, Stub, StubKind, Volume};
+use sim_scenario::toml_file::writer::commented;
 
-use crate::deployment::{Image, Program, is_docker_host, is_host_name};
+use crate::deployment::{is_docker_host, is_host_name};
+use crate::group::GroupExt;
 
 const LOCALHOST: &str = "localhost";
 /// The default of `[cluster] aliases`, which a list in the file replaces.
@@ -16,11 +16,10 @@ const USUAL_BROKERS: [&str; 2] = ["localhost:9092", "kafka:9092"];
 #[derive(Clone, PartialEq, Default)]
 pub(super) struct Hosts {
     /// The applications that run come first.
-    pub programs: Vec<Program>,
-    /// The command of each application. One without a command or an image is written as a comment.
-    pub commands: BTreeMap<String, Command>,
-    /// The databases that are written as a comment, because their server is missing and nothing has asked for it.
-    pub uninstalled: BTreeSet<String>,
+    pub programs: Vec<ProgramGroup>,
+    /// The programs that are written as comments: applications without a command, dashboards, and databases that are
+    /// not installed.
+    pub idle: BTreeSet<String>,
     pub brokers: BTreeSet<(String, u16)>,
     /// The user's scripts for SQL databases.
     pub sql: Vec<String>,
@@ -31,21 +30,29 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
-    pub fn runs(&self, program: &Program) -> bool {
-        self.commands.contains_key(&program.name)
-            || program.image.as_ref().is_some_and(|image| !image.is_dashboard)
-            || program.stub.is_some()
-            || program.database.is_some() && !self.uninstalled.contains(&program.name)
+    pub fn runs(&self, program: &ProgramGroup) -> bool {
+        !self.idle.contains(&program.name)
+    }
+
+    /// Whether exactly one application runs on the host.
+    pub fn has_one_command(&self) -> bool {
+        self.on_host().filter(|program| !program.is_job()).count() == 1
+    }
+
+    /// The programs that run a command on the host.
+    fn on_host(&self) -> impl Iterator<Item = &ProgramGroup> {
+        let programs = self.programs.iter();
+        programs.filter(|program| program.image.is_none() && program.own_command().is_some())
     }
 
     /// The databases that run.
-    pub fn databases(&self) -> impl Iterator<Item = (&Program, &Database)> {
+    pub fn databases(&self) -> impl Iterator<Item = (&ProgramGroup, &Database)> {
         let running = self.programs.iter().filter(|program| self.runs(program));
         running.filter_map(|program| Some((program, program.database.as_ref()?)))
     }
 
     /// The databases and stubs that run, each with a description.
-    pub fn servers(&self) -> impl Iterator<Item = (&Program, String)> {
+    pub fn servers(&self) -> impl Iterator<Item = (&ProgramGroup, String)> {
         let running = self.programs.iter().filter(|program| self.runs(program));
         running.filter_map(|program| {
             let name = &program.name;
@@ -74,8 +81,8 @@ impl Hosts {
             return self.add_broker(host, port);
         }
         let is_machine = is_docker_host(host);
-        let publishes = |program: &Program| is_machine && program.target_of(port).is_some();
-        let is_meant = |program: &Program| {
+        let publishes = |program: &ProgramGroup| is_machine && target_of(program, port).is_some();
+        let is_meant = |program: &ProgramGroup| {
             let has_port = program.database.as_ref().is_some_and(|database| database.port == port)
                 || program.stub.as_ref().is_some_and(|stub| stub.ports.contains(&port));
             program.is_named(host) || is_machine && has_port
@@ -87,20 +94,20 @@ impl Hosts {
         };
         let program = &mut self.programs[index];
         let server = program.name.clone();
-        let port = publisher.and_then(|_| program.target_of(port)).unwrap_or(port);
+        let port = publisher.and_then(|_| target_of(program, port)).unwrap_or(port);
         match (&mut program.database, &program.stub) {
             _ if program.image.is_some() => return,
             (Some(database), _) => database.port = port,
             (None, Some(_)) => {}
             (None, None) => return,
         }
-        self.uninstalled.remove(&server);
+        self.idle.remove(&server);
         if let Some(client) = self
             .programs
             .iter_mut()
             .find(|program| format!("{}/1", program.name) == client)
         {
-            client.depends_on.insert(server);
+            client.depend_on(&server);
         }
     }
 
@@ -118,13 +125,11 @@ impl Hosts {
             name = format!("{name}{}", self.programs.len());
         }
         self.guessed.insert(name.clone());
-        self.programs.push(Program {
-            aliases: BTreeSet::from_iter((!is_docker_host(host) && host != name).then(|| host.to_owned())),
-            name,
-            database,
-            stub: is_mail.then(|| Stub::new(StubKind::Smtp)),
-            ..Program::default()
-        });
+        let mut server = ProgramGroup::named(&name);
+        server.add_alias(host);
+        server.database = database;
+        server.stub = is_mail.then(|| Stub::new(StubKind::Smtp));
+        self.programs.push(server);
         Some(self.programs.len() - 1)
     }
 
@@ -140,37 +145,35 @@ impl Hosts {
         if !is_name || is_taken || StubKind::of_port(port) != Some(StubKind::Http) {
             return;
         }
-        let replaced = known.map(|index| self.programs.remove(index));
-        let (name, mut aliases) = replaced.map_or((name, BTreeSet::new()), |program| (program.name, program.aliases));
-        aliases.extend((name != host).then(|| host.to_owned()));
-        let mut stub = Stub::new(StubKind::Http);
-        stub.ports = vec![port];
-        self.programs.push(Program {
-            name,
-            aliases,
-            stub: Some(stub),
-            ..Program::default()
-        });
+        let mut server = ProgramGroup::named(&name);
+        if let Some(index) = known {
+            let replaced = self.programs.remove(index);
+            self.idle.remove(&replaced.name);
+            server.name = replaced.name;
+            server.aliases = replaced.aliases;
+        }
+        server.add_alias(host);
+        server.stub.insert(Stub::new(StubKind::Http)).ports = vec![port];
+        self.programs.push(server);
         self.stand_ins.insert(format!("{host}:{port}"));
     }
 
     /// Creates the users and databases that clients were turned away for. `output` gives what a program printed.
     pub fn admit_clients(&mut self, output: impl Fn(&str) -> String) {
-        let service_output: String = self.commands.keys().map(|name| output(name)).collect();
-        for Program {
-            name, database, env, ..
-        } in self.programs.iter_mut().filter(|program| program.image.is_none())
-        {
-            let Some(database) = database else { continue };
+        let service_output: String = self.on_host().map(|program| output(&program.name)).collect();
+        for program in self.programs.iter_mut().filter(|program| program.image.is_none()) {
+            let Some(mut database) = program.database.take() else {
+                continue;
+            };
+            let server_output = output(&program.name);
             let mut learn = |variable: &str, printed: &str, prefix: &str| {
                 let value = printed
                     .split_once(prefix)
                     .and_then(|(_, rest)| rest.split_once(['"', '\'']));
                 if let Some((value, _)) = value {
-                    env.entry(variable.to_owned()).or_insert_with(|| value.to_owned());
+                    program.default_variable(variable, value);
                 }
             };
-            let server_output = output(name);
             if database.kind == DatabaseKind::Postgresql {
                 learn("POSTGRES_USER", &server_output, "FATAL:  role \"");
                 learn("POSTGRES_DB", &server_output, "FATAL:  database \"");
@@ -181,82 +184,74 @@ impl Hosts {
                     database.args.push("--skip-grant-tables".to_owned());
                 }
             }
+            program.database = Some(database);
         }
     }
 
-    /// The `aliases` line of `[cluster]`, unless the default will do.
-    pub fn broker_aliases(&self) -> Option<String> {
+    /// The `aliases` of `[cluster]`, unless the default will do.
+    pub fn broker_aliases(&self) -> Option<Vec<String>> {
         let mut aliases = BTreeSet::from(USUAL_BROKERS.map(str::to_owned));
         aliases.extend(self.brokers.iter().map(|(host, port)| format!("{host}:{port}")));
-        (aliases.len() > USUAL_BROKERS.len()).then(|| format!("aliases = {}\n", strings(&aliases)))
+        (aliases.len() > USUAL_BROKERS.len()).then(|| Vec::from_iter(aliases))
     }
 
     /// The `[[programs]]` table of a program. A consumer is ready once it sends a `fetch` request.
-    pub fn table(&self, program: &Program, fetch: Option<ApiKey>) -> String {
-        let mut lines = vec!["[[programs]]".to_owned(), format!("name = {}", quoted(&program.name))];
-        lines.extend(program.count.map(|count| format!("count = {count}")));
-        let mut env = program.env.clone();
-        let scripts: &[String] = match program.database.as_ref().map(|database| database.kind) {
-            Some(DatabaseKind::Postgresql | DatabaseKind::Mysql) => &self.sql,
-            _ => &[],
-        };
-        lines.extend(program.image.iter().flat_map(|image| image_lines(image, scripts)));
-        if let Some(mut database) = program.database.clone() {
-            if program.image.is_none() {
-                database.init.extend_from_slice(scripts);
+    pub fn table(&self, program: &ProgramGroup, fetch: Option<ApiKey>) -> String {
+        let mut group = program.clone();
+        group.depends_on = Vec::from_iter(self.dependencies(program));
+        self.add_scripts(&mut group);
+        if group.is_server() {
+            let table = group.write().concise_item();
+            return if self.runs(program) { table } else { commented(&table) };
+        }
+        if group.image.is_none() && group.own_command().is_none() {
+            group.command = Command::Shell("COMMAND".to_owned());
+        }
+        group.restart.get_or_insert(Restart::OnFailure);
+        // Others wait for more than a fetch: Kafka Connect, for one, fetches long before its API answers.
+        let has_probe = matches!(group.ready, Some(Ready::Command(_)));
+        let is_awaited = group.is_job() || has_probe && group.image.is_some();
+        if !is_awaited {
+            group.ready = fetch.map(Ready::Request).or(group.ready);
+        }
+
+        let mut written = group.write();
+        if program.restart.is_none() {
+            written.annotate("restart", "assumed");
+        }
+        if has_probe && group.ready != program.ready {
+            written.annotate("ready", "replaces its health check");
+        }
+        let mut table = written.concise_item();
+        if group.ready.is_none() {
+            table += "# ready = { output = \"Started\" }\n";
+        }
+        if self.runs(program) { table } else { commented(&table) }
+    }
+
+    /// The user's scripts run after a database's other init scripts.
+    fn add_scripts(&self, group: &mut ProgramGroup) {
+        for (index, script) in self.sql.iter().enumerate() {
+            let Some(database) = &mut group.database else { return };
+            if !matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql) {
+                return;
+            }
+            if group.image.is_some() {
+                let source = std::path::Path::new(".").join(script);
+                let mount = format!("{}:/docker-entrypoint-initdb.d/zz-{index:02}.sql:ro", source.display());
+                group.volumes.extend(Volume::parse(&mount));
+            } else {
+                database.init.push(script.clone());
             }
             // The scripts need a database to run in before the service has named its own.
-            let is_named = env.keys().any(|name| name.ends_with("_DATABASE"));
-            if database.kind == DatabaseKind::Mysql && !self.sql.is_empty() && !is_named {
-                env.insert("MYSQL_DATABASE".to_owned(), "test".to_owned());
+            if database.kind == DatabaseKind::Mysql && !group.env.iter().any(|(name, _)| name.ends_with("_DATABASE")) {
+                group.set_variable("MYSQL_DATABASE", "test");
             }
-            lines.push(format!("database = {}", database.to_toml()));
-            lines.extend(program.restart.map(restart_line));
-            lines.extend(program.health_check.is_some().then(|| ready_line(program, None)));
-        } else if let Some(stub) = program
-            .stub
-            .as_ref()
-            .filter(|_| !self.commands.contains_key(&program.name))
-        {
-            lines.push(format!("stub = {}", stub.to_toml()));
-        } else {
-            lines.extend(match self.commands.get(&program.name) {
-                Some(Command::Argv(argv)) => Some(format!("command = {}", strings(argv))),
-                Some(Command::Shell(line)) => Some(format!("command = {}", quoted(line))),
-                None => program.image.is_none().then(|| "command = \"COMMAND\"".to_owned()),
-            });
-            lines.push(
-                program
-                    .restart
-                    .map_or(restart_line(Restart::OnFailure) + " # assumed", restart_line),
-            );
-            lines.push(ready_line(program, fetch));
         }
-        let published = program
-            .ports
-            .iter()
-            .filter_map(|port| Some(format!("{}:{}", port.published?, port.target)));
-        for (key, names) in [
-            ("aliases", &program.aliases),
-            ("ports", &published.collect()),
-            ("depends_on", &self.dependencies(program)),
-        ] {
-            lines.extend((!names.is_empty()).then(|| format!("{key} = {}", strings(names))));
-        }
-        let variables = env
-            .iter()
-            .map(|(name, value)| format!("{} = {}", key(name), quoted(value)));
-        match env.len() {
-            0 => {}
-            1 | 2 => lines.push(format!("env = {}", inline(variables))),
-            _ => lines.extend(variables.map(|variable| format!("env.{variable}"))),
-        }
-        let prefix = if self.runs(program) { "" } else { "# " };
-        lines.join("\n").lines().flat_map(|line| [prefix, line, "\n"]).collect()
     }
 
     /// The running programs that `program` depends on, directly or through those that do not run.
-    fn dependencies(&self, program: &Program) -> BTreeSet<String> {
+    fn dependencies(&self, program: &ProgramGroup) -> BTreeSet<String> {
         let mut running = BTreeSet::new();
         let mut seen = BTreeSet::new();
         let mut pending = Vec::from_iter(&program.depends_on);
@@ -276,51 +271,10 @@ pub(super) fn is_reserved(name: &str) -> bool {
     ["external", "admin", "probe", "requests"].contains(&name) || name.starts_with("input-")
 }
 
-/// The user's `scripts` run after the image's other init scripts.
-fn image_lines(image: &Image, scripts: &[String]) -> Vec<String> {
-    let mut volumes = image.volumes.clone();
-    for (index, script) in scripts.iter().enumerate() {
-        let source = Path::new(".").join(script);
-        volumes.push(format!(
-            "{}:/docker-entrypoint-initdb.d/zz-{index:02}.sql:ro",
-            source.display()
-        ));
-    }
-    let values = [
-        ("image", Some(quoted(&image.name))),
-        ("entrypoint", image.entrypoint.as_ref().map(strings)),
-        ("command", (!image.command.is_empty()).then(|| strings(&image.command))),
-        ("user", image.user.as_deref().map(quoted)),
-        ("working_dir", image.working_dir.as_deref().map(quoted)),
-        ("volumes", (!volumes.is_empty()).then(|| strings(&volumes))),
-    ];
-    values
-        .into_iter()
-        .filter_map(|(key, value)| Some(format!("{key} = {}", value?)))
-        .collect()
-}
-
-fn ready_line(program: &Program, fetch: Option<ApiKey>) -> String {
-    // Others wait for more than a fetch: Kafka Connect, for one, fetches long before its API answers.
-    let is_awaited = program.image.is_some() && (program.health_check.is_some() || program.is_job);
-    let fetch = fetch.filter(|_| !is_awaited);
-    match (&program.health_check, fetch, program.port) {
-        (Some(_), Some(api), _) => format!("ready = {{ request = \"{api:?}\" }} # replaces its health check"),
-        (None, Some(api), _) => format!("ready = {{ request = \"{api:?}\" }}"),
-        _ if program.is_job => "ready = { exit = 0 }".to_owned(),
-        (Some(Ready::Command(probe)), ..) => format!("ready = {}", strings(&probe.argv())),
-        (&Some(Ready::Port(port)), ..) | (.., Some(port)) => format!("ready = {{ port = {port} }}"),
-        (.., None) => "# ready = { output = \"Started\" }".to_owned(),
-    }
-}
-
-fn restart_line(policy: Restart) -> String {
-    let word = match policy {
-        Restart::Never => "never",
-        Restart::OnFailure => "on-failure",
-        Restart::Always => "always",
-    };
-    format!("restart = \"{word}\"")
+/// The port of a program that a port of the host leads to.
+fn target_of(program: &ProgramGroup, port: u16) -> Option<u16> {
+    let (_, target) = program.ports.iter().find(|(published, _)| *published == port)?;
+    Some(*target)
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -336,18 +290,6 @@ fn kind_at(host: &str, port: u16) -> Option<DatabaseKind> {
     by_port.or_else(|| DatabaseKind::of_product(host.split('.').next()?.rsplit(['-', '_']).next()?))
 }
 
-fn strings<'a>(items: impl IntoIterator<Item = &'a String>) -> String {
-    list(items.into_iter().map(|item| quoted(item)))
-}
-
-fn key(name: &str) -> String {
-    if is_host_name(name) && !name.contains('.') {
-        name.to_owned()
-    } else {
-        quoted(name)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -355,8 +297,10 @@ mod tests {
     #[test]
     fn scripts_move_to_the_database_that_the_service_names() {
         let mut hosts = Hosts {
-            programs: vec![Program::default()],
-            commands: BTreeMap::from([(String::new(), Command::Argv(Vec::new()))]),
+            programs: vec![ProgramGroup {
+                command: Command::Shell("api".to_owned()),
+                ..ProgramGroup::named("api")
+            }],
             sql: vec!["schema.sql".to_owned()],
             ..Hosts::default()
         };
@@ -364,13 +308,13 @@ mod tests {
         assert!(
             hosts
                 .table(&hosts.programs[1], None)
-                .contains(r#"MYSQL_DATABASE = "test""#)
+                .contains(r#""MYSQL_DATABASE" = "test""#)
         );
         hosts.admit_clients(|_| "ERROR 1049: Unknown database 'sales'".to_owned());
         assert!(
             hosts
                 .table(&hosts.programs[1], None)
-                .contains(r#"MYSQL_DATABASE = "sales""#)
+                .contains(r#""MYSQL_DATABASE" = "sales""#)
         );
     }
 
@@ -407,7 +351,9 @@ mod tests {
             hosts.serve("service/1", host, port);
             hosts.serve("service/1", host, port);
             let tables = hosts.programs.iter().map(|program| hosts.table(program, None));
-            let text: String = tables.chain(hosts.broker_aliases()).collect();
+            let text: String = tables
+                .chain(hosts.broker_aliases().map(|aliases| format!("aliases = {aliases:?}")))
+                .collect();
             assert_eq!(
                 text.trim_start_matches("[[programs]]").trim().replace('\n', "; "),
                 expected

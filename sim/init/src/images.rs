@@ -9,22 +9,22 @@ use sim_programs::containers;
 use sim_scenario::scenario::{Command, ImageName, Ready};
 
 use super::error::Error;
-use super::hosts::{Hosts, is_reserved};
+use super::hosts::is_reserved;
 use crate::Console;
 use crate::deployment::Program;
+use crate::group::GroupExt;
 
 /// Unpacks the images that will run, and says which will not. `files` are the Compose files.
-pub(super) fn prepare(hosts: &mut Hosts, files: &[PathBuf], console: &mut dyn Console) -> Result<(), Error> {
-    let is_dashboard = |program: &Program| program.image.as_ref().is_some_and(|image| image.is_dashboard);
-    let (dashboards, others): (Vec<_>, Vec<_>) = hosts.programs.iter_mut().partition(|program| is_dashboard(program));
+pub(super) fn prepare(programs: &mut [Program], files: &[PathBuf], console: &mut dyn Console) -> Result<(), Error> {
+    let (dashboards, others): (Vec<_>, Vec<_>) = programs.iter_mut().partition(|program| program.is_idle);
     if !others
         .iter()
-        .any(|program| program.image.is_some() && program.database.is_none())
+        .any(|program| program.group.image.is_some() && program.group.database.is_none())
     {
         return Err(Error::NoApplication);
     }
     if !dashboards.is_empty() {
-        let names = Vec::from_iter(dashboards.iter().map(|program| terminal(&program.name)));
+        let names = Vec::from_iter(dashboards.iter().map(|program| terminal(&program.group.name)));
         console.report(format!(
             "dashboards and monitoring are left as comments: {}",
             names.join(", ")
@@ -36,28 +36,29 @@ pub(super) fn prepare(hosts: &mut Hosts, files: &[PathBuf], console: &mut dyn Co
         match unpack(program) {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => missing.push(&*program),
-            Err(error) => return Err(Error::Image(terminal(&program.name), error)),
+            Err(error) => return Err(Error::Image(terminal(&program.group.name), error)),
         }
     }
     if !missing.is_empty() {
         return Err(describe_missing(&missing, files));
     }
-    rename_reserved(&mut hosts.programs);
+    rename_reserved(programs);
     Ok(())
 }
 
 fn unpack(program: &mut Program) -> io::Result<()> {
-    let Some(image) = &mut program.image else {
+    let Some(image) = &mut program.group.image else {
         return Ok(());
     };
-    let open = |name: &str| containers::image(&ImageName::parse(name).map_err(io::Error::other)?, Path::new("."));
-    let unpacked = match (open(&image.name), image.other_name.take()) {
-        (Err(error), Some(name)) if error.kind() == ErrorKind::NotFound => open(&name).inspect(|_| image.name = name),
+    let open = |name: &ImageName| containers::image(name, Path::new("."));
+    let unpacked = match (open(image), program.other_image.take()) {
+        (Err(error), Some(name)) if error.kind() == ErrorKind::NotFound => open(&name).inspect(|_| *image = name),
         (result, _) => result,
     }?;
-    if image.needs_health_check {
-        let argv = unpacked.config.health_check.clone();
-        program.health_check = argv.map(|argv| Ready::Command(Command::Argv(argv)));
+    if program.needs_health_check
+        && let Some(argv) = &unpacked.config.health_check
+    {
+        program.group.ready = Some(Ready::Command(Command::Argv(argv.clone())));
     }
     Ok(())
 }
@@ -72,14 +73,14 @@ fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
     let mut commands = Vec::new();
     for (verb, is_built) in [("pull", false), ("build", true)] {
         let services = programs.iter().filter(|program| program.is_built == is_built);
-        let names = Vec::from_iter(services.map(|program| shell_word(&program.name)));
+        let names = Vec::from_iter(services.map(|program| shell_word(&program.group.name)));
         if !names.is_empty() {
             commands.push(format!("docker compose {} {verb} {}", flags.join(" "), names.join(" ")));
         }
     }
     let images = programs
         .iter()
-        .filter_map(|program| Some(program.image.as_ref()?.name.as_str()));
+        .filter_map(|program| Some(program.group.image.as_ref()?.to_string()));
     Error::MissingImages(
         terminal(&Vec::from_iter(images).join(", ")),
         terminal(&commands.join(" && ")),
@@ -103,11 +104,12 @@ fn rename_reserved(programs: &mut [Program]) {
             name.clone()
         }
     };
-    for program in programs {
-        program
-            .aliases
-            .extend(is_reserved(&program.name).then(|| program.name.clone()));
-        program.name = renamed(&program.name);
-        program.depends_on = program.depends_on.iter().map(renamed).collect();
+    for Program { group, .. } in programs {
+        let name = group.name.clone();
+        group.name = renamed(&name);
+        group.add_alias(&name);
+        for other in std::mem::take(&mut group.depends_on) {
+            group.depend_on(&renamed(&other));
+        }
     }
 }

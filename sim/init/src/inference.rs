@@ -81,19 +81,14 @@ pub(super) fn overpartitioned(draft: &Draft, run: &Run) -> BTreeSet<String> {
 
 /// The heartbeat of a program that has more instances than partitions. Some of them never fetch.
 fn standby_request(draft: &Draft, name: &str, client: &Client) -> Option<ApiKey> {
-    let count = draft
-        .hosts
-        .programs
-        .iter()
-        .find(|program| program.name == name)?
-        .count?;
+    let count = draft.hosts.programs.iter().find(|program| program.name == name)?.count;
     let partitions = |topic: &str| {
         draft
             .topic_settings
             .partitions(topic)
             .unwrap_or_else(|| draft.topic_settings.assumed_partitions(topic))
     };
-    if client.reads.iter().any(|(topic, _)| partitions(topic) >= count) {
+    if count == 1 || client.reads.iter().any(|(topic, _)| partitions(topic) >= count) {
         return None;
     }
     let mut heartbeats = [ApiKey::ConsumerGroupHeartbeat, ApiKey::Heartbeat].into_iter();

@@ -4,12 +4,14 @@
 #![forbid(unsafe_code)]
 #![expect(missing_docs, reason = "its items are public only for `sim-command`")]
 
+mod cluster;
 mod deployment;
 mod draft;
 mod error;
 mod explore;
 mod fields;
 mod flow;
+mod group;
 mod hosts;
 mod ids;
 mod images;

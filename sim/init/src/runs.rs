@@ -54,7 +54,7 @@ impl<'a> Runner<'a> {
         let time = if draft.is_real_time { Time::Real } else { Time::Virtual };
         let mut scenario = programs::load_in(time, &file, &[], &[])?.scenario;
         // The first failure of a single service ends the run. Several may rely on restarts to get going.
-        if draft.hosts.commands.len() == 1 && (purpose != Purpose::Check || draft.gap.is_some()) {
+        if draft.hosts.has_one_command() && (purpose != Purpose::Check || draft.gap.is_some()) {
             scenario.programs[0].restart = None;
         }
         for program in scenario

@@ -7,8 +7,8 @@ use reports::escape::{file_name, terminal};
 use sim_engine::sweep::wall::epoch_millis;
 use sim_import::Options;
 use sim_scenario::faults::valid_topic_name;
-use sim_scenario::scenario::Command;
 use sim_scenario::scenario::request_text::Url;
+use sim_scenario::scenario::{Command, Ready};
 
 use super::draft::Draft;
 use super::error::Error;
@@ -18,6 +18,7 @@ use super::{images, omissions, sources};
 use crate::Console;
 use crate::Inputs;
 use crate::deployment::{Origin, Program, deployment, is_host_name};
+use crate::group::GroupExt;
 
 pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Console) -> Result<Draft, Error> {
     let uses_images = command.is_empty() && args.program.is_empty();
@@ -43,35 +44,19 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
     for warning in &deployment.warnings {
         console.report(format!("warning: {warning}"));
     }
-    let mut hosts = Hosts {
-        programs: deployment.programs,
-        brokers: deployment.brokers,
-        sql: args.sql.clone(),
-        ..Hosts::default()
-    };
-    for argument in &args.program {
-        add_program(&mut hosts, argument)?;
-    }
+    let mut programs = deployment.programs;
     if uses_images {
-        images::prepare(&mut hosts, &args.from, console)?;
+        images::prepare(&mut programs, &args.from, console)?;
     } else {
-        omissions::check_databases(&mut hosts, console);
+        add_commands(&mut programs, args, command)?;
+        omissions::check_databases(&mut programs, console);
     }
-    if let Some(name) = program_name(&command) {
-        let service = match chosen(&hosts, args.service.as_deref(), &name, &command)? {
-            Some(index) => hosts.programs.remove(index),
-            None => outside_compose(&hosts, name),
-        };
-        hosts.commands.insert(service.name.clone(), Command::Argv(command));
-        // Its port may be a debugger's, and the runs will show when it is ready.
-        hosts.programs.insert(0, Program { port: None, ..service });
+    for program in &mut programs {
+        program.is_idle |= program.lacks_command();
     }
-    hosts.programs.sort_by_key(|program| match &program.image {
-        Some(image) => image.is_dashboard || program.database.is_some(),
-        None => !hosts.commands.contains_key(&program.name),
-    });
-    omissions::check_keys(&mut hosts, console);
-    let idle = applications(&hosts).map(|(_, program)| terminal(&program.name));
+    programs.sort_by_key(|program| program.is_idle || program.group.is_server() || program.group.is_job());
+    omissions::check_keys(&programs, console);
+    let idle = applications(&programs).map(|(_, program)| terminal(&program.group.name));
     let idle = Vec::from_iter(idle).join(", ");
     if !idle.is_empty() {
         console.report(format!(
@@ -79,6 +64,14 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
              hint: start one with `--program 'NAME=COMMAND'`, or say with `--service NAME` that the command does"
         ));
     }
+    let idle = programs.iter().filter(|program| program.is_idle);
+    let hosts = Hosts {
+        idle: idle.map(|program| program.group.name.clone()).collect(),
+        programs: programs.into_iter().map(|program| program.group).collect(),
+        brokers: deployment.brokers,
+        sql: args.sql.clone(),
+        ..Hosts::default()
+    };
     let topics = deployment.topics.into_iter().chain(args.topic.clone()).collect();
     Ok(Draft {
         hosts,
@@ -117,48 +110,75 @@ fn program_name(command: &[String]) -> Option<String> {
     })
 }
 
+/// Gives the services their commands. That of the command after `--` comes first.
+fn add_commands(programs: &mut Vec<Program>, args: &Inputs, command: Vec<String>) -> Result<(), Error> {
+    for argument in &args.program {
+        add_program(programs, argument)?;
+    }
+    let Some(name) = program_name(&command) else {
+        return Ok(());
+    };
+    let mut service = match chosen(programs, args.service.as_deref(), &name, &command)? {
+        Some(index) => programs.remove(index),
+        None => outside_compose(programs, name),
+    };
+    service.group.command = Command::Argv(command);
+    // Its port may be a debugger's, and the runs will show when it is ready.
+    if !programs
+        .iter()
+        .any(|other| other.group.depends_on.contains(&service.group.name))
+    {
+        service.group.ready = None;
+    }
+    programs.insert(0, service);
+    Ok(())
+}
+
 /// Takes `NAME=COMMAND`.
-fn add_program(hosts: &mut Hosts, argument: &str) -> Result<(), Error> {
+fn add_program(programs: &mut Vec<Program>, argument: &str) -> Result<(), Error> {
     let parts = argument
         .split_once('=')
         .filter(|(name, line)| is_host_name(name) && !is_reserved(name) && !line.trim().is_empty());
     let (name, line) = parts.ok_or_else(|| Error::Program(terminal(argument)))?;
-    match hosts.programs.iter_mut().find(|program| program.name == name) {
-        Some(program) => {
-            program.database = None;
-            program.stub = None;
+    let known = programs.iter().position(|program| program.group.name == name);
+    let index = known.unwrap_or(programs.len());
+    if known.is_none() {
+        let mut added = Program::named(name);
+        for database in programs.iter().filter(|program| program.group.database.is_some()) {
+            added.group.depend_on(&database.group.name);
         }
-        None => hosts.programs.push(Program {
-            name: name.to_owned(),
-            depends_on: hosts.databases().map(|(program, _)| program.name.clone()).collect(),
-            ..Program::default()
-        }),
+        programs.push(added);
     }
-    hosts.commands.insert(name.to_owned(), Command::Shell(line.to_owned()));
+    let group = &mut programs[index].group;
+    if let Some(database) = group.database.take() {
+        group.ready = Some(Ready::Port(database.port));
+    }
+    group.stub = None;
+    group.command = Command::Shell(line.to_owned());
     Ok(())
 }
 
 /// The Compose services that have no command yet, with their indices.
-fn applications(hosts: &Hosts) -> impl Iterator<Item = (usize, &Program)> {
-    let programs = hosts.programs.iter().enumerate();
-    programs.filter(|(_, program)| program.database.is_none() && program.image.is_none() && !hosts.runs(program))
+fn applications(programs: &[Program]) -> impl Iterator<Item = (usize, &Program)> {
+    let programs = programs.iter().enumerate();
+    programs.filter(|(_, program)| program.lacks_command())
 }
 
 /// The index of the Compose service that the command starts, if it is one.
-fn chosen(hosts: &Hosts, given: Option<&str>, name: &str, command: &[String]) -> Result<Option<usize>, Error> {
+fn chosen(programs: &[Program], given: Option<&str>, name: &str, command: &[String]) -> Result<Option<usize>, Error> {
     let matching = |test: &dyn Fn(&Program) -> bool| {
         Vec::from_iter(
-            applications(hosts)
+            applications(programs)
                 .filter(|(_, program)| test(program))
                 .map(|(index, _)| index),
         )
     };
     let unclear = |why: String| {
-        let names = Vec::from_iter(applications(hosts).map(|(_, program)| terminal(&program.name)));
+        let names = Vec::from_iter(applications(programs).map(|(_, program)| terminal(&program.group.name)));
         Error::Service(why, names.join(", "))
     };
     if let Some(given) = given {
-        let index = matching(&|program| program.name == given).pop();
+        let index = matching(&|program| program.group.name == given).pop();
         return index
             .map(Some)
             .ok_or_else(|| unclear(format!("the files have no application `{}`", terminal(given))));
@@ -166,10 +186,10 @@ fn chosen(hosts: &Hosts, given: Option<&str>, name: &str, command: &[String]) ->
     let runs_same_file = |word: &String| Path::new(word).file_stem().is_some_and(|stem| stem == name);
     // From the strongest sign to the weakest.
     let candidates = [
-        matching(&|program| command.len() > 1 && program.command.ends_with(&command[1..])),
-        matching(&|program| program.name == name),
-        matching(&|program| program.command.iter().any(runs_same_file)),
-        matching(&|program| program.is_built && !program.is_job),
+        matching(&|program| command.len() > 1 && program.words.ends_with(&command[1..])),
+        matching(&|program| program.group.name == name),
+        matching(&|program| program.words.iter().any(runs_same_file)),
+        matching(&|program| program.is_built && !program.group.is_job()),
     ];
     match candidates.iter().find(|indices| indices.len() == 1) {
         Some(indices) => Ok(Some(indices[0])),
@@ -179,16 +199,15 @@ fn chosen(hosts: &Hosts, given: Option<&str>, name: &str, command: &[String]) ->
 }
 
 /// A service that runs beside the containers starts after all of them.
-fn outside_compose(hosts: &Hosts, mut name: String) -> Program {
-    while hosts.programs.iter().any(|program| program.is_named(&name)) {
+fn outside_compose(programs: &[Program], mut name: String) -> Program {
+    while programs.iter().any(|program| program.group.is_named(&name)) {
         name += "-service";
     }
-    let depends_on = hosts.programs.iter().map(|program| program.name.clone()).collect();
-    Program {
-        name,
-        depends_on,
-        ..Program::default()
+    let mut service = Program::named(&name);
+    for other in programs {
+        service.group.depend_on(&other.group.name);
     }
+    service
 }
 
 /// The time, rounded up to a whole minute.

@@ -15,6 +15,7 @@ use super::Program;
 use super::dockerfile::Dockerfile;
 use super::health::HealthCheck;
 use super::script::file_name;
+use crate::group::GroupExt;
 
 const SERVERS: [&str; 6] = [
     "postgres",
@@ -69,7 +70,7 @@ pub(super) fn read(
     project: &Project<'_>,
     found: &mut Found,
 ) {
-    let title = service.title(&program.name);
+    let title = service.title(&program.group.name);
     let dockerfile = Dockerfile::of(service, project).unwrap_or_default();
     let product = if dockerfile.base.is_empty() {
         product
@@ -77,7 +78,14 @@ pub(super) fn read(
         file_name(&dockerfile.base)
     };
     let official = DatabaseKind::of_product(product);
-    let Some(kind) = official.or_else(|| guess(product, program, HealthCheck::of(service, project))) else {
+    let Some(kind) = official.or_else(|| {
+        guess(
+            product,
+            program,
+            &super::ports::read(service, project),
+            HealthCheck::of(service, project),
+        )
+    }) else {
         return;
     };
     let arguments = match commands {
@@ -85,15 +93,16 @@ pub(super) fn read(
         _ => commands.iter().find_map(|command| server_arguments(command)),
     };
     let Some(arguments) = arguments else { return };
-    let is_known = |name: &str, value: &str| reads(name) && (program.image.is_none() || !value.contains('$'));
+    let is_on_host = program.group.image.is_none();
+    let is_known = |name: &str, value: &str| reads(name) && (is_on_host || !value.contains('$'));
     for (name, value) in dockerfile.env.iter().filter(|(name, value)| is_known(name, value)) {
-        program.env.entry(name.clone()).or_insert_with(|| value.clone());
+        program.group.default_variable(name, value);
     }
-    if program.image.is_some() {
+    if program.group.image.is_some() {
         // The image applies the options and the scripts. Queries only need the port and the login.
         let mut database = with_options(kind, arguments, program, &title, &mut Found::default());
         database.args.clear();
-        program.database = Some(database);
+        program.group.database = Some(database);
         return;
     }
 
@@ -117,22 +126,28 @@ pub(super) fn read(
     }
     let mut database = with_options(kind, arguments, program, &title, found);
     database.init = scripts(&dockerfile, service, project, found);
-    program.database = Some(database);
+    program.group.database = Some(database);
     program.left_out.retain(|key| key != "volumes" && key != "configs");
 }
 
 /// The server in an image of another name. Its clients often have its name and its variables too, so one sign is not
 /// enough.
-fn guess(product: &str, program: &Program, check: Option<HealthCheck>) -> Option<DatabaseKind> {
+fn guess(
+    product: &str,
+    program: &Program,
+    ports: &[super::ports::Port],
+    check: Option<HealthCheck>,
+) -> Option<DatabaseKind> {
     let last_word = product
         .trim_end_matches(|letter: char| !letter.is_alphabetic())
         .rsplit(['-', '_'])
         .next()?;
-    let is_client = !program.depends_on.is_empty()
+    let is_client = !program.group.depends_on.is_empty()
         || program
+            .group
             .env
-            .keys()
-            .any(|name| name.ends_with("_HOST") && !name.ends_with("ROOT_HOST"));
+            .iter()
+            .any(|(name, _)| name.ends_with("_HOST") && !name.ends_with("ROOT_HOST"));
     let signs = [
         (DatabaseKind::Postgresql, "POSTGRES_PASSWORD", "pg_isready"),
         (DatabaseKind::Mysql, "MYSQL_ROOT_PASSWORD", "mysqladmin"),
@@ -140,15 +155,15 @@ fn guess(product: &str, program: &Program, check: Option<HealthCheck>) -> Option
         (DatabaseKind::Mongodb, "MONGO_INITDB_ROOT_PASSWORD", "mongosh"),
     ];
     signs.into_iter().find_map(|(kind, variable, tool)| {
-        let has_port = program.ports.iter().any(|port| port.target == kind.port());
+        let has_port = ports.iter().any(|port| port.target == kind.port());
         let signs = [
             has_port,
             DatabaseKind::of_product(last_word) == Some(kind),
-            !is_client && program.env.contains_key(variable),
+            !is_client && program.group.variable(variable).is_some(),
             !is_client && check.as_ref().is_some_and(|check| check.0.contains(tool)),
         ];
         let count = signs.into_iter().filter(|sign| *sign).count();
-        (count >= 2 && (has_port || program.ports.is_empty())).then_some(kind)
+        (count >= 2 && (has_port || ports.is_empty())).then_some(kind)
     })
 }
 
@@ -173,7 +188,7 @@ fn with_options(
     let mut database = Database::new(kind);
     let port = ["PGPORT", "MYSQL_TCP_PORT"]
         .iter()
-        .find_map(|name| program.env.get(*name)?.parse().ok());
+        .find_map(|name| program.group.variable(name)?.parse().ok());
     database.port = port.unwrap_or(database.port);
     for option in arguments.chunk_by(|_, next| !next.starts_with('-')) {
         let text = option.join(" ") + " ";
@@ -183,7 +198,7 @@ fn with_options(
             .unwrap_or_default();
         match name {
             "-p" | "--port" | "port" => database.port = value.trim().parse().unwrap_or(database.port),
-            "--requirepass" => drop(program.env.insert("REDIS_PASSWORD".to_owned(), value.trim().to_owned())),
+            "--requirepass" => program.group.set_variable("REDIS_PASSWORD", value.trim()),
             "--appendonly" if value == "yes " => {}
             "timezone" | "log_timezone" | "log_line_prefix" => database.args.extend_from_slice(option),
             _ if !text.starts_with('-') || is_secret(name, "") || NOT_TAKEN.iter().any(|word| text.contains(word)) => {
@@ -202,8 +217,8 @@ fn with_options(
         }
     }
     for (from, to) in RENAMED {
-        if let Some(value) = program.env.remove(from) {
-            program.env.insert(to.to_owned(), value);
+        if let Some(value) = program.group.variable(from).map(str::to_owned) {
+            program.group.set_variable(to, &value);
         }
     }
     database

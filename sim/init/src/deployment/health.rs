@@ -2,9 +2,10 @@
 
 use sim_import::compose::{Project, Service};
 use sim_import::yaml::Node;
-use sim_scenario::scenario::{Command, Ready};
+use sim_scenario::scenario::{Command, ProgramGroup, Ready};
 
-use super::{Program, script};
+use super::script;
+use crate::group::GroupExt;
 
 /// The text of a service's health check. It is written for the container, so it only runs in the image.
 pub(super) struct HealthCheck(pub String);
@@ -37,7 +38,7 @@ impl HealthCheck {
     }
 
     /// The port that it probes, as in a URL, `nc -z localhost 80`, `/dev/tcp/localhost/80` or `-addr=:80`.
-    pub fn port(&self, program: &Program) -> Option<u16> {
+    pub fn port(&self, program: &ProgramGroup) -> Option<u16> {
         if let Some((port, _)) = self.url(program) {
             return Some(port);
         }
@@ -48,8 +49,14 @@ impl HealthCheck {
         pairs.find_map(|pair| pair[1].parse().ok().filter(|port| *port > 0))
     }
 
+    /// What stands in for it on the host.
+    pub fn on_host(&self, program: &ProgramGroup, is_port_shared: bool) -> Option<Ready> {
+        self.probe(program, is_port_shared)
+            .or(self.port(program).map(Ready::Port))
+    }
+
     /// A request for its URL. If another program has the same port, `localhost` could reach that one.
-    pub fn probe(&self, program: &Program, is_port_shared: bool) -> Option<Ready> {
+    fn probe(&self, program: &ProgramGroup, is_port_shared: bool) -> Option<Ready> {
         let (port, path) = self.url(program)?;
         // The probe would lack the check's credentials.
         let logs_in = self
@@ -78,7 +85,7 @@ impl HealthCheck {
     }
 
     /// The port and the path of a URL of the service itself.
-    fn url(&self, program: &Program) -> Option<(u16, &str)> {
+    fn url(&self, program: &ProgramGroup) -> Option<(u16, &str)> {
         let url = self
             .0
             .split_once("http://")?
@@ -87,14 +94,11 @@ impl HealthCheck {
             .next()?;
         let (address, path) = url.split_once('/').unwrap_or((url, ""));
         let (host, port) = address.split_once(':').unwrap_or((address, "80"));
-        let port = program
-            .env
-            .get(port.trim_matches(['$', '{', '}']))
-            .map_or(port, String::as_str);
+        let port = program.variable(port.trim_matches(['$', '{', '}'])).unwrap_or(port);
         is_local(host, program).then_some((port.parse().ok().filter(|port| *port > 0)?, path))
     }
 }
 
-fn is_local(host: &str, program: &Program) -> bool {
+fn is_local(host: &str, program: &ProgramGroup) -> bool {
     matches!(host, "localhost" | "127.0.0.1" | "0.0.0.0") || program.is_named(host)
 }

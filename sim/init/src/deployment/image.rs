@@ -1,13 +1,15 @@
 //! How a service runs from its image.
 
+use sim_import::Message;
 use sim_import::compose::{Project, Service};
 use sim_import::source::Found;
+use sim_scenario::scenario::{Command, ImageName};
 
 use super::dockerfile::Dockerfile;
-use super::{script, volumes};
+use super::{Program, script, volumes};
 
 /// The keys that only a program with an image follows.
-pub(super) const KEYS: [&str; 4] = ["configs", "secrets", "user", "volumes"];
+const KEYS: [&str; 4] = ["configs", "secrets", "user", "volumes"];
 /// Dashboards, and collectors of metrics, logs and traces: the last parts of their images' names.
 const DASHBOARDS: &str = "adminer akhq alertmanager aspire-dashboard cadvisor cloudbeaver cmak conduktor-console \
     conduktor-platform cp-enterprise-control-center cp-enterprise-control-center-next-gen debezium-ui dozzle grafana \
@@ -25,57 +27,41 @@ const DASHBOARD_PATHS: [&str; 5] = [
     "/vectorized/console",
 ];
 
-/// A service's image, and the settings that replace the image's own.
-#[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
-pub struct Image {
-    /// Its name in docker or podman.
-    pub name: String,
-    /// The name that podman-compose and Compose 1 give to a built image.
-    pub other_name: Option<String>,
-    /// Replaces `ENTRYPOINT`.
-    pub entrypoint: Option<Vec<String>>,
-    /// Replaces `CMD`, unless it is empty.
-    pub command: Vec<String>,
-    /// Replaces `USER`.
-    pub user: Option<String>,
-    /// Replaces `WORKDIR`.
-    pub working_dir: Option<String>,
-    /// Its mounts, in Compose's short syntax.
-    pub volumes: Vec<String>,
-    /// Whether a service waits for the image's `HEALTHCHECK`.
-    pub needs_health_check: bool,
-    /// Whether it only observes the deployment.
-    pub is_dashboard: bool,
-}
-
-impl Image {
-    /// `None` if the service has neither `image` nor `build`.
-    pub(super) fn of(name: &str, service: &Service, project: &Project<'_>, found: &mut Found) -> Option<Image> {
-        let text = |key: &str| project.text(service.get(key)?).filter(|text| !text.is_empty());
-        let arguments = |key: &str| Some(script::arguments(service.get(key)?, project));
-        let stated = text("image");
-        let built = |separator: char| {
-            let is_unnamed = stated.is_none() && service.get("build").is_some();
-            is_unnamed.then(|| format!("{}{separator}{}", project.name(), name.to_lowercase()))
-        };
-        let base = Dockerfile::of(service, project).map(|dockerfile| dockerfile.base);
-        let is_dashboard = base
-            .or_else(|| project.repository(service))
-            .is_some_and(|name| is_dashboard(&name));
-        Some(Image {
-            name: stated.clone().or_else(|| built('-'))?,
-            other_name: built('_'),
-            entrypoint: arguments("entrypoint"),
-            command: arguments("command").unwrap_or_default(),
-            // `${UID}:${GID}` is common, and shells export neither.
-            user: text("user").filter(|user| user != ":"),
-            working_dir: text("working_dir"),
-            volumes: volumes::read(service, project, found),
-            needs_health_check: false,
-            is_dashboard,
-        })
+/// Gives a program its service's image, and the settings that replace the image's own.
+pub(super) fn read(
+    program: &mut Program,
+    service: &Service,
+    project: &Project<'_>,
+    found: &mut Found,
+) -> Result<(), Message> {
+    let text = |key: &str| project.text(service.get(key)?).filter(|text| !text.is_empty());
+    let arguments = |key: &str| Some(script::arguments(service.get(key)?, project));
+    let group = &mut program.group;
+    let built = |separator: char| format!("{}{separator}{}", project.name(), group.name.to_lowercase());
+    let name = match text("image") {
+        Some(name) => name,
+        None if program.is_built => {
+            program.other_image = ImageName::parse(&built('_')).ok();
+            built('-')
+        }
+        None => return Ok(()),
+    };
+    let invalid = |problem| Message::new(service.title(&group.name), problem, "check `image`, and its variables");
+    group.image = Some(ImageName::parse(&name).map_err(invalid)?);
+    group.entrypoint = arguments("entrypoint");
+    if let Some(argv) = arguments("command").filter(|argv| !argv.is_empty()) {
+        group.command = Command::Argv(argv);
     }
+    // `${UID}:${GID}` is common, and shells export neither.
+    group.user = text("user").filter(|user| user != ":");
+    group.working_dir = text("working_dir");
+    group.volumes = volumes::read(service, project, found);
+    program.left_out.retain(|key| !KEYS.contains(&key.as_str()));
+    let base = Dockerfile::of(service, project).map(|dockerfile| dockerfile.base);
+    program.is_idle = base
+        .or_else(|| project.repository(service))
+        .is_some_and(|name| is_dashboard(&name));
+    Ok(())
 }
 
 fn is_dashboard(repository: &str) -> bool {

@@ -25,8 +25,8 @@ use sim_import::variables::Variables;
 use sim_import::{Message, distinct, formats, variables};
 use sim_scenario::scenario::{Ready, Stub, StubKind};
 
+use crate::group::GroupExt;
 use health::HealthCheck;
-pub use image::Image;
 pub use ports::is_docker_host;
 pub use program::Program;
 pub use topics::TopicSettings;
@@ -161,7 +161,7 @@ impl Reader<'_> {
             let image = service.get("image").and_then(|node| project.text(node));
             broker::read(self.path, &image.unwrap_or_default(), &settings, deployment, found);
         } else if product.ends_with("schema-registry") {
-            let names = program.aliases.iter().chain([&program.name]);
+            let names = program.group.aliases.iter().chain([&program.group.name]);
             self.registries.extend(names.map(|name| format!("http://{name}:")));
             found
                 .notes
@@ -180,16 +180,15 @@ impl Reader<'_> {
                 .notes
                 .push(format!("{title}: not run; Trial's brokers need no ZooKeeper"));
         } else {
-            program.count = (replicas > 1).then_some(replicas);
+            program.group.count = replicas;
             if StubKind::of_product(product) == Some(StubKind::Smtp) {
                 found
                     .notes
                     .push(format!("{title}: Trial's mail server stands in for it"));
-                program.stub = Some(mail_server(&program, &variables));
+                program.group.stub = Some(mail_server(&program, &variables));
             } else {
                 if uses_image {
-                    program.image = Image::of(name, service, project, found);
-                    program.left_out.retain(|key| !image::KEYS.contains(&key.as_str()));
+                    image::read(&mut program, service, project, found)?;
                 }
                 copy_variables(&variables, &mut program, project, found);
                 database::read(&mut program, product, &commands, service, project, found);
@@ -254,7 +253,7 @@ fn mail_server(program: &Program, variables: &Variables) -> Stub {
     let mut stub = Stub::new(StubKind::Smtp);
     let is_address = |name: &str| name.ends_with("SMTP_BIND_ADDR") || name.ends_with("SMTP_PORT");
     let variables = variables.values().filter(|variable| is_address(&variable.name));
-    let flags = program.command.windows(2).filter(|pair| pair[0].contains("-smtp"));
+    let flags = program.words.windows(2).filter(|pair| pair[0].contains("-smtp"));
     for address in variables
         .map(|variable| &variable.value)
         .chain(flags.map(|pair| &pair[1]))
@@ -270,12 +269,12 @@ fn copy_variables(variables: &Variables, program: &mut Program, project: &Projec
     for (name, variable) in variables {
         // The shell will have the value at run time too, so what may be a secret need not be written down.
         let is_inherited = project.from_shell.borrow().get(name) == Some(&variable.value) && !database::reads(name);
-        let is_on_host = program.image.is_none();
+        let is_on_host = program.group.image.is_none();
         if SET_BY_TRIAL.contains(&name.as_str()) || is_on_host && (is_inherited || name == "PGDATA") {
             continue;
         }
         if is_inherited {
-            program.env.insert(name.clone(), format!("${{{name}}}"));
+            program.group.set_variable(name, &format!("${{{name}}}"));
         } else if is_on_host && CONTAINER_PATHS.contains(&name.as_str()) {
             program.left_out.insert(name.clone());
         } else if variable.value.contains(UNRESOLVED) {
@@ -286,7 +285,7 @@ fn copy_variables(variables: &Variables, program: &mut Program, project: &Projec
             };
             found.leave_out(&variable.location(), &format!("`{name}`"), why);
         } else {
-            program.env.insert(name.clone(), variable.value.clone());
+            program.group.set_variable(name, &variable.value);
         }
     }
 }
@@ -298,70 +297,72 @@ fn relate(programs: &mut [Program], services: &Services, project: &Project<'_>) 
     let checks = Vec::from_iter(
         programs
             .iter()
-            .map(|program| HealthCheck::of(&services[&program.name], project)),
+            .map(|program| HealthCheck::of(&services[&program.group.name], project)),
     );
-    for (program, check) in programs.iter_mut().zip(&checks) {
+    let ports = Vec::from_iter(programs.iter().zip(&checks).map(|(Program { group, .. }, check)| {
+        let checked = check.as_ref().and_then(|check| check.port(group));
+        checked.or_else(|| ports::main_port(&ports::read(&services[&group.name], project)))
+    }));
+    for ((program, check), port) in programs.iter_mut().zip(checks).zip(&ports) {
+        let group = &mut program.group;
         for (name, alias) in links.iter().filter_map(|link| link.split_once(':')) {
-            if name == program.name {
-                program.add_alias(alias);
+            if name == group.name {
+                group.add_alias(alias);
             }
         }
-        program.is_job = conditions.contains(&(&program.name, Some("service_completed_successfully")));
-        program.port = check
-            .as_ref()
-            .and_then(|check| check.port(program))
-            .or(ports::main_port(&program.ports));
-        let mut mappings = program.ports.iter().filter(|port| Some(port.target) == program.port);
-        program.published_port = mappings.find_map(|port| port.published);
-    }
-
-    let ports = Vec::from_iter(programs.iter().map(|program| program.port));
-    for (program, check) in programs.iter_mut().zip(checks) {
-        let is_built_in = program.database.is_some() || program.stub.is_some();
-        let is_awaited = !is_built_in && conditions.contains(&(&program.name, Some("service_healthy")));
-        if let Some(image) = &mut program.image {
+        let is_awaited = |condition| !group.is_server() && conditions.contains(&(&group.name, Some(condition)));
+        let must_be_healthy = is_awaited("service_healthy");
+        if is_awaited("service_completed_successfully") {
+            group.ready = Some(Ready::Exit);
+        } else if group.image.is_some() {
             // MongoDB's replica set is often created by its health check.
             let is_setup = check.as_ref().is_some_and(|check| check.0.contains("rs.initiate"));
-            image.needs_health_check = is_awaited && check.is_none();
-            if check.is_some() && (is_awaited || is_setup) {
-                program.health_check = HealthCheck::command(&services[&program.name], project);
+            program.needs_health_check = must_be_healthy && check.is_none();
+            if check.is_some() && (must_be_healthy || is_setup) {
+                group.ready = HealthCheck::command(&services[&group.name], project);
             }
-            continue;
+        } else if must_be_healthy {
+            let is_port_shared = ports.iter().filter(|other| *other == port).count() > 1;
+            group.ready = check.and_then(|check| check.on_host(group, is_port_shared));
+            if group.ready.is_none() {
+                program.left_out.insert("healthcheck".to_owned());
+            } else if matches!(group.ready, Some(Ready::Command(_))) && !is_installed("curl") {
+                group.ready = None;
+                program.left_out.insert("healthcheck, which needs curl".to_owned());
+            }
         }
-        if !is_awaited {
-            continue;
-        }
-        let is_port_shared = ports.iter().filter(|port| **port == program.port).count() > 1;
-        program.health_check = check.and_then(|check| {
-            check
-                .probe(program, is_port_shared)
-                .or(check.port(program).map(Ready::Port))
-        });
-        if program.health_check.is_none() {
-            program.left_out.insert("healthcheck".to_owned());
+        if group.ready.is_none() && !group.is_server() {
+            group.ready = port.map(Ready::Port);
         }
     }
+}
+
+fn is_installed(tool: &str) -> bool {
+    let path = env::var_os("PATH").unwrap_or_default();
+    env::split_paths(&path).any(|folder| folder.join(tool).is_file())
 }
 
 fn refers_to(program: &Program, other: &Program) -> bool {
     let mut words = program
+        .group
         .env
-        .values()
-        .flat_map(|value| value.split(|letter| !is_in_host_name(letter)));
-    words.any(|word| other.is_named(word))
+        .iter()
+        .flat_map(|(_, value)| value.split(|letter| !is_in_host_name(letter)));
+    words.any(|word| other.group.is_named(word))
 }
 
 /// Points applications at Trial's schema registry, and starts them after the databases that their variables name.
 fn connect(programs: &mut [Program], registries: &[String]) {
-    let (databases, applications): (Vec<_>, Vec<_>) =
-        programs.iter_mut().partition(|program| program.database.is_some());
+    let (databases, applications): (Vec<_>, Vec<_>) = programs
+        .iter_mut()
+        .partition(|program| program.group.database.is_some());
     for application in applications {
         for database in &databases {
-            if refers_to(application, database) && database.depends_on.is_empty() {
-                application.depends_on.insert(database.name.clone());
+            if refers_to(application, database) && database.group.depends_on.is_empty() {
+                application.group.depend_on(&database.group.name);
             }
         }
-        for value in application.env.values_mut() {
+        for (_, value) in &mut application.group.env {
             if registries.iter().any(|url| value.starts_with(url)) {
                 *value = "${SCHEMA_REGISTRY_URL}".to_owned();
             }

@@ -23,22 +23,23 @@ pub(super) fn public(program: &Program, product: &str, service: &Service, variab
     // As `MINIO_ROOT_PASSWORD` is for `minio`.
     let is_server_login = |name: &str| {
         let (prefix, rest) = name.split_once('_').unwrap_or_default();
-        let is_pulled = program.image.is_some() && !program.is_built;
+        let is_pulled = program.group.image.is_some() && !program.is_built;
         is_pulled && rest.contains("PASS") && product.starts_with(&prefix.to_lowercase())
     };
     let logins = program
+        .group
         .env
         .iter()
-        .filter(|(name, _)| program.database.is_some() || is_server_login(name));
+        .filter(|(name, _)| program.group.database.is_some() || is_server_login(name));
     let values = logins.filter(|(name, _)| is_inline(name)).map(|(_, value)| value);
-    let words = program.command.iter().filter(|_| program.image.is_some());
+    let words = program.words.iter().filter(|_| program.group.image.is_some());
     values.chain(words).cloned().collect()
 }
 
 /// Replaces the secrets in a program's variables that are not `public`, and says which.
 pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &str) -> Option<Message> {
     let mut replaced = Vec::new();
-    for (name, value) in &mut program.env {
+    for (name, value) in &mut program.group.env {
         let mut masked = value.clone();
         for secret in named::find(&Role::Variable(name.clone()), value).into_iter().rev() {
             if !public.contains(&value[secret.range.clone()]) {
@@ -52,7 +53,7 @@ pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &s
     }
     (!replaced.is_empty()).then(|| {
         Message::new(
-            format!("{path}, service {}", program.name),
+            format!("{path}, service {}", program.group.name),
             format!("`{STAND_IN}` stands in for the secrets in {}", replaced.join(", ")),
             HINT,
         )

@@ -93,14 +93,14 @@ fn services_keep_their_names_ports_and_order() {
     );
     assert_eq!(Vec::from_iter(deployment.topics), ["invoices", "orders"]);
     let [cache, db, migrate, worker] = deployment.programs.try_into().unwrap();
-    assert_eq!(cache.database.unwrap().port, 7000);
-    assert_eq!(db.published_port, Some(15_432));
-    let database = db.database.unwrap();
+    assert_eq!(cache.group.database.unwrap().port, 7000);
+    assert_eq!(db.group.ports, [(15_432, 5432)]);
+    let database = db.group.database.unwrap();
     assert_eq!(database.init, ["shop/b.sql", "shop/a.sql"]);
     assert_eq!(database.args, ["-c", "wal_level=logical"]);
-    assert!(migrate.is_job && migrate.database.is_none());
-    assert_eq!(Vec::from_iter(worker.depends_on), ["cache", "db", "migrate"]);
-    assert_eq!(worker.env["REGISTRY"], "${SCHEMA_REGISTRY_URL}");
+    assert!(migrate.group.is_job() && migrate.group.database.is_none());
+    assert_eq!(worker.group.depends_on, ["cache", "db", "migrate"]);
+    assert_eq!(worker.group.variable("REGISTRY").unwrap(), "${SCHEMA_REGISTRY_URL}");
 }
 
 #[test]
@@ -108,16 +108,19 @@ fn secrets_stay_behind_and_logins_still_match() {
     let deployment = read("compose.yml", COMPOSE).unwrap();
     assert!(!format!("{deployment:?}").contains("hunter2"));
     let [cache, db, _, worker] = deployment.programs.try_into().unwrap();
-    assert_eq!(cache.env["REDIS_PASSWORD"], "trial");
-    assert_eq!(worker.env["CACHE_URL"], "redis://:trial@cache:7000");
-    assert_eq!(db.env["POSTGRES_PASSWORD"], "example");
+    assert_eq!(cache.group.variable("REDIS_PASSWORD").unwrap(), "trial");
+    assert_eq!(worker.group.variable("CACHE_URL").unwrap(), "redis://:trial@cache:7000");
+    assert_eq!(db.group.variable("POSTGRES_PASSWORD").unwrap(), "example");
     assert_eq!(
-        worker.env["DATABASE_URL"],
+        worker.group.variable("DATABASE_URL").unwrap(),
         "postgres://postgres:example@shop-db/postgres"
     );
-    assert_eq!(worker.env["MAX_TOKENS"], "512");
-    assert_eq!(worker.env["DSN"], "shop:trial@tcp(mysql:3306)/shop");
-    assert_eq!(worker.env["OTHER"], "https://me:trial@api/?token=trial&page=1");
+    assert_eq!(worker.group.variable("MAX_TOKENS").unwrap(), "512");
+    assert_eq!(worker.group.variable("DSN").unwrap(), "shop:trial@tcp(mysql:3306)/shop");
+    assert_eq!(
+        worker.group.variable("OTHER").unwrap(),
+        "https://me:trial@api/?token=trial&page=1"
+    );
 }
 
 #[test]
@@ -146,10 +149,10 @@ fn included_and_override_files_have_their_own_folders_and_variables() {
         ),
     ];
     let [app, db] = read_folder(&files, &[]).unwrap().programs.try_into().unwrap();
-    assert_eq!((app.count, app.restart), (Some(2), Some(Restart::Never)));
-    assert!(app.depends_on.contains("db") && db.is_named("store"));
-    assert_eq!(db.env["POSTGRES_DB"], "outer-inner");
-    assert_eq!(db.database.unwrap().init, ["db/a.sql"]);
+    assert_eq!((app.group.count, app.group.restart), (2, Some(Restart::Never)));
+    assert!(app.group.depends_on == ["db"] && db.group.is_named("store"));
+    assert_eq!(db.group.variable("POSTGRES_DB").unwrap(), "outer-inner");
+    assert_eq!(db.group.database.unwrap().init, ["db/a.sql"]);
 
     let error = read("compose.yml", "include: [compose.yml]").unwrap_err();
     assert!(error.hint.contains("includes itself"), "{error}");
@@ -168,7 +171,7 @@ fn the_shells_values_are_named_and_its_secrets_are_not_copied() {
     ];
     let deployment = read_folder(&[("compose.yml", text)], &shell).unwrap();
     assert!(!format!("{deployment:?}").contains("hunter2"));
-    assert_eq!(deployment.programs[0].env["B"], "dev");
+    assert_eq!(deployment.programs[0].group.variable("B").unwrap(), "dev");
     for expected in ["values of P, SK, TIER", "no value: NONE", "stands in for API_TOKEN"] {
         assert!(warnings(&deployment).contains(expected), "{expected}");
     }
@@ -233,7 +236,7 @@ fn a_health_check_becomes_a_probe_of_the_service_itself() {
         );
         let api = read("compose.yml", &text).unwrap().programs.remove(0);
         assert_eq!(api.left_out.contains("healthcheck"), expected.is_none());
-        assert_eq!(api.health_check, expected, "{test}");
+        assert_eq!(api.group.ready, expected, "{test}");
     }
 }
 
@@ -257,7 +260,7 @@ fn a_servers_arguments_stay_whole() {
             ["--maxmemory", "1mb"],
         ),
     ] {
-        assert_eq!(service(keys).0.database.unwrap().args, expected);
+        assert_eq!(service(keys).0.group.database.unwrap().args, expected);
     }
 }
 
@@ -283,7 +286,7 @@ fn custom_images_of_databases_are_told_from_their_clients() {
         ("image: postgres, command: pg_dump -U postgres", None),
     ] {
         let (program, warnings) = service(keys);
-        assert_eq!(program.database.map(|database| database.kind), expected, "{keys}");
+        assert_eq!(program.group.database.map(|database| database.kind), expected, "{keys}");
         assert_eq!(warnings.contains("custom image"), expected.is_some());
     }
     let dockerfile = "FROM mysql:8\nENV MYSQL_DATABASE shop\nCOPY b.sql a.sql /docker-entrypoint-initdb.d/";
@@ -292,14 +295,14 @@ fn custom_images_of_databases_are_told_from_their_clients() {
         ("db/Dockerfile", dockerfile),
     ];
     let db = read_folder(&files, &[]).unwrap().programs.remove(0);
-    assert_eq!(db.env["MYSQL_DATABASE"], "shop");
-    assert_eq!(db.database.unwrap().init, ["db/a.sql", "db/b.sql"]);
+    assert_eq!(db.group.variable("MYSQL_DATABASE").unwrap(), "shop");
+    assert_eq!(db.group.database.unwrap().init, ["db/a.sql", "db/b.sql"]);
 }
 
 #[test]
 fn a_mail_catcher_becomes_the_mail_server() {
     let (program, _) = service("image: axllent/mailpit, environment: ['MP_SMTP_BIND_ADDR=0.0.0.0:1125']");
-    assert!(program.stub.unwrap().ports.contains(&1125));
+    assert!(program.group.stub.unwrap().ports.contains(&1125));
 }
 
 #[test]
@@ -312,19 +315,29 @@ fn with_images(text: &str, shell: &[(&str, &str)]) -> Deployment {
     read_for(Origin::Images, &[("My Shop/compose.yml", text)], shell).unwrap()
 }
 
-fn image_of(keys: &str) -> Image {
+fn image_of(keys: &str) -> Program {
     let mut deployment = with_images(&format!("services:\n  a: {{ {keys} }}"), &[]);
-    deployment.programs.remove(0).image.unwrap()
+    deployment.programs.remove(0)
 }
 
 #[test]
 fn a_built_image_has_the_name_that_compose_gives_it() {
-    assert_eq!(image_of("build: .").name, "myshop-a");
-    assert_eq!(image_of("build: .").other_name.unwrap(), "myshop_a");
-    assert_eq!(image_of("build: ., image: 'api:${TAG:-1}'").name, "api:1");
+    assert_eq!(image_of("build: .").group.image.unwrap().to_string(), "myshop-a");
+    assert_eq!(image_of("build: .").other_image.unwrap().to_string(), "myshop_a");
+    assert_eq!(
+        image_of("build: ., image: 'api:${TAG:-1}'")
+            .group
+            .image
+            .unwrap()
+            .to_string(),
+        "api:1"
+    );
     for (shell, expected) in [(&[][..], "sales-a"), (&[("COMPOSE_PROJECT_NAME", "ci")], "ci-a")] {
         let deployment = with_images("name: sales\nservices: { a: { build: . } }", shell);
-        assert_eq!(deployment.programs[0].image.as_ref().unwrap().name, expected);
+        assert_eq!(
+            deployment.programs[0].group.image.as_ref().unwrap().to_string(),
+            expected
+        );
     }
 }
 
@@ -353,13 +366,13 @@ secrets: { key: { file: ./key.txt } }
 "#;
     let deployment = with_images(text, &[("REGION", "north")]);
     let program = &deployment.programs[0];
-    let image = program.image.as_ref().unwrap();
+    let image = &program.group;
     assert_eq!(image.entrypoint, Some(Vec::new()));
-    assert_eq!(image.command, ["sh", "-c", "echo $HOME"]);
+    assert_eq!(image.argv(), ["sh", "-c", "echo $HOME"]);
     assert_eq!(image.user.as_deref(), Some("1000"));
     assert_eq!(image.working_dir.as_deref(), Some("/app"));
     assert_eq!(
-        image.volumes,
+        Vec::from_iter(image.volumes.iter().map(ToString::to_string)),
         [
             "./My Shop:/app",
             "/app/node_modules",
@@ -369,11 +382,14 @@ secrets: { key: { file: ./key.txt } }
         ]
     );
     assert!(deployment.warnings[0].to_string().contains("this entry of `volumes`"));
-    assert_eq!(Vec::from_iter(program.env.values()), ["/app/bin", "${REGION}"]);
+    assert_eq!(
+        Vec::from_iter(program.group.env.iter().map(|(_, value)| value)),
+        ["/app/bin", "${REGION}"]
+    );
     let probe = ["/bin/sh", "-c", "test -e /up"].map(str::to_owned);
-    assert_eq!(program.health_check, Some(Ready::Command(Command::Argv(probe.into()))));
+    assert_eq!(program.group.ready, Some(Ready::Command(Command::Argv(probe.into()))));
     assert!(program.left_out.is_empty());
-    let images = deployment.programs.iter().flat_map(|program| &program.image);
+    let images = deployment.programs.iter();
     assert_eq!(
         Vec::from_iter(images.map(|image| image.needs_health_check)),
         [false, false, true]
@@ -383,14 +399,21 @@ secrets: { key: { file: ./key.txt } }
 #[test]
 fn a_database_leaves_its_options_and_scripts_to_its_image() {
     let deployment = with_images(COMPOSE, &[]);
-    let program = deployment.programs.iter().find(|program| program.name == "db").unwrap();
-    assert_eq!(program.database, Some(Database::new(DatabaseKind::Postgresql)));
-    let image = program.image.as_ref().unwrap();
+    let program = deployment
+        .programs
+        .iter()
+        .find(|program| program.group.name == "db")
+        .unwrap();
+    assert_eq!(program.group.database, Some(Database::new(DatabaseKind::Postgresql)));
+    let image = &program.group;
     assert_eq!(
-        image.command.join(" "),
+        image.argv().join(" "),
         "postgres -c wal_level=logical -c listen_addresses=*"
     );
-    assert_eq!(image.volumes[0], "./My Shop/b.sql:/docker-entrypoint-initdb.d/1.sql");
+    assert_eq!(
+        image.volumes[0].to_string(),
+        "./My Shop/b.sql:/docker-entrypoint-initdb.d/1.sql"
+    );
 }
 
 #[test]
@@ -406,7 +429,7 @@ fn dashboards_are_told_from_applications() {
             false,
         ),
     ] {
-        assert_eq!(image_of(keys).is_dashboard, expected, "{keys}");
+        assert_eq!(image_of(keys).is_idle, expected, "{keys}");
     }
 }
 
@@ -418,7 +441,7 @@ fn a_server_keeps_its_own_password_and_no_other() {
         &[],
     );
     assert_eq!(
-        Vec::from_iter(deployment.programs[0].env.values()),
+        Vec::from_iter(deployment.programs[0].group.env.iter().map(|(_, value)| value)),
         ["long-enough", STAND_IN]
     );
 }

@@ -24,6 +24,8 @@ pub struct TopicSettings {
     pub forbids_auto_creation: bool,
     /// The topics that get Kafka's default of one partition, unless the files state a count.
     pub unpartitioned: BTreeSet<String>,
+    /// The topics in which Kafka Connect or a schema registry keeps its state. They create these themselves.
+    pub internal: BTreeSet<String>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]

@@ -6,19 +6,20 @@ use std::path::{Path, PathBuf};
 use sim_import::compose::{Project, Service};
 use sim_import::source::Found;
 use sim_import::yaml::Node;
+use sim_scenario::scenario::Volume;
 
 /// These hold the host's devices and sockets, such as Docker's, which a trial cannot use.
 const OF_HOST: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
 
-struct Volume {
+struct Entry {
     /// A path, a name, or nothing for an anonymous volume.
     source: Option<String>,
     target: String,
     is_read_only: bool,
 }
 
-/// The mounts in Compose's short syntax, with paths that start at the working directory.
-pub(super) fn read(service: &Service, project: &Project<'_>, found: &mut Found) -> Vec<String> {
+/// The mounts, with paths that start at the working directory.
+pub(super) fn read(service: &Service, project: &Project<'_>, found: &mut Found) -> Vec<Volume> {
     // A later entry replaces one with the same target.
     let mut by_target = BTreeMap::new();
     for key in ["volumes", "configs", "secrets"] {
@@ -46,13 +47,16 @@ pub(super) fn read(service: &Service, project: &Project<'_>, found: &mut Found) 
                 Some(source) => format!("{source}:{target}"),
                 None => target.to_owned(),
             };
-            by_target.insert(target.to_owned(), text);
+            match Volume::parse(&text) {
+                Ok(volume) => drop(by_target.insert(volume.target.clone(), volume)),
+                Err(problem) => found.leave_out(&node.location(), &format!("this entry of `{key}`"), &problem),
+            }
         }
     }
     by_target.into_values().collect()
 }
 
-fn volume(node: &Node, project: &Project<'_>) -> Option<Volume> {
+fn volume(node: &Node, project: &Project<'_>) -> Option<Entry> {
     let expand = |text: &str| {
         let text = text.replace("${PWD}", ".").replace("$PWD", ".");
         let in_home = text.strip_prefix("~/").map(|rest| format!("${{HOME}}/{rest}"));
@@ -61,7 +65,7 @@ fn volume(node: &Node, project: &Project<'_>) -> Option<Volume> {
     let field = |key: &str| node.text_at(key).map(expand);
     let mut volume = match node.text() {
         Some(text) => short(&expand(text)),
-        None => Volume {
+        None => Entry {
             source: field("source"),
             target: field("target")?,
             is_read_only: field("read_only").is_some_and(|value| value == "true"),
@@ -84,13 +88,13 @@ fn volume(node: &Node, project: &Project<'_>) -> Option<Volume> {
 }
 
 /// Reads `[SOURCE:]TARGET[:OPTIONS]`.
-fn short(text: &str) -> Volume {
+fn short(text: &str) -> Entry {
     let (source, rest) = text
         .split_once(':')
         .filter(|(_, rest)| rest.starts_with('/'))
         .unwrap_or(("", text));
     let (target, options) = rest.split_once(':').unwrap_or((rest, ""));
-    Volume {
+    Entry {
         source: (!source.is_empty()).then(|| source.to_owned()),
         target: target.to_owned(),
         is_read_only: options.split(',').any(|option| option == "ro"),
@@ -98,11 +102,11 @@ fn short(text: &str) -> Volume {
 }
 
 /// A config or a secret. A relative target starts at `folder`.
-fn file(node: &Node, declared: &BTreeMap<String, Node>, folder: &str, project: &Project<'_>) -> Option<Volume> {
+fn file(node: &Node, declared: &BTreeMap<String, Node>, folder: &str, project: &Project<'_>) -> Option<Entry> {
     let name = project.text(node.get("source").unwrap_or(node))?;
     let path = project.path(declared.get(&name)?.get("file")?)?;
     let target = node.get("target").and_then(|target| project.text(target));
-    Some(Volume {
+    Some(Entry {
         source: Some(bind_source(&path)?),
         target: Path::new(folder).join(target.unwrap_or(name)).display().to_string(),
         is_read_only: true,
