@@ -106,7 +106,16 @@ impl File {
                 file.sort(property);
             }
         }
+        // A deployment starts even if one of its scripts fails to create a topic.
+        if file.is_scripted_topic() {
+            file.left_out.append(&mut file.errors);
+        }
         file
+    }
+
+    /// Whether it is a topic that a Compose service creates.
+    pub fn is_scripted_topic(&self) -> bool {
+        self.kind == Kind::Topic && self.configured_by == ConfiguredBy::Command
     }
 
     /// The name, or the one that it is an alias for.

@@ -6,37 +6,36 @@
 //! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose. `file`
 //! decides which settings are kept, `cluster` counts the nodes, `placement` finds their ids and zones, `security`
 //! chooses a listener, and `text` writes the scenario.
-//! The hidden modules are public for `sim-init`, which reads the other services of Compose files.
+//! [`compose`] is public for `sim-init`, which reads the other services of Compose files.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
 mod cluster;
-#[doc(hidden)]
+#[allow(
+    missing_docs,
+    clippy::missing_errors_doc,
+    clippy::must_use_candidate,
+    reason = "only for `sim-init`"
+)]
 pub mod compose;
 mod file;
-#[doc(hidden)]
-pub mod formats;
+mod formats;
 mod message;
 pub mod named;
 mod owner;
-#[doc(hidden)]
-pub mod placeholders;
+mod placeholders;
 mod placement;
-#[doc(hidden)]
-pub mod properties;
+mod properties;
 mod replicas;
 mod security;
-#[doc(hidden)]
-pub mod source;
+mod source;
 mod spring;
 mod strimzi;
 mod syntax;
 mod text;
-#[doc(hidden)]
-pub mod variables;
-#[doc(hidden)]
-pub mod yaml;
+mod variables;
+mod yaml;
 
 #[cfg(test)]
 mod tests;
@@ -51,9 +50,8 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
-pub use compose::OVERRIDES as COMPOSE_OVERRIDES;
 pub use message::Message;
-pub use source::{Options, Source};
+pub use source::{Options, Source, folder};
 
 /// A scenario, and how it was made.
 #[derive(Clone, Debug)]
@@ -86,6 +84,7 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
         return Err(errors);
     }
     let mut cluster = Cluster::of(&mut files);
+    replicas::limit_topics(cluster.brokers, &mut files);
     let placement = Placement::of(&mut cluster, &mut files, &mut found);
     let security = security::read(&mut files, &mut found);
     security::warn_of_authorizer(&files, &mut found);

@@ -66,3 +66,14 @@ pub(crate) fn warnings(scenario: &Scenario, files: &[File]) -> Vec<Message> {
     }
     warnings
 }
+
+/// Leaves out the replication factors with which a Compose service would fail to create its topics.
+pub(crate) fn limit_topics(brokers: u32, files: &mut [File]) {
+    for file in files.iter_mut().filter(|file| file.is_scripted_topic()) {
+        if file.size.replicas.take_if(|replicas| *replicas > brokers).is_some() {
+            let hint = "the deployment has too few brokers to create this topic";
+            file.left_out
+                .push(Message::new(&file.path, "left out the replication factor", hint));
+        }
+    }
+}

@@ -33,12 +33,12 @@ pub struct Options<'a> {
 
 impl Options<'_> {
     /// The file that `name` means in the file at `path`, if it exists.
-    pub fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
+    pub(crate) fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
         self.open(&folder(path).join(name))
     }
 
     /// The file at `path`, if it exists.
-    pub fn open(&self, path: &Path) -> Result<Option<Source>, Message> {
+    pub(crate) fn open(&self, path: &Path) -> Result<Option<Source>, Message> {
         let path = path.display().to_string();
         match (self.read)(Path::new(&path)) {
             Ok(bytes) => Ok(Some(Source {
@@ -56,6 +56,8 @@ impl Options<'_> {
     }
 }
 
+/// The folder of a file.
+#[must_use]
 pub fn folder(path: &str) -> &Path {
     Path::new(path).parent().unwrap_or(Path::new(""))
 }
@@ -91,7 +93,7 @@ pub enum ConfiguredBy {
     File,
     /// Environment variables with this prefix.
     Variables(&'static str),
-    /// `--override` in its command.
+    /// `--override` in its command, or the command that creates a topic.
     Command,
     /// An image or a file that the import cannot look into, and which may have more settings.
     Unknown,
@@ -109,28 +111,28 @@ pub struct Size {
 /// What the readers have found.
 #[derive(Default)]
 pub struct Found {
-    pub settings: Vec<Settings>,
+    pub(crate) settings: Vec<Settings>,
     nodes: u32,
     /// The names of users that are declared outside of Kafka's settings.
-    pub users: Vec<String>,
+    pub(crate) users: Vec<String>,
     /// Lines for the summary.
     pub notes: Vec<String>,
     /// What may change the outcome on a real cluster.
     pub left_out: Vec<Message>,
     /// Where Kafka would read a file otherwise.
-    pub misread: Vec<Message>,
+    pub(crate) misread: Vec<Message>,
 }
 
 impl Found {
     /// Adds settings, unless the user wants only another kind from their source.
-    pub fn add(&mut self, wanted: Option<Kind>, settings: Settings) {
+    pub(crate) fn add(&mut self, wanted: Option<Kind>, settings: Settings) {
         if wanted.is_none_or(|kind| settings.kinds.contains(&kind)) {
             self.settings.push(settings);
         }
     }
 
     /// Counts a deployment's nodes before their settings are read, so that too many are refused at once.
-    pub fn count_nodes(&mut self, location: &str, instances: u32) -> Result<(), Message> {
+    pub(crate) fn count_nodes(&mut self, location: &str, instances: u32) -> Result<(), Message> {
         self.nodes += instances;
         if self.nodes > MAX_NODES {
             let text = format!("there are more than {MAX_NODES} nodes");
@@ -143,6 +145,7 @@ impl Found {
         Ok(())
     }
 
+    /// Adds a warning.
     pub fn leave_out(&mut self, location: &str, what: &str, why: &str) {
         self.left_out
             .push(Message::new(location, format!("left out {what}"), why));

@@ -4,6 +4,7 @@ mod containers;
 mod deployments;
 mod placement;
 mod security;
+mod stacks;
 
 use broker_core::config::{AcksSetting, AutoOffsetReset, CleanupPolicy, Partitioner};
 use proptest::prelude::*;

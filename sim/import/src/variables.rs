@@ -10,6 +10,7 @@ use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::{self, Property};
 use super::source::Source;
 
+/// Variables by name, each with its place in a file.
 pub type Variables = BTreeMap<String, Property>;
 
 pub const PREFIX: &str = "KAFKA_";

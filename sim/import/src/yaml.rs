@@ -15,14 +15,15 @@ const MAX_BYTES: usize = 8 << 20;
 /// How much text is parsed in all, before a lack of indentation is an error.
 const MAX_REPARSED: usize = 2 << 20;
 
+/// A value of a YAML file.
 #[derive(Clone)]
 pub struct Node {
     path: Rc<str>,
     line: usize,
     /// Whether Compose's `!override` or `!reset` makes it replace what an earlier file has.
-    pub replaces: bool,
+    pub(crate) replaces: bool,
     /// Which of a Compose project's folders and sets of variables its file uses.
-    pub scope: usize,
+    pub(crate) scope: usize,
     /// Whether it is a scalar without quotes or a tag.
     is_plain: bool,
     content: Rc<Content>,
@@ -37,21 +38,26 @@ enum Content {
 }
 
 impl Node {
-    pub fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         &self.path
     }
 
+    /// Its file and line.
+    #[must_use]
     pub fn location(&self) -> String {
         format!("{}:{}", self.path, self.line)
     }
 
     /// The value at a path such as `spec.replicas`.
+    #[must_use]
     pub fn get(&self, path: &str) -> Option<&Node> {
         path.split('.').try_fold(self, |node, step| {
             Some(&node.entries().iter().find(|(key, _)| key == step)?.1)
         })
     }
 
+    /// The text of a scalar.
+    #[must_use]
     pub fn text(&self) -> Option<&str> {
         match &*self.content {
             Content::Text(text, _) => Some(text),
@@ -59,12 +65,12 @@ impl Node {
         }
     }
 
-    pub fn is_null(&self) -> bool {
+    pub(crate) fn is_null(&self) -> bool {
         matches!(*self.content, Content::Null)
     }
 
     /// A scalar as Compose passes it on, after it has read `True`, `010` or `1.50` as a boolean or a number.
-    pub fn canonical_text(&self) -> Option<String> {
+    pub(crate) fn canonical_text(&self) -> Option<String> {
         let text = self.text()?;
         let digits = text.replace('_', "");
         let (magnitude, radix) = match digits.split_at_checked(2) {
@@ -81,10 +87,14 @@ impl Node {
         })
     }
 
+    /// The text of the scalar at a path.
+    #[must_use]
     pub fn text_at(&self, path: &str) -> Option<&str> {
         self.get(path)?.text()
     }
 
+    /// The keys and values of a mapping.
+    #[must_use]
     pub fn entries(&self) -> &[(String, Node)] {
         match &*self.content {
             Content::Map(entries) => entries,
@@ -93,6 +103,7 @@ impl Node {
     }
 
     /// The items of a list. A scalar is a list of itself.
+    #[must_use]
     pub fn items(&self) -> &[Node] {
         match &*self.content {
             Content::List(items) => items,
@@ -102,7 +113,7 @@ impl Node {
     }
 
     /// A scalar or a list of scalars as a setting.
-    pub fn property(&self, name: &str) -> Property {
+    pub(crate) fn property(&self, name: &str) -> Property {
         let value = Vec::from_iter(self.items().iter().filter_map(Node::text)).join(",");
         Property {
             name: name.to_owned(),
@@ -114,7 +125,7 @@ impl Node {
     }
 
     /// All that is below a mapping, named by its keys with dots between them.
-    pub fn flattened(&self) -> Vec<Property> {
+    pub(crate) fn flattened(&self) -> Vec<Property> {
         fn visit(node: &Node, prefix: &str, all: &mut Vec<Property>) {
             for (key, value) in node.entries() {
                 // No setting has a longer name, and every value below would repeat it.

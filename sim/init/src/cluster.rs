@@ -5,6 +5,15 @@ use sim_scenario::toml_file::writer::texts;
 use crate::deployment::TopicSettings;
 use crate::hosts::Hosts;
 
+const QUICK: [(&str, u32); 6] = [
+    ("offsets.topic.num.partitions", 3),
+    ("transaction.state.log.num.partitions", 3),
+    ("share.coordinator.state.topic.num.partitions", 3),
+    ("broker.heartbeat.interval.ms", 1000),
+    ("broker.session.timeout.ms", 4000),
+    ("group.initial.rebalance.delay.ms", 0),
+];
+
 /// The `[cluster]` table, with its settings.
 pub(super) fn table(hosts: &Hosts, settings: &TopicSettings, has_share_groups: bool) -> String {
     let mut lines = vec!["[cluster]\nversion = \"4.4\"\nbrokers = 3".to_owned()];
@@ -16,21 +25,13 @@ pub(super) fn table(hosts: &Hosts, settings: &TopicSettings, has_share_groups: b
     lines.push("\n# Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.".to_owned());
     lines.push("[cluster.config]".to_owned());
     for (key, value) in QUICK {
-        if has_share_groups || !key.starts_with("share.") {
+        let is_relevant = has_share_groups || !key.starts_with("share.");
+        if is_relevant && !settings.broker_config.contains_key(key) {
             lines.push(format!("\"{key}\" = {value}"));
         }
     }
-    if settings.forbids_auto_creation {
-        lines.push("\"auto.create.topics.enable\" = false # as in the Compose file".to_owned());
+    for (key, value) in &settings.broker_config {
+        lines.push(format!("\"{key}\" = {value} # as in the Compose file"));
     }
     lines.join("\n") + "\n"
 }
-
-const QUICK: [(&str, u32); 6] = [
-    ("offsets.topic.num.partitions", 3),
-    ("transaction.state.log.num.partitions", 3),
-    ("share.coordinator.state.topic.num.partitions", 3),
-    ("broker.heartbeat.interval.ms", 1000),
-    ("broker.session.timeout.ms", 4000),
-    ("group.initial.rebalance.delay.ms", 0),
-];

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
-use sim_scenario::scenario::{Command, Database, DatabaseKind, ProgramGroup, Ready, Restart, Stub, StubKind, Volume};
+use sim_scenario::scenario::{Command, Database, DatabaseKind, ProgramGroup, Ready, Restart, Stub, StubKind};
 use sim_scenario::toml_file::writer::commented;
 
 use crate::deployment::{is_docker_host, is_host_name};
 use crate::group::GroupExt;
+use crate::steps::Script;
 
 const LOCALHOST: &str = "localhost";
 /// The default of `[cluster] aliases`, which a list in the file replaces.
@@ -20,9 +21,11 @@ pub(super) struct Hosts {
     /// The programs that are written as comments: applications without a command, dashboards, and databases that are
     /// not installed.
     pub idle: BTreeSet<String>,
+    /// The programs that Compose's one-off jobs depend on.
+    pub called_by_jobs: BTreeSet<String>,
     pub brokers: BTreeSet<(String, u16)>,
     /// The user's scripts for SQL databases.
-    pub sql: Vec<String>,
+    pub scripts: Vec<Script>,
     /// The addresses at which an HTTP stub stands in for an unknown server.
     pub stand_ins: BTreeSet<String>,
     /// The databases and mail servers that only a refused connection has suggested.
@@ -31,7 +34,17 @@ pub(super) struct Hosts {
 
 impl Hosts {
     pub fn runs(&self, program: &ProgramGroup) -> bool {
-        !self.idle.contains(&program.name)
+        let lacks_server = self
+            .unused_scripts()
+            .any(|script| script.step.as_ref() == Some(&program.name));
+        !self.idle.contains(&program.name) && !lacks_server
+    }
+
+    /// The scripts for which no SQL database has turned up.
+    pub fn unused_scripts(&self) -> impl Iterator<Item = &Script> {
+        self.scripts
+            .iter()
+            .filter(|script| script.servers(self).next().is_none())
     }
 
     /// Whether exactly one application runs on the host.
@@ -199,7 +212,9 @@ impl Hosts {
     pub fn table(&self, program: &ProgramGroup, fetch: Option<ApiKey>) -> String {
         let mut group = program.clone();
         group.depends_on = Vec::from_iter(self.dependencies(program));
-        self.add_scripts(&mut group);
+        for (index, script) in self.scripts.iter().enumerate() {
+            script.apply(index, &mut group, self);
+        }
         if group.is_server() {
             let table = group.write().concise_item();
             return if self.runs(program) { table } else { commented(&table) };
@@ -210,7 +225,8 @@ impl Hosts {
         group.restart.get_or_insert(Restart::OnFailure);
         // Others wait for more than a fetch: Kafka Connect, for one, fetches long before its API answers.
         let has_probe = matches!(group.ready, Some(Ready::Command(_)));
-        let is_awaited = group.is_job() || has_probe && group.image.is_some();
+        let is_called_by_job = group.ready.is_some() && self.called_by_jobs.contains(&group.name);
+        let is_awaited = group.is_job() || is_called_by_job || has_probe && group.image.is_some();
         if !is_awaited {
             group.ready = fetch.map(Ready::Request).or(group.ready);
         }
@@ -227,27 +243,6 @@ impl Hosts {
             table += "# ready = { output = \"Started\" }\n";
         }
         if self.runs(program) { table } else { commented(&table) }
-    }
-
-    /// The user's scripts run after a database's other init scripts.
-    fn add_scripts(&self, group: &mut ProgramGroup) {
-        for (index, script) in self.sql.iter().enumerate() {
-            let Some(database) = &mut group.database else { return };
-            if !matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql) {
-                return;
-            }
-            if group.image.is_some() {
-                let source = std::path::Path::new(".").join(script);
-                let mount = format!("{}:/docker-entrypoint-initdb.d/zz-{index:02}.sql:ro", source.display());
-                group.volumes.extend(Volume::parse(&mount));
-            } else {
-                database.init.push(script.clone());
-            }
-            // The scripts need a database to run in before the service has named its own.
-            if database.kind == DatabaseKind::Mysql && !group.env.iter().any(|(name, _)| name.ends_with("_DATABASE")) {
-                group.set_variable("MYSQL_DATABASE", "test");
-            }
-        }
     }
 
     /// The running programs that `program` depends on, directly or through those that do not run.
@@ -293,30 +288,6 @@ fn kind_at(host: &str, port: u16) -> Option<DatabaseKind> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn scripts_move_to_the_database_that_the_service_names() {
-        let mut hosts = Hosts {
-            programs: vec![ProgramGroup {
-                command: Command::Shell("api".to_owned()),
-                ..ProgramGroup::named("api")
-            }],
-            sql: vec!["schema.sql".to_owned()],
-            ..Hosts::default()
-        };
-        hosts.serve("service/1", "db", 3306);
-        assert!(
-            hosts
-                .table(&hosts.programs[1], None)
-                .contains(r#""MYSQL_DATABASE" = "test""#)
-        );
-        hosts.admit_clients(|_| "ERROR 1049: Unknown database 'sales'".to_owned());
-        assert!(
-            hosts
-                .table(&hosts.programs[1], None)
-                .contains(r#""MYSQL_DATABASE" = "sales""#)
-        );
-    }
 
     #[test]
     fn a_refused_address_becomes_a_database_or_a_broker() {

@@ -4,14 +4,14 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use reports::escape::{shell_word, terminal};
-use sim_import::COMPOSE_OVERRIDES;
+use sim_import::compose::{OVERRIDES, file_name};
 use sim_programs::containers;
-use sim_scenario::scenario::{Command, ImageName, Ready};
+use sim_scenario::scenario::{Command, ImageName, ProgramGroup, Ready};
 
 use super::error::Error;
 use super::hosts::is_reserved;
 use crate::Console;
-use crate::deployment::Program;
+use crate::deployment::{Program, escape, is_always_set};
 use crate::group::GroupExt;
 
 /// Unpacks the images that will run, and says which will not. `files` are the Compose files.
@@ -60,7 +60,36 @@ fn unpack(program: &mut Program) -> io::Result<()> {
     {
         program.group.ready = Some(Ready::Command(Command::Argv(argv.clone())));
     }
+    keep_literal(&mut program.group, &unpacked.config.entrypoint, &unpacked.config.env);
     Ok(())
+}
+
+/// Escapes each `${NAME}` that a trial would replace, and Docker would not. `entrypoint` and `env` are the image's.
+fn keep_literal(group: &mut ProgramGroup, entrypoint: &[String], env: &[(String, String)]) {
+    let is_in_image = |name: &str| env.iter().any(|(other, _)| other == name);
+    for (_, value) in &mut group.env {
+        // The other names were escaped when the variable was copied.
+        *value = escape(value, |name| {
+            is_in_image(name) && !is_always_set(name) && std::env::var_os(name).is_none()
+        });
+    }
+    let is_shell = |word: &String| matches!(file_name(word), "sh" | "ash" | "bash" | "dash" | "ksh" | "zsh");
+    let command: &mut [String] = match &mut group.command {
+        Command::Argv(words) => words,
+        Command::Shell(_) => &mut [],
+    };
+    let argv = [group.entrypoint.as_deref().unwrap_or(entrypoint), command].concat();
+    // A trial leaves the arguments of `sh -c` alone.
+    if !argv
+        .windows(2)
+        .any(|pair| is_shell(&pair[0]) && pair[1].starts_with('-'))
+    {
+        let is_set =
+            |name: &str| is_in_image(name) || is_always_set(name) || group.env.iter().any(|(other, _)| other == name);
+        for word in group.entrypoint.iter_mut().flatten().chain(command) {
+            *word = escape(word, is_set);
+        }
+    }
 }
 
 fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
@@ -91,7 +120,7 @@ fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
 fn override_file(files: &[PathBuf]) -> Option<PathBuf> {
     let [file] = files else { return None };
     let has_usual_name = matches!(file.file_stem()?.to_str()?, "compose" | "docker-compose");
-    let mut candidates = COMPOSE_OVERRIDES.iter().map(|name| file.with_file_name(name));
+    let mut candidates = OVERRIDES.iter().map(|name| file.with_file_name(name));
     candidates.find(|path| has_usual_name && path.is_file())
 }
 

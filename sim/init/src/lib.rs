@@ -29,6 +29,7 @@ mod runs;
 mod service;
 pub mod sources;
 mod start;
+mod steps;
 mod writes;
 
 use std::path::PathBuf;
@@ -46,6 +47,9 @@ pub struct Inputs {
     pub real_time: bool,
     pub topic: Vec<String>,
     pub sql: Vec<String>,
+    pub migrate: Vec<String>,
+    pub seed_sql: Vec<String>,
+    pub seed_command: Vec<String>,
     pub program: Vec<String>,
     pub service: Option<String>,
 }

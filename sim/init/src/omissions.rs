@@ -4,6 +4,7 @@ use reports::escape::terminal;
 
 use crate::Console;
 use crate::deployment::Program;
+use crate::group::GroupExt;
 
 /// Leaves out the servers and init scripts that cannot run here. The service may not need them.
 pub(super) fn check_databases(programs: &mut [Program], console: &mut dyn Console) {
@@ -24,6 +25,46 @@ pub(super) fn check_databases(programs: &mut [Program], console: &mut dyn Consol
             }
         }
     }
+}
+
+/// Leaves out the services without a command, and the jobs that need them. The user has asked for those in `named`.
+pub(super) fn check_commands(programs: &mut [Program], named: &[&str], console: &mut dyn Console) {
+    for program in &mut *programs {
+        program.is_idle |= program.lacks_command();
+    }
+    let mut warn = |names: Vec<String>, text: &str, hint: &str| {
+        if !names.is_empty() {
+            let names = terminal(&names.join(", "));
+            console.report(format!(
+                "warning: {text}, so they are left as comments: {names}\n  hint: {hint}"
+            ));
+        }
+    };
+    let lacking = |is_job: bool| {
+        let chosen = programs
+            .iter()
+            .filter(|program| program.lacks_command() && program.group.is_job() == is_job);
+        Vec::from_iter(chosen.map(|program| program.group.name.clone()))
+    };
+    let hint = "start one with `--program 'NAME=COMMAND'`, or say with `--service NAME` that the command does";
+    warn(lacking(false), "these services have no command", hint);
+    let hint = "give one a command for this machine with `--program 'NAME=COMMAND'`; it runs once, before the load";
+    warn(lacking(true), "these one-off jobs need their containers", hint);
+
+    let is_stranded = |job: &Program, all: &[Program]| {
+        let is_implied = job.group.is_job() && !job.is_idle && !named.contains(&&*job.group.name);
+        is_implied && all.iter().any(|other| other.is_idle && job.needs(other))
+    };
+    let mut stranded = Vec::new();
+    while let Some(index) = programs.iter().position(|job| is_stranded(job, programs)) {
+        programs[index].is_idle = true;
+        stranded.push(programs[index].group.name.clone());
+    }
+    warn(
+        stranded,
+        "these one-off jobs need services that do not run",
+        "start those with `--program 'NAME=COMMAND'`",
+    );
 }
 
 /// Lists the keys that the running programs lose.

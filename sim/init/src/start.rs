@@ -7,14 +7,14 @@ use reports::escape::{file_name, terminal};
 use sim_engine::sweep::wall::epoch_millis;
 use sim_import::Options;
 use sim_scenario::faults::valid_topic_name;
+use sim_scenario::scenario::Command;
 use sim_scenario::scenario::request_text::Url;
-use sim_scenario::scenario::{Command, Ready};
 
 use super::draft::Draft;
 use super::error::Error;
 use super::hosts::{Hosts, is_reserved};
 use super::load::Load;
-use super::{images, omissions, sources};
+use super::{images, omissions, sources, steps};
 use crate::Console;
 use crate::Inputs;
 use crate::deployment::{Origin, Program, deployment, is_host_name};
@@ -34,7 +34,13 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
         profiles: &args.profile,
         read: &sources::read_file,
     };
-    let origin = if uses_images { Origin::Images } else { Origin::Host };
+    let named = args.program.iter().filter_map(|argument| argument.split('=').next());
+    let named = Vec::from_iter(named.chain(args.service.as_deref()));
+    let origin = if uses_images {
+        Origin::Images
+    } else {
+        Origin::Host(&named)
+    };
     let deployment = sources::read_all(&args.from)
         .and_then(|sources| deployment(&sources, options, origin))
         .map_err(Error::Import)?;
@@ -51,27 +57,23 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
         add_commands(&mut programs, args, command)?;
         omissions::check_databases(&mut programs, console);
     }
-    for program in &mut programs {
-        program.is_idle |= program.lacks_command();
-    }
+    omissions::check_commands(&mut programs, &named, console);
     programs.sort_by_key(|program| program.is_idle || program.group.is_server() || program.group.is_job());
     omissions::check_keys(&programs, console);
-    let idle = applications(&programs).map(|(_, program)| terminal(&program.group.name));
-    let idle = Vec::from_iter(idle).join(", ");
-    if !idle.is_empty() {
-        console.report(format!(
-            "warning: these services have no command, so they are left as comments: {idle}\n  \
-             hint: start one with `--program 'NAME=COMMAND'`, or say with `--service NAME` that the command does"
-        ));
-    }
     let idle = programs.iter().filter(|program| program.is_idle);
-    let hosts = Hosts {
+    let jobs = programs
+        .iter()
+        .filter(|program| program.group.is_job() && !program.is_idle);
+    let mut hosts = Hosts {
+        called_by_jobs: jobs.flat_map(|job| job.group.depends_on.clone()).collect(),
         idle: idle.map(|program| program.group.name.clone()).collect(),
         programs: programs.into_iter().map(|program| program.group).collect(),
-        brokers: deployment.brokers,
-        sql: args.sql.clone(),
         ..Hosts::default()
     };
+    for (host, port) in &deployment.brokers {
+        hosts.add_broker(host, *port);
+    }
+    steps::add(&mut hosts, args).map_err(Error::Import)?;
     let topics = deployment.topics.into_iter().chain(args.topic.clone()).collect();
     Ok(Draft {
         hosts,
@@ -149,12 +151,7 @@ fn add_program(programs: &mut Vec<Program>, argument: &str) -> Result<(), Error>
         }
         programs.push(added);
     }
-    let group = &mut programs[index].group;
-    if let Some(database) = group.database.take() {
-        group.ready = Some(Ready::Port(database.port));
-    }
-    group.stub = None;
-    group.command = Command::Shell(line.to_owned());
+    programs[index].group.command = Command::Shell(line.to_owned());
     Ok(())
 }
 

@@ -94,9 +94,18 @@ pub struct InitArgs {
     /// Create this topic, if the service's requests do not reveal its name; may be repeated
     #[arg(long, requires = "exec", value_name = "NAME", value_delimiter = ',')]
     pub topic: Vec<String>,
-    /// Run this script in the service's SQL database before the service starts; may be repeated
-    #[arg(long, requires = "exec", value_name = "FILE")]
+    /// Run this script in each SQL database, or in the named one, before the programs start; may be repeated
+    #[arg(long, requires = "exec", value_name = "[SERVER[/DATABASE]=]FILE")]
     pub sql: Vec<String>,
+    /// Run COMMAND after the databases and before the applications, with SERVICE's variables and image; may be repeated
+    #[arg(long, requires = "exec", value_name = "[SERVICE=]COMMAND")]
+    pub migrate: Vec<String>,
+    /// Insert seed data with this SQL script, once the programs are ready; may be repeated
+    #[arg(long, requires = "exec", value_name = "[SERVER[/DATABASE]=]FILE")]
+    pub seed_sql: Vec<String>,
+    /// Insert seed data with COMMAND, once the programs are ready; may be repeated
+    #[arg(long, requires = "exec", value_name = "[SERVICE=]COMMAND")]
+    pub seed_command: Vec<String>,
     /// Run COMMAND as the Compose service or under the host name NAME; may be repeated
     #[arg(long, requires = "exec", value_name = "NAME=COMMAND")]
     pub program: Vec<String>,

@@ -70,6 +70,9 @@ pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
         real_time: args.real_time,
         topic: args.topic.clone(),
         sql: args.sql.clone(),
+        migrate: args.migrate.clone(),
+        seed_sql: args.seed_sql.clone(),
+        seed_command: args.seed_command.clone(),
         program: args.program.clone(),
         service: args.service.clone(),
     };

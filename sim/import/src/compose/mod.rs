@@ -1,32 +1,97 @@
-//! The Kafka nodes and the Spring applications among the services of Compose files.
+//! The services of Compose files, each with its role, and what they say about Kafka.
+//!
+//! An import takes the nodes, the topics and the Spring applications. `sim-init` gets the same services as a [`Stack`].
 
-pub mod container;
+mod addresses;
+mod container;
+mod dockerfile;
+mod kafka;
+mod member;
+mod ports;
 mod project;
+mod role;
+mod script;
 mod service;
+mod topics;
 
 use std::collections::BTreeMap;
+use std::env;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use super::message::Message;
-use super::placeholders::Syntax;
-use super::source::{Found, Options, Source};
-use super::variables::{self, Variables};
-use super::yaml::Node;
+use crate::formats;
+use crate::message::Message;
+use crate::placeholders::Syntax;
+use crate::source::{Options, Source};
+use crate::variables;
 use container::Container;
-pub use project::OVERRIDES;
-pub use project::{Project, Services, split_image};
-pub use service::{PRODUCTS, Service};
+
+pub use crate::placeholders::{STAND_IN, UNRESOLVED};
+pub use crate::source::Found;
+pub use crate::variables::Variables;
+pub use crate::yaml::Node;
+pub use container::Mount;
+pub use kafka::{Kafka, StatedTopic};
+pub use member::Member;
+pub use project::{OVERRIDES, Project};
+pub use role::Role;
+pub use script::file_name;
+pub use service::Service;
+
+/// Compose files, loaded so that their services can run. Secrets are replaced, and unset variables are empty.
+pub struct Stack<'a> {
+    /// Resolves placeholders and paths.
+    pub project: Project<'a>,
+    /// The services that Compose would start.
+    pub members: Vec<Member>,
+    /// What they say about brokers and topics.
+    pub kafka: Kafka,
+    /// The notes and warnings so far.
+    pub found: Found,
+}
+
+impl<'a> Stack<'a> {
+    /// `programs` names the services that the user has a command for. There must be a source.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or has another format.
+    pub fn load(
+        sources: &[Source],
+        options: Options<'a>,
+        shell: BTreeMap<String, String>,
+        programs: &[&str],
+    ) -> Result<Stack<'a>, Message> {
+        let (files, given) = formats::compose_files(sources)?;
+        let mut project = Project::new(Syntax::ComposeWithStandIns, shell, options);
+        let mut found = Found::default();
+        let members = load(&files, &given, programs, &mut project, &mut found)?;
+        let kafka = Kafka::of(&files[0].0.path, &members, &project, &mut found);
+        Ok(Stack {
+            project,
+            members,
+            kafka,
+            found,
+        })
+    }
+}
+
+/// The variables of this process. As in Compose, they override those of `.env` files.
+#[must_use]
+pub fn shell_variables() -> BTreeMap<String, String> {
+    env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+        .collect()
+}
 
 /// A service that is no node, and its variables.
-pub struct Application {
+pub(crate) struct Application {
     pub title: String,
     pub name: String,
     pub variables: Variables,
 }
 
-/// Reads files of which each overrides those before it. `given` overrides the `.env` beside the first.
-pub fn read(
+/// Reads files for an import.
+pub(crate) fn read(
     files: &[(&Source, Node)],
     given: &Variables,
     options: Options<'_>,
@@ -35,33 +100,64 @@ pub fn read(
     let Some((first, _)) = files.first() else {
         return Ok(Vec::new());
     };
-    let mut project = Project::new(Syntax::Compose, BTreeMap::new(), options);
-    let services = project.load(files, given, found)?;
-    let (mut applications, mut others) = (Vec::new(), Vec::new());
-    for (name, service) in services {
-        let title = service.title(&name);
-        let variables = variables::trimmed(project.environment(&service, found)?);
-        let image = project.repository(&service);
-        if !service.is_node(image.as_deref(), &variables) {
-            others.push(name.clone());
-            if first.kind.is_none_or(Kind::is_client) {
-                applications.push(Application { title, name, variables });
-            }
-            continue;
+    let mut project = Project::new(Syntax::Compose, shell_variables(), options);
+    let mut others = load(files, given, &[], &mut project, found)?;
+    others.retain(|member| member.role != Role::Broker);
+    let names = Vec::from_iter(others.iter().map(|member| member.name.clone()));
+    let exported = Vec::from_iter(project.from_shell.take().into_keys());
+    for (text, names) in [
+        ("not Kafka nodes:", names),
+        ("your shell gives the values of", exported),
+    ] {
+        if !names.is_empty() {
+            found.notes.push(format!("{}: {text} {}", first.path, names.join(", ")));
         }
-        let instances = project.replicas(&service)?;
-        if instances > 0 && first.kind.is_none_or(|kind| kind == Kind::Broker) {
-            found.count_nodes(&title, instances)?;
-            let container = Container::new(&title, &image.unwrap_or_default(), &service, &variables, &project);
-            let mut settings = container.settings(found)?;
+    }
+    if !first.kind.is_none_or(Kind::is_client) {
+        return Ok(Vec::new());
+    }
+    let application = |member: Member| Application {
+        title: member.title,
+        name: member.name,
+        variables: variables::trimmed(member.variables),
+    };
+    Ok(others.into_iter().map(application).collect())
+}
+
+/// Classifies the services, and adds the settings of their nodes and topics to `found`.
+///
+/// Each file overrides those before it, and `given` overrides the `.env` beside the first.
+fn load(
+    files: &[(&Source, Node)],
+    given: &Variables,
+    programs: &[&str],
+    project: &mut Project<'_>,
+    found: &mut Found,
+) -> Result<Vec<Member>, Message> {
+    let mut members = Vec::new();
+    for (name, service) in project.load(files, given, found)? {
+        if project.replicas(&service) == Ok(0) {
+            found
+                .notes
+                .push(format!("{}: skipped; it has 0 replicas", service.title(&name)));
+        } else {
+            members.push(Member::new(name, service, project, found)?);
+        }
+    }
+    role::assign(&mut members, programs, project);
+    let is_wanted = |kind| files[0].0.kind.is_none_or(|wanted| wanted == kind);
+    if is_wanted(Kind::Broker) {
+        for member in members.iter().filter(|member| member.role == Role::Broker) {
+            let instances = project.replicas(&member.service)?;
+            found.count_nodes(&member.title, instances)?;
+            let variables = variables::trimmed(member.variables.clone());
+            let mut settings = Container::new(member, &variables, project).settings(found)?;
             settings.size.instances = Some(instances);
             found.settings.push(settings);
         }
     }
-    if !others.is_empty() {
-        found
-            .notes
-            .push(format!("{}: not Kafka nodes: {}", first.path, others.join(", ")));
+    if is_wanted(Kind::Topic) {
+        topics::read(&members, found);
     }
-    Ok(applications)
+    Ok(members)
 }

@@ -50,13 +50,13 @@ pub struct Project<'a> {
     /// Those that a placeholder has named.
     pub from_shell: RefCell<BTreeMap<String, String>>,
     pub substitutes: RefCell<Substitutes>,
-    syntax: Syntax,
-    pub options: Options<'a>,
+    pub(super) syntax: Syntax,
+    pub(super) options: Options<'a>,
     opened: usize,
 }
 
 impl<'a> Project<'a> {
-    pub fn new(syntax: Syntax, shell: BTreeMap<String, String>, options: Options<'a>) -> Project<'a> {
+    pub(super) fn new(syntax: Syntax, shell: BTreeMap<String, String>, options: Options<'a>) -> Project<'a> {
         Project {
             scopes: Vec::new(),
             configs: BTreeMap::new(),
@@ -72,7 +72,7 @@ impl<'a> Project<'a> {
     }
 
     /// The active services of files of which each overrides those before it. `given` overrides the first one's `.env`.
-    pub fn load(
+    pub(super) fn load(
         &mut self,
         files: &[(&Source, Node)],
         given: &Variables,
@@ -285,7 +285,7 @@ impl<'a> Project<'a> {
     }
 
     /// A service's image without its tag. The tag and the registry are often placeholders without a value.
-    pub fn repository(&self, service: &Service) -> Option<String> {
+    pub(super) fn repository(&self, service: &Service) -> Option<String> {
         let node = service.get("image")?;
         let image = node.text()?;
         let untagged = image.split(":$").next().unwrap_or_default();
@@ -357,7 +357,7 @@ impl<'a> Project<'a> {
         })
     }
 
-    pub fn environment(&mut self, service: &Service, found: &mut Found) -> Result<Variables, Message> {
+    pub(super) fn environment(&mut self, service: &Service, found: &mut Found) -> Result<Variables, Message> {
         let inline = self.inline_variables(service);
         let mut all = Variables::new();
         for entry in service.items("env_file") {

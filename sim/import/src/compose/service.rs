@@ -2,22 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim_scenario::toml_file::kafka_keys::Kind;
-
-use crate::placeholders::UNRESOLVED;
-use crate::variables::{self, Variables, starts_node};
 use crate::yaml::Node;
-
-/// The last parts of the names of images that contain a broker.
-pub const PRODUCTS: [&str; 7] = [
-    "kafka",
-    "kafka-native",
-    "cp-kafka",
-    "cp-server",
-    "cp-enterprise-kafka",
-    "confluent-local",
-    "fast-data-dev",
-];
 
 /// The definitions of a service, of which each overrides those before it.
 #[derive(Default)]
@@ -71,32 +56,5 @@ impl Service {
             }
         }
         conditions
-    }
-
-    fn words(&self, key: &str) -> String {
-        self.get(key).map(|node| node.property(key).value).unwrap_or_default()
-    }
-
-    /// Kafka's images also run its tools, and other services have variables that start with `KAFKA_` too.
-    pub fn is_node(&self, image: Option<&str>, variables: &Variables) -> bool {
-        let settings = Vec::from_iter(variables.values().filter_map(variables::setting));
-        let command = self.words("entrypoint") + &self.words("command");
-        let runs = |words: &[&str]| words.iter().any(|word| command.contains(word));
-        let is_kafka = match image {
-            Some(image) if image != UNRESOLVED => PRODUCTS.contains(&image.rsplit('/').next().unwrap_or_default()),
-            _ => {
-                self.get("build").is_none()
-                    && settings
-                        .iter()
-                        .any(|it| Kind::Broker.has(&it.name) && !Kind::Producer.has(&it.name))
-            }
-        };
-        if runs(&["kafka-server-start"]) {
-            true
-        } else if matches!(&*command, "" | "start") || runs(&["docker/run", "run.sh", "start-kafka", "--override"]) {
-            is_kafka || starts_node(&settings)
-        } else {
-            starts_node(&settings) && !runs(&["kafka-topics", "kafka-configs", "kafka-console"])
-        }
     }
 }

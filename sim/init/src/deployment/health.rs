@@ -1,17 +1,55 @@
 //! When a service's health check would call it ready.
 
-use sim_import::compose::{Project, Service};
-use sim_import::yaml::Node;
+use sim_import::compose::{Member, Node, Project, Service};
 use sim_scenario::scenario::{Command, ProgramGroup, Ready};
 
-use super::script;
+use super::{Program, is_installed};
 use crate::group::GroupExt;
 
+/// Sets each program's `ready`. The `members` are their services, in the same order.
+pub(super) fn set_readiness(programs: &mut [Program], members: &[&Member], project: &Project<'_>) {
+    let conditions = Vec::from_iter(members.iter().flat_map(|member| member.service.dependencies()));
+    let ports = Vec::from_iter(programs.iter().zip(members).map(|(program, member)| {
+        let check = HealthCheck::of(&member.service, project);
+        check
+            .and_then(|check| check.port(&program.group))
+            .or(member.main_port())
+    }));
+    for ((program, member), port) in programs.iter_mut().zip(members).zip(&ports) {
+        let group = &mut program.group;
+        if group.is_job() {
+            continue;
+        }
+        let check = HealthCheck::of(&member.service, project);
+        let is_awaited = !group.is_server() && conditions.contains(&(&group.name, Some("service_healthy")));
+        if group.image.is_some() {
+            // MongoDB's replica set is often created by its health check.
+            let is_setup = check.as_ref().is_some_and(|check| check.0.contains("rs.initiate"));
+            program.needs_health_check = is_awaited && check.is_none();
+            if check.is_some() && (is_awaited || is_setup) {
+                group.ready = HealthCheck::command(&member.service, project);
+            }
+        } else if is_awaited {
+            let is_port_shared = ports.iter().filter(|other| *other == port).count() > 1;
+            match check.and_then(|check| check.on_host(group, is_port_shared)) {
+                None => drop(program.left_out.insert("healthcheck".to_owned())),
+                Some(Ready::Command(_)) if !is_installed("curl") => {
+                    program.left_out.insert("healthcheck, which needs curl".to_owned());
+                }
+                ready => group.ready = ready,
+            }
+        }
+        if group.ready.is_none() && !group.is_server() {
+            group.ready = port.map(Ready::Port);
+        }
+    }
+}
+
 /// The text of a service's health check. It is written for the container, so it only runs in the image.
-pub(super) struct HealthCheck(pub String);
+struct HealthCheck(String);
 
 impl HealthCheck {
-    pub fn of(service: &Service, project: &Project<'_>) -> Option<HealthCheck> {
+    fn of(service: &Service, project: &Project<'_>) -> Option<HealthCheck> {
         let words = Vec::from_iter(
             service
                 .get("healthcheck.test")?
@@ -24,9 +62,9 @@ impl HealthCheck {
     }
 
     /// The command that the container runs.
-    pub fn command(service: &Service, project: &Project<'_>) -> Option<Ready> {
+    fn command(service: &Service, project: &Project<'_>) -> Option<Ready> {
         let items = service.get("healthcheck.test")?.items();
-        let words = Vec::from_iter(items.iter().map(|node| script::text(node, project)));
+        let words = Vec::from_iter(items.iter().map(|node| project.script(node)));
         let in_shell = |line: String| vec!["/bin/sh".to_owned(), "-c".to_owned(), line];
         let argv = match words.split_first()? {
             (line, []) => in_shell(line.clone()),
@@ -38,7 +76,7 @@ impl HealthCheck {
     }
 
     /// The port that it probes, as in a URL, `nc -z localhost 80`, `/dev/tcp/localhost/80` or `-addr=:80`.
-    pub fn port(&self, program: &ProgramGroup) -> Option<u16> {
+    fn port(&self, program: &ProgramGroup) -> Option<u16> {
         if let Some((port, _)) = self.url(program) {
             return Some(port);
         }
@@ -50,7 +88,7 @@ impl HealthCheck {
     }
 
     /// What stands in for it on the host.
-    pub fn on_host(&self, program: &ProgramGroup, is_port_shared: bool) -> Option<Ready> {
+    fn on_host(&self, program: &ProgramGroup, is_port_shared: bool) -> Option<Ready> {
         self.probe(program, is_port_shared)
             .or(self.port(program).map(Ready::Port))
     }

@@ -1,13 +1,11 @@
 //! The services of Compose files as programs, for `trial init --exec --from`.
 
-mod broker;
 mod database;
-mod dockerfile;
+mod environment;
 mod health;
 mod image;
-mod ports;
+mod job;
 mod program;
-mod script;
 mod secrets;
 #[cfg(test)]
 mod tests;
@@ -17,30 +15,22 @@ mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 
-use sim_import::compose::container::Container;
-use sim_import::compose::{PRODUCTS, Project, Service, Services};
-use sim_import::placeholders::{STAND_IN, Syntax, UNRESOLVED};
-use sim_import::source::{Found, Options, Source};
-use sim_import::variables::Variables;
-use sim_import::{Message, distinct, formats, variables};
-use sim_scenario::scenario::{Ready, Stub, StubKind};
+use sim_import::compose::{Found, Member, Project, Role, STAND_IN, Stack, Variables, shell_variables};
+use sim_import::{Message, Options, Source, distinct};
+use sim_programs::virtual_time;
+use sim_scenario::scenario::{Stub, StubKind};
 
 use crate::group::GroupExt;
-use health::HealthCheck;
-pub use ports::is_docker_host;
+use environment::Environment;
+pub use environment::{escape, is_always_set};
 pub use program::Program;
 pub use topics::TopicSettings;
 
-const SET_BY_TRIAL: [&str; 2] = ["KAFKA_BOOTSTRAP_SERVERS", "SCHEMA_REGISTRY_URL"];
-/// Variables that name folders of the container.
-const CONTAINER_PATHS: [&str; 5] = ["PATH", "HOME", "JAVA_HOME", "PYTHONPATH", "TMPDIR"];
-
 /// Where the programs of a deployment come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Origin {
-    /// The user's commands, and the installed databases.
-    Host,
+pub enum Origin<'a> {
+    /// The user's commands, among them those of the named services, and the installed databases.
+    Host(&'a [&'a str]),
     /// The services' images.
     Images,
 }
@@ -72,140 +62,136 @@ pub fn is_host_name(name: &str) -> bool {
     (1..=253).contains(&name.len()) && name.chars().all(is_in_host_name)
 }
 
+/// Whether a name stands for the machine that runs the containers.
+#[must_use]
+pub fn is_docker_host(host: &str) -> bool {
+    let names = ["localhost", "0.0.0.0", "[::1]", "::1", "host.docker.internal"];
+    host.starts_with("127.") || names.iter().any(|name| name.eq_ignore_ascii_case(host))
+}
+
 /// Reads Compose files. As in Compose, placeholders stand for this process's variables, or else those of `.env` files.
 ///
 /// # Errors
 /// When a file cannot be read, or has another format.
-pub fn deployment(sources: &[Source], options: Options<'_>, origin: Origin) -> Result<Deployment, Message> {
-    let shell = env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    read_with(shell.collect(), sources, options, origin)
+pub fn deployment(sources: &[Source], options: Options<'_>, origin: Origin<'_>) -> Result<Deployment, Message> {
+    read_with(shell_variables(), sources, options, origin)
 }
 
 fn read_with(
     shell: BTreeMap<String, String>,
     sources: &[Source],
     options: Options<'_>,
-    origin: Origin,
+    origin: Origin<'_>,
 ) -> Result<Deployment, Message> {
-    let (files, given) = formats::compose_files(sources)?;
-    let Some((first, _)) = files.first() else {
+    let Some(first) = sources.first() else {
         return Ok(Deployment::default());
     };
+    let named = match origin {
+        Origin::Host(named) => named,
+        Origin::Images => &[],
+    };
+    let Stack {
+        project,
+        members,
+        kafka,
+        found,
+    } = Stack::load(sources, options, shell.clone(), named)?;
     let mut reader = Reader {
         path: &first.path,
         origin,
-        project: Project::new(Syntax::ComposeWithStandIns, shell, options),
-        found: Found::default(),
-        deployment: Deployment::default(),
-        registries: Vec::new(),
+        project,
+        found,
+        deployment: Deployment {
+            brokers: kafka.addresses.clone(),
+            topics: kafka.topics.keys().cloned().collect(),
+            topic_settings: TopicSettings::of(kafka),
+            ..Deployment::default()
+        },
+        environment: Environment::new(shell, &members),
         public_passwords: BTreeSet::new(),
     };
-    let services = reader.project.load(&files, &given, &mut reader.found)?;
-    for (name, service) in &services {
-        reader.add(name, service)?;
+    let mut running = Vec::new();
+    for member in &members {
+        if let Some(note) = replacement(member.role) {
+            reader.found.notes.push(format!("{}: {note}", member.title));
+        } else {
+            reader.add(member)?;
+            running.push(member);
+        }
     }
-    relate(&mut reader.deployment.programs, &services, &reader.project);
-    connect(&mut reader.deployment.programs, &reader.registries);
+    relate(&mut reader.deployment.programs, &members, &reader.project);
+    health::set_readiness(&mut reader.deployment.programs, &running, &reader.project);
     Ok(reader.finish())
+}
+
+/// What becomes of a service that is a part of Kafka.
+fn replacement(role: Role) -> Option<&'static str> {
+    match role {
+        Role::Broker => Some("three brokers stand in for its Kafka, with three replicas of each partition"),
+        Role::ZooKeeper => Some("not run; Trial's brokers need no ZooKeeper"),
+        Role::Registry => Some("Trial's schema registry stands in for it"),
+        Role::KafkaTool => Some("not run; the scenario declares the topics that it names, and `--topic` adds others"),
+        Role::Database(_) | Role::Mail | Role::Dashboard | Role::Job | Role::Application => None,
+    }
 }
 
 struct Reader<'a> {
     /// The first file.
     path: &'a str,
-    origin: Origin,
+    origin: Origin<'a>,
     project: Project<'a>,
     found: Found,
     deployment: Deployment,
-    /// How the URLs of schema registries start.
-    registries: Vec<String>,
+    environment: Environment,
     /// The values that the Compose files themselves give to servers.
     public_passwords: BTreeSet<String>,
 }
 
 impl Reader<'_> {
-    fn add(&mut self, name: &str, service: &Service) -> Result<(), Message> {
-        let Reader {
-            project,
-            found,
-            deployment,
+    fn add(&mut self, member: &Member) -> Result<(), Message> {
+        let Reader { project, found, .. } = self;
+        let Member {
+            title,
+            service,
+            variables,
             ..
-        } = self;
-        let title = service.title(name);
-        let replicas = project.replicas(service)?;
-        if replicas == 0 {
-            found.notes.push(format!("{title}: skipped; it has 0 replicas"));
-            return Ok(());
-        }
-        let variables = project.environment(service, found)?;
-        let repository = project.repository(service);
-        let product = script::file_name(repository.as_deref().unwrap_or_default());
-        let commands = script::commands(service, project, &variables);
-        let named_topics = topics::named(&commands, &variables);
-        let mut program = Program::describe(name, service, project);
-        deployment.topic_settings.read(&title, &commands, &variables, found);
-
-        let uses_image = self.origin == Origin::Images;
-        let is_connect = |word: &String| word.contains("connect-distributed") || word.contains("connect-standalone");
-        let runs_connect = uses_image && commands.iter().flatten().any(is_connect);
-        if service.is_node(repository.as_deref(), &variables) || product == "redpanda" {
-            let variables = variables::trimmed(variables);
-            let container = Container::new(
-                &title,
-                repository.as_deref().unwrap_or_default(),
-                service,
-                &variables,
-                project,
-            );
-            // Its messages are about importing the brokers' settings, which `broker` reports as a whole.
-            let settings = container.settings(&mut Found::default())?.properties;
-            let image = service.get("image").and_then(|node| project.text(node));
-            broker::read(self.path, &image.unwrap_or_default(), &settings, deployment, found);
-        } else if product.ends_with("schema-registry") {
-            let names = program.group.aliases.iter().chain([&program.group.name]);
-            self.registries.extend(names.map(|name| format!("http://{name}:")));
+        } = member;
+        let mut program = Program::describe(member, project);
+        if member.role == Role::Mail {
             found
                 .notes
-                .push(format!("{title}: Trial's schema registry stands in for it"));
-        } else if PRODUCTS.contains(&product) && !runs_connect {
-            if named_topics.is_empty() {
-                let why = "if it creates topics, name them with `--topic`";
-                found.leave_out(&title, "this service, which runs Kafka's tools", why);
-            } else if uses_image {
-                found
-                    .notes
-                    .push(format!("{title}: not run; the scenario declares its topics"));
-            }
-        } else if product.ends_with("zookeeper") {
-            found
-                .notes
-                .push(format!("{title}: not run; Trial's brokers need no ZooKeeper"));
+                .push(format!("{title}: Trial's mail server stands in for it"));
+            program.group.stub = Some(mail_server(&program, variables));
         } else {
-            program.group.count = replicas;
-            if StubKind::of_product(product) == Some(StubKind::Smtp) {
-                found
-                    .notes
-                    .push(format!("{title}: Trial's mail server stands in for it"));
-                program.group.stub = Some(mail_server(&program, &variables));
-            } else {
-                if uses_image {
-                    image::read(&mut program, service, project, found)?;
-                }
-                copy_variables(&variables, &mut program, project, found);
-                database::read(&mut program, product, &commands, service, project, found);
+            program.group.count = project.replicas(service)?;
+            if self.origin == Origin::Images {
+                image::read(&mut program, service, project, found)?;
             }
-            self.public_passwords
-                .extend(secrets::public(&program, product, service, &variables));
-            deployment.programs.push(program);
+            self.environment.copy(member, &mut program, project, found);
         }
-        deployment.topics.extend(named_topics);
+        match (member.role, self.origin) {
+            (Role::Database(kind), _) => database::read(&mut program, kind, member, project, found),
+            (Role::Dashboard, Origin::Images) => program.is_idle = true,
+            // In real time, the job would reach the servers of the user's network.
+            (Role::Job, Origin::Host(named)) if virtual_time::IS_SUPPORTED && !named.contains(&&*member.name) => {
+                if let Some(command) = job::on_host(member, project) {
+                    found
+                        .notes
+                        .push(format!("{title}: a one-off job, for which this machine has the tools"));
+                    program.group.command = command;
+                    program.left_out.remove("volumes");
+                }
+            }
+            _ => {}
+        }
+        self.public_passwords
+            .extend(secrets::public(&program, member.product(), service, variables));
+        self.deployment.programs.push(program);
         Ok(())
     }
 
     fn finish(mut self) -> Deployment {
         let mut deployment = self.deployment;
-        deployment
-            .topics
-            .extend(deployment.topic_settings.created.keys().cloned());
         deployment.notes = BTreeSet::from_iter(self.found.notes).into_iter().collect();
         deployment.warnings = distinct(self.found.left_out.iter());
 
@@ -265,106 +251,30 @@ fn mail_server(program: &Program, variables: &Variables) -> Stub {
     stub
 }
 
-fn copy_variables(variables: &Variables, program: &mut Program, project: &Project<'_>, found: &mut Found) {
-    for (name, variable) in variables {
-        // The shell will have the value at run time too, so what may be a secret need not be written down.
-        let is_inherited = project.from_shell.borrow().get(name) == Some(&variable.value) && !database::reads(name);
-        let is_on_host = program.group.image.is_none();
-        if SET_BY_TRIAL.contains(&name.as_str()) || is_on_host && (is_inherited || name == "PGDATA") {
-            continue;
-        }
-        if is_inherited {
-            program.group.set_variable(name, &format!("${{{name}}}"));
-        } else if is_on_host && CONTAINER_PATHS.contains(&name.as_str()) {
-            program.left_out.insert(name.clone());
-        } else if variable.value.contains(UNRESOLVED) {
-            let why = if is_on_host {
-                "a placeholder has no value; export the variable, and the program inherits it"
-            } else {
-                "a placeholder has no value; export it, or add the variable to `env`"
-            };
-            found.leave_out(&variable.location(), &format!("`{name}`"), why);
-        } else {
-            program.group.set_variable(name, &variable.value);
-        }
-    }
-}
-
-/// Applies what services say about each other: the names in `links`, and the conditions that they wait for.
-fn relate(programs: &mut [Program], services: &Services, project: &Project<'_>) {
-    let links = Vec::from_iter(services.values().flat_map(|service| project.texts(service, "links")));
-    let conditions = BTreeSet::from_iter(services.values().flat_map(Service::dependencies));
-    let checks = Vec::from_iter(
-        programs
-            .iter()
-            .map(|program| HealthCheck::of(&services[&program.group.name], project)),
-    );
-    let ports = Vec::from_iter(programs.iter().zip(&checks).map(|(Program { group, .. }, check)| {
-        let checked = check.as_ref().and_then(|check| check.port(group));
-        checked.or_else(|| ports::main_port(&ports::read(&services[&group.name], project)))
-    }));
-    for ((program, check), port) in programs.iter_mut().zip(checks).zip(&ports) {
-        let group = &mut program.group;
-        for (name, alias) in links.iter().filter_map(|link| link.split_once(':')) {
-            if name == group.name {
-                group.add_alias(alias);
-            }
-        }
-        let is_awaited = |condition| !group.is_server() && conditions.contains(&(&group.name, Some(condition)));
-        let must_be_healthy = is_awaited("service_healthy");
-        if is_awaited("service_completed_successfully") {
-            group.ready = Some(Ready::Exit);
-        } else if group.image.is_some() {
-            // MongoDB's replica set is often created by its health check.
-            let is_setup = check.as_ref().is_some_and(|check| check.0.contains("rs.initiate"));
-            program.needs_health_check = must_be_healthy && check.is_none();
-            if check.is_some() && (must_be_healthy || is_setup) {
-                group.ready = HealthCheck::command(&services[&group.name], project);
-            }
-        } else if must_be_healthy {
-            let is_port_shared = ports.iter().filter(|other| *other == port).count() > 1;
-            group.ready = check.and_then(|check| check.on_host(group, is_port_shared));
-            if group.ready.is_none() {
-                program.left_out.insert("healthcheck".to_owned());
-            } else if matches!(group.ready, Some(Ready::Command(_))) && !is_installed("curl") {
-                group.ready = None;
-                program.left_out.insert("healthcheck, which needs curl".to_owned());
-            }
-        }
-        if group.ready.is_none() && !group.is_server() {
-            group.ready = port.map(Ready::Port);
-        }
-    }
-}
-
 fn is_installed(tool: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&path).any(|folder| folder.join(tool).is_file())
 }
 
-fn refers_to(program: &Program, other: &Program) -> bool {
-    let mut words = program
-        .group
-        .env
+/// Gives programs their names in `links`, and starts them after the databases that they name.
+fn relate(programs: &mut [Program], members: &[Member], project: &Project<'_>) {
+    for link in members
         .iter()
-        .flat_map(|(_, value)| value.split(|letter| !is_in_host_name(letter)));
-    words.any(|word| other.group.is_named(word))
-}
-
-/// Points applications at Trial's schema registry, and starts them after the databases that their variables name.
-fn connect(programs: &mut [Program], registries: &[String]) {
+        .flat_map(|member| project.texts(&member.service, "links"))
+    {
+        if let Some((name, alias)) = link.split_once(':')
+            && let Some(program) = programs.iter_mut().find(|program| program.group.name == name)
+        {
+            program.group.add_alias(alias);
+        }
+    }
     let (databases, applications): (Vec<_>, Vec<_>) = programs
         .iter_mut()
         .partition(|program| program.group.database.is_some());
     for application in applications {
         for database in &databases {
-            if refers_to(application, database) && database.group.depends_on.is_empty() {
+            if application.refers_to(database) && database.group.depends_on.is_empty() {
                 application.group.depend_on(&database.group.name);
-            }
-        }
-        for (_, value) in &mut application.group.env {
-            if registries.iter().any(|url| value.starts_with(url)) {
-                *value = "${SCHEMA_REGISTRY_URL}".to_owned();
             }
         }
     }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use sim_import::compose::{Project, Service};
-use sim_import::yaml::Node;
-use sim_scenario::scenario::{ImageName, ProgramGroup, Restart};
+use sim_import::compose::{Member, Node, Project, Role, Service};
+use sim_scenario::scenario::{ImageName, ProgramGroup, Ready, Restart};
 
-use super::{ports, script};
+use super::is_in_host_name;
 use crate::group::GroupExt;
 
 /// The keys that a program follows.
@@ -14,7 +13,7 @@ const FOLLOWED: &str = "container_name depends_on deploy env_file environment ex
                         links networks ports profiles restart scale";
 /// The keys that the user's command replaces, or that only concern Docker.
 const IRRELEVANT: &str = "annotations attach build command develop entrypoint image init labels logging platform \
-                          pull_policy stdin_open tty working_dir";
+                          pull_policy working_dir";
 
 /// A program, and what else `init` must know of its service before the first run.
 #[derive(Clone, PartialEq, Debug)]
@@ -52,7 +51,24 @@ impl Program {
         !self.group.is_server() && self.group.image.is_none() && self.group.own_command().is_none()
     }
 
-    pub(super) fn describe(name: &str, service: &Service, project: &Project<'_>) -> Program {
+    /// Whether its variables or its command name the other's host.
+    pub(super) fn refers_to(&self, other: &Program) -> bool {
+        let texts = self.group.env.iter().map(|(_, value)| value).chain(&self.words);
+        let mut words = texts.flat_map(|text| text.split(|letter| !is_in_host_name(letter)));
+        words.any(|word| other.group.is_named(word))
+    }
+
+    /// Whether it depends on the other, or its command has a URL of the other.
+    pub fn needs(&self, other: &Program) -> bool {
+        let mut hosts = self
+            .words
+            .iter()
+            .filter_map(|word| word.split_once("://")?.1.split([':', '/']).next());
+        self.group.depends_on.contains(&other.group.name) || hosts.any(|host| other.group.is_named(host))
+    }
+
+    pub(super) fn describe(member: &Member, project: &Project<'_>) -> Program {
+        let Member { name, service, .. } = member;
         let text = |key: &str| project.text(service.get(key)?);
         let mut group = ProgramGroup::named(name);
         group.depends_on = service.dependencies().into_keys().map(str::to_owned).collect();
@@ -62,32 +78,38 @@ impl Program {
         if let Some(other) = text("network_mode").unwrap_or_default().strip_prefix("service:") {
             group.depend_on(other);
         }
-        let ports = ports::read(service, project).into_iter();
+        let ports = member.ports.iter();
         group.ports = ports.filter_map(|port| Some((port.published?, port.target))).collect();
         let policy = text("deploy.restart_policy.condition").or_else(|| text("restart"));
         group.restart = policy.as_deref().map(restart);
-        let command = script::argv(service, project).join(" ");
+        let command = member.argv.join(" ");
         let mut program = Program {
             group,
             words: command
                 .split_whitespace()
                 .map(|word| word.trim_matches(['"', '\'', ';']).to_owned())
                 .collect(),
-            is_built: service.get("build").is_some(),
+            is_built: member.is_built(),
             left_out: left_out(service, project),
             ..Program::named(name)
         };
         if policy.is_some_and(|policy| policy.contains(':')) {
             program.left_out.insert("the limit of restart".to_owned());
         }
-        let networks = service.all("networks").into_iter().flat_map(Node::entries);
-        let aliases = networks
-            .filter_map(|(_, network)| network.get("aliases"))
-            .flat_map(Node::items)
-            .chain(service.get("hostname"))
-            .chain(service.get("container_name"));
-        for alias in aliases.filter_map(|node| project.text(node)) {
-            program.group.add_alias(&alias);
+        if member.role == Role::Job {
+            program.group.ready = Some(Ready::Exit);
+            // It would never count as done.
+            if program
+                .group
+                .restart
+                .take_if(|policy| *policy == Restart::Always)
+                .is_some()
+            {
+                program.left_out.insert("restart".to_owned());
+            }
+        }
+        for host in &member.hosts {
+            program.group.add_alias(host);
         }
         program
     }
@@ -110,6 +132,7 @@ fn left_out(service: &Service, project: &Project<'_>) -> BTreeSet<String> {
                 .chain(IRRELEVANT.split(' '))
                 .any(|known| known == *key)
     });
+    keys.retain(|key| service.get(key).and_then(Node::text) != Some("false"));
     let hosts = project.texts(service, "extra_hosts");
     if !hosts.is_empty() && hosts.iter().all(|host| host.starts_with("host.docker.internal")) {
         keys.remove("extra_hosts");

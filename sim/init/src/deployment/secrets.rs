@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sim_import::compose::Service;
-use sim_import::placeholders::STAND_IN;
-use sim_import::variables::Variables;
+use sim_import::compose::{STAND_IN, Service, Variables};
 use sim_import::{Message, named};
 use sim_scenario::scenario::Role;
 

@@ -1,7 +1,7 @@
 use std::io;
 use std::path::Path;
 
-use sim_scenario::scenario::{Command, Database, DatabaseKind, Restart};
+use sim_scenario::scenario::{Command, Database, DatabaseKind, Ready, Restart};
 
 use super::*;
 
@@ -53,10 +53,10 @@ fn read(path: &str, text: &str) -> Result<Deployment, Message> {
 
 /// Reads the first file of a folder.
 fn read_folder(files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
-    read_for(Origin::Host, files, shell)
+    read_for(Origin::Host(&[]), files, shell)
 }
 
-fn read_for(origin: Origin, files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
+fn read_for(origin: Origin<'_>, files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
     let source = Source {
         path: files[0].0.to_owned(),
         kind: None,
@@ -215,13 +215,18 @@ fn topics_keep_their_partitions_and_configs() {
     assert!(settings.table("listed").contains(r#""cleanup.policy" = "compact""#));
     assert_eq!(
         warnings(&deployment),
-        "left out `typo` of `shop.a`; left out `typo` of `shop.b`; left out a topic whose name a script computes"
+        "left out a topic whose name a script computes; left out `typo` of `shop.a`; left out `typo` of `shop.b`"
     );
 }
 
 #[test]
 fn a_health_check_becomes_a_probe_of_the_service_itself() {
-    let curl = Command::Argv(script::words("curl -fsS --noproxy * http://localhost:81/up"));
+    let curl = Command::Argv(
+        "curl -fsS --noproxy * http://localhost:81/up"
+            .split(' ')
+            .map(str::to_owned)
+            .collect(),
+    );
     for (test, expected) in [
         ("[CMD, wget, --spider, 'http://api:81/up']", Some(Ready::Command(curl))),
         ("'curl -f -u a:b http://localhost:81/'", Some(Ready::Port(81))),
@@ -297,6 +302,59 @@ fn custom_images_of_databases_are_told_from_their_clients() {
     let db = read_folder(&files, &[]).unwrap().programs.remove(0);
     assert_eq!(db.group.variable("MYSQL_DATABASE").unwrap(), "shop");
     assert_eq!(db.group.database.unwrap().init, ["db/a.sql", "db/b.sql"]);
+}
+
+#[test]
+fn values_keep_their_form() {
+    let text = r#"services:
+      registry: { image: confluentinc/cp-schema-registry }
+      app:
+        image: app
+        command: "run --channel #orders --verbose"
+        stdin_open: true
+        tty: false
+        environment:
+          KAFKA_BOOTSTRAP_SERVERS: '["kafka:9092"]'
+          PATTERN: $${HOME}/$${spring.name}
+          SUBJECTS: -Durl=http://registry:8081/subjects"#;
+    let app = with_images(text, &[]).programs.remove(0);
+    assert_eq!(app.group.argv(), ["run", "--channel", "#orders", "--verbose"]);
+    assert_eq!(
+        Vec::from_iter(app.group.env.iter().map(|(_, value)| value)),
+        [
+            r#"["kafka:9092"]"#,
+            "$${HOME}/${spring.name}",
+            "-Durl=${SCHEMA_REGISTRY_URL}/subjects"
+        ]
+    );
+    assert_eq!(Vec::from_iter(app.left_out), ["stdin_open"]);
+}
+
+#[test]
+fn a_job_runs_on_the_host_only_if_it_just_calls_clients() {
+    let command = |script: &str| {
+        let text = format!(
+            "services:
+              a: {{ image: alpine, command: [sh, -c, '{script}'], volumes: ['./conf:/conf'] }}
+              b: {{ depends_on: {{ a: {{ condition: service_completed_successfully }} }} }}"
+        );
+        let job = read("shop/compose.yml", &text).unwrap().programs.remove(0).group;
+        job.own_command().map(|command| command.argv().remove(2))
+    };
+    let expected = "until grep up shop/conf/a >/dev/null 2>&1; do sleep 1; done";
+    assert_eq!(
+        command(&expected.replace("shop", "")).as_deref(),
+        virtual_time::IS_SUPPORTED.then_some(expected)
+    );
+    for script in [
+        "apk add curl",
+        "cat /etc/app.json",
+        "echo a > b",
+        "A=$$(mkdir b)",
+        "echo $$(mkdir b)",
+    ] {
+        assert_eq!(command(script), None, "{script}");
+    }
 }
 
 #[test]

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use sim_import::compose::{Project, Service};
-use sim_import::source::Found;
-use sim_import::yaml::Node;
+use sim_import::compose::{Found, Node, Project, Service};
 use sim_scenario::scenario::Volume;
 
 /// These hold the host's devices and sockets, such as Docker's, which a trial cannot use.

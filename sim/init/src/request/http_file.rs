@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use sim_import::Message;
-use sim_import::source::folder;
+use sim_import::folder;
 
 use super::{FORM, Read, SampleRequest, basic, curl, included};
 

@@ -30,7 +30,10 @@ pub enum Error {
         extension: &'static str,
     },
     /// A step of the setup failed.
-    #[error("{step} failed:\n{output}\n  hint: check the program's `init`, `args` and `env`")]
+    #[error(
+        "{step} failed:\n{output}\n  hint: check the program's `init`, `args` and `env`. For a script that needs \
+         the tables that a service creates, use `trial init --exec --seed-sql`"
+    )]
     Step {
         /// The tool or the script.
         step: String,

@@ -1,14 +1,9 @@
 //! What a service's `entrypoint` and `command` say about a broker's settings.
-//!
-//! The command is often a shell script inside `sh -c`. It is scanned word by word, and never run.
 
-use crate::compose::{Project, Service};
+use crate::compose::Member;
+use crate::compose::script::values;
 use crate::placeholders::{Syntax, UNRESOLVED, resolve};
 use crate::properties::Property;
-use crate::variables::Variables;
-use crate::yaml::Node;
-
-const QUOTES: [char; 2] = ['"', '\''];
 
 #[derive(Default)]
 pub(super) struct Command {
@@ -23,76 +18,47 @@ pub(super) struct Command {
 }
 
 impl Command {
-    pub fn of(service: &Service, project: &Project<'_>, variables: &Variables) -> Command {
-        let Some(origin) = service.get("command").or(service.get("entrypoint")) else {
-            return Command::default();
-        };
-        // Compose replaces `${NAME}`, and the container's shell then replaces what was written as `$${NAME}`.
-        let expand = |word: &str| {
-            let word = project.interpolate(origin, &word.trim_end_matches(';').replace(QUOTES, ""));
-            resolve(Syntax::Compose, &word, &|name| Some(&variables.get(name)?.value))
-        };
-        let parts = ["entrypoint", "command"].into_iter().filter_map(|key| service.get(key));
-        let mut words = parts
-            .flat_map(Node::items)
-            .flat_map(|node| words(node).map(move |word| (node, word)));
+    pub fn of(member: &Member) -> Command {
         let mut command = Command::default();
-        let mut others = Vec::new();
-        while let Some((node, word)) = words.next() {
-            let argument = match word.trim_matches(QUOTES) {
-                "--override" => words.next().map(|(_, next)| next),
-                _ => word.strip_prefix("--override="),
-            };
-            match argument.and_then(|argument| argument.split_once('=')) {
-                Some((name, value)) => command.overrides.push(Property {
-                    value: expand(if is_whole(value) { value } else { UNRESOLVED }),
-                    is_continued: false,
-                    ..node.property(&expand(name))
-                }),
-                None => others.push(word.trim_end_matches(';').trim_matches(QUOTES)),
-            }
+        let Some(origin) = ["command", "entrypoint", "build"]
+            .iter()
+            .find_map(|key| member.service.get(key))
+        else {
+            return command;
+        };
+        let words = member.commands.concat();
+        // Redpanda has `--set`. Its settings have other names, so they are reported as left out.
+        for (name, value) in values(&words, &["--override", "--set"])
+            .iter()
+            .filter_map(|entry| entry.split_once('='))
+        {
+            let is_whole = !value.ends_with(',') && !value.contains('`');
+            let value = if is_whole { value } else { UNRESOLVED };
+            command.overrides.push(Property {
+                value: resolve(Syntax::Compose, value, &|name| Some(&member.variables.get(name)?.value)),
+                is_continued: false,
+                ..origin.property(name)
+            });
         }
-
-        let has = |test: fn(&str) -> bool| others.iter().any(|word| test(word));
-        if !has(|word| word.ends_with("docker/configure") || word.ends_with("kafka/setup.sh")) {
-            let mut arguments = others
+        if !member.mentions(&["docker/configure", "kafka/setup.sh"]) {
+            let mut arguments = words
                 .iter()
                 .skip_while(|word| !word.contains("kafka-server-start"))
                 .skip(1);
-            // The variable in `$KAFKA_HOME/config/server.properties` is set by the image.
-            let file = arguments.find(|word| !word.starts_with('-'));
-            command.config_file = file.map(|word| match word.split_once('/') {
-                Some((home, rest)) if home.contains("KAFKA_HOME") => expand(rest),
-                _ => expand(word),
-            });
+            command.config_file = arguments.find(|word| !word.starts_with('-')).cloned();
         }
-        let is_redirected = |operator: &str| {
-            let script = others.join(" ");
-            let mut targets = script
-                .split(operator)
-                .skip(1)
-                .filter_map(|rest| rest.split_whitespace().next());
-            targets.any(|target| !target.starts_with('>') && target.ends_with(".properties"))
-        };
-        if has(|word| word.ends_with(".properties")) {
-            let overwrites = is_redirected(" >") || has(|word| matches!(word, "cp" | "mv" | "tee"));
-            command.edits_file = overwrites || is_redirected(">>") || has(|word| word == "sed");
-            command.may_replace_defaults = overwrites || has(|word| word.contains("replication.factor"));
+        for words in &member.commands {
+            let line = words.join(" ");
+            let has =
+                |tools: &[&str]| line.contains(".properties") && words.iter().any(|word| tools.contains(&&**word));
+            let redirection = line
+                .rsplit_once('>')
+                .filter(|(_, target)| target.contains(".properties"));
+            let overwrites = has(&["cp", "mv", "tee"]) || redirection.is_some_and(|(before, _)| !before.ends_with('>'));
+            let edits = overwrites || redirection.is_some() || has(&["sed"]);
+            command.edits_file |= edits;
+            command.may_replace_defaults |= overwrites || edits && member.mentions(&["replication.factor"]);
         }
         command
     }
-}
-
-fn words(node: &Node) -> impl Iterator<Item = &str> {
-    let lines = node.text().unwrap_or_default().lines();
-    lines
-        .filter(|line| !line.trim_start().starts_with('#'))
-        .flat_map(str::split_whitespace)
-        .filter(|word| *word != "\\")
-}
-
-/// Whether a value ends with its word. Otherwise it has spaces, or is the output of another command.
-fn is_whole(value: &str) -> bool {
-    let is_quote_open = value.starts_with(QUOTES) && !value[1..].contains(QUOTES);
-    !is_quote_open && !value.ends_with(',') && !value.contains('`')
 }

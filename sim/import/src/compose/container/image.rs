@@ -55,6 +55,8 @@ impl Image {
             ("strimzi" | "strimzi-test-container" | "ubuntu", _) => Image::Plain,
             // This image has Kafka 0.10, which gives the offsets topic no more replicas than there are brokers.
             ("spotify", _) => Image::Plain,
+            // Redpanda, too, gives its internal topics no more replicas than there are brokers.
+            (_, "redpanda") => Image::Plain,
             ("wurstmeister", _) => Image::Wurstmeister,
             _ if repository.contains("bitnami") => Image::Bitnami,
             // Only Bitnami's scripts read these variables, so the image is built from them.

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use crate::compose::{Project, Service};
+use crate::compose::{Member, Project};
 use crate::message::Message;
 use crate::properties::{self, Property};
 use crate::security::jaas;
@@ -41,24 +41,18 @@ pub struct Container<'a> {
 }
 
 impl<'a> Container<'a> {
-    pub fn new(
-        title: &'a str,
-        repository: &str,
-        service: &'a Service,
-        variables: &'a Variables,
-        project: &'a Project<'a>,
-    ) -> Container<'a> {
-        let command = Command::of(service, project, variables);
-        let image = match Image::of(repository, variables) {
+    pub fn new(member: &'a Member, variables: &'a Variables, project: &'a Project<'a>) -> Container<'a> {
+        let command = Command::of(member);
+        let image = match Image::of(&member.repository, variables) {
             Image::Unknown => Image::Unknown,
             _ if command.config_file.is_some() => Image::Plain,
             image => image,
         };
         Container {
-            title,
+            title: &member.title,
             image,
             command,
-            mounts: Mount::all(service, project),
+            mounts: Mount::all(&member.service, project),
             variables,
             project,
         }

@@ -2,10 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use sim_import::compose::{Project, Service};
+use super::{Found, Project, Service};
+use crate::placeholders::Syntax;
 
 /// The usual ports of the debuggers of Java, Python, Node and Go.
-const DEBUGGERS: [u16; 5] = [5005, 5678, 9229, 2345, 40_000];
+pub(super) const DEBUGGERS: [u16; 5] = [5005, 5678, 9229, 2345, 40_000];
 /// The most ports that are taken from one range.
 const MAX_RANGE: usize = 64;
 
@@ -19,14 +20,7 @@ pub struct Port {
     pub published: Option<u16>,
 }
 
-/// Whether a name stands for the machine that runs the containers.
-#[must_use]
-pub fn is_docker_host(host: &str) -> bool {
-    let names = ["localhost", "0.0.0.0", "[::1]", "::1", "host.docker.internal"];
-    host.starts_with("127.") || names.iter().any(|name| name.eq_ignore_ascii_case(host))
-}
-
-pub(super) fn read(service: &Service, project: &Project<'_>) -> Vec<Port> {
+pub(super) fn read(service: &Service, project: &Project<'_>, found: &mut Found) -> Vec<Port> {
     let mut ports = Vec::new();
     for node in [service.items("ports"), service.items("expose")].concat() {
         let field = |name| node.get(name).and_then(|node| project.text(node)).unwrap_or_default();
@@ -39,9 +33,9 @@ pub(super) fn read(service: &Service, project: &Project<'_>) -> Vec<Port> {
             .trim_end_matches('/')
             .rsplit(':')
             .map(range);
-        let targets = ranges.next().flatten().into_iter().flatten();
+        let mut targets = ranges.next().flatten().into_iter().flatten();
         let mut published = ranges.next().flatten().into_iter().flatten();
-        for target in targets.take(MAX_RANGE) {
+        for target in targets.by_ref().take(MAX_RANGE) {
             let port = Port {
                 target,
                 published: published.next(),
@@ -50,6 +44,12 @@ pub(super) fn read(service: &Service, project: &Project<'_>) -> Vec<Port> {
                 ports.push(port);
             }
         }
+        if project.syntax == Syntax::ComposeWithStandIns && (targets.next().is_some() || short.ends_with("/udp")) {
+            found.notes.push(format!(
+                "{}: only TCP ports are published, and {MAX_RANGE} of a range",
+                node.location()
+            ));
+        }
     }
     ports
 }
@@ -57,10 +57,4 @@ pub(super) fn read(service: &Service, project: &Project<'_>) -> Vec<Port> {
 fn range(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Some(first.parse().ok().filter(|first| *first > 0)?..=last.parse().ok()?)
-}
-
-/// The first port that is not a debugger's.
-pub(super) fn main_port(ports: &[Port]) -> Option<u16> {
-    let mut targets = ports.iter().map(|port| port.target);
-    targets.find(|port| !DEBUGGERS.contains(port) || ports.len() == 1)
 }

@@ -1,14 +1,14 @@
-//! What a Dockerfile adds to a database's image. Only its last stage counts.
+//! What a Dockerfile adds to its base image. Only its last stage counts.
 
 use std::path::PathBuf;
 
-use sim_import::compose::{Project, Service, split_image};
-use sim_import::properties;
-
+use super::project::split_image;
 use super::script::words;
+use super::{Project, Service};
+use crate::properties;
 
 #[derive(Default)]
-pub(super) struct Dockerfile {
+pub struct Dockerfile {
     /// The repository of the image that it starts from.
     pub base: String,
     pub env: Vec<(String, String)>,
@@ -21,7 +21,7 @@ pub(super) struct Dockerfile {
 
 impl Dockerfile {
     /// `None` if the service is not built, or its Dockerfile cannot be read.
-    pub fn of(service: &Service, project: &Project<'_>) -> Option<Dockerfile> {
+    pub(super) fn of(service: &Service, project: &Project<'_>) -> Option<Dockerfile> {
         let builds = service.all("build");
         let context = builds
             .iter()
@@ -58,7 +58,8 @@ impl Dockerfile {
                     file.copies
                         .extend(sources.iter().map(|source| (path(source), target.clone())));
                 }
-                ("ENTRYPOINT" | "CMD", _) => file.argv.extend(arguments),
+                ("ENTRYPOINT" | "CMD", _) if rest.trim_start().starts_with('[') => file.argv.extend(arguments),
+                ("ENTRYPOINT" | "CMD", _) => file.argv.extend(["sh", "-c", rest].map(str::to_owned)),
                 ("RUN", _) => file.has_run_steps = true,
                 _ => {}
             }

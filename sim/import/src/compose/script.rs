@@ -4,12 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use sim_import::compose::container::Mount;
-use sim_import::compose::{Project, Service};
-use sim_import::placeholders::{Syntax, resolve};
-use sim_import::properties;
-use sim_import::variables::Variables;
-use sim_import::yaml::Node;
+use super::{Mount, Node, Project, Service, Variables};
+use crate::placeholders::{Syntax, UNRESOLVED, resolve};
+use crate::properties;
 
 const SHELLS: [&str; 4] = ["sh", "bash", "ash", "dash"];
 /// Words that may precede a command or an assignment.
@@ -18,27 +15,46 @@ const PREFIXES: [&str; 9] = ["do", "then", "else", "if", "!", "{", "exec", "expo
 const MAX_DEPTH: usize = 6;
 const MAX_WORDS: usize = 20_000;
 
-/// The arguments of a service's `entrypoint` and `command`.
-pub(super) fn argv(service: &Service, project: &Project<'_>) -> Vec<String> {
-    let nodes = ["entrypoint", "command"].into_iter().filter_map(|key| service.get(key));
-    nodes.flat_map(|node| arguments(node, project)).collect()
-}
+impl Project<'_> {
+    /// The items of a list, or the words of a string.
+    pub fn arguments(&self, node: &Node) -> Vec<String> {
+        if node.text().is_none() {
+            return node.items().iter().map(|item| self.script(item)).collect();
+        }
+        // Compose splits a string as a shell does, but knows no comments. No argument can contain a NUL.
+        let words = words(&self.script(node).replace('#', "\0"));
+        words.iter().map(|word| word.replace('\0', "#")).collect()
+    }
 
-/// The items of a list, or the words of a string.
-pub(super) fn arguments(node: &Node, project: &Project<'_>) -> Vec<String> {
-    match node.text() {
-        Some(_) => words(&text(node, project)),
-        None => node.items().iter().map(|item| text(item, project)).collect(),
+    /// Replaces placeholders line by line, since a whole script may exceed the limits of one value.
+    pub fn script(&self, node: &Node) -> String {
+        let lines = node.text().unwrap_or_default().split_inclusive('\n');
+        lines
+            .map(|line| resolve_parts(line, |part| self.interpolate(node, part)))
+            .collect()
     }
 }
 
-/// Replaces placeholders line by line, since a whole script may exceed the limits of one value.
-pub(super) fn text(node: &Node, project: &Project<'_>) -> String {
-    let lines = node.text().unwrap_or_default().split_inclusive('\n');
-    lines.map(|line| project.interpolate(node, line)).collect()
+/// A placeholder without a value spoils only its own part of a text.
+fn resolve_parts(text: &str, resolve: impl Fn(&str) -> String) -> String {
+    const SEPARATORS: [char; 7] = [' ', '\n', '=', '/', ';', '"', '\''];
+    let whole = resolve(text);
+    if whole != UNRESOLVED {
+        return whole;
+    }
+    let parts = text.split_inclusive(SEPARATORS).map(|part| {
+        let (content, separator) = part.split_at(part.trim_end_matches(SEPARATORS).len());
+        resolve(content) + separator
+    });
+    parts.collect()
 }
 
-pub(super) fn commands(service: &Service, project: &Project<'_>, variables: &Variables) -> Vec<Vec<String>> {
+pub(super) fn commands(
+    argv: &[String],
+    service: &Service,
+    project: &Project<'_>,
+    variables: &Variables,
+) -> Vec<Vec<String>> {
     let values = variables
         .iter()
         .map(|(name, variable)| (name.clone(), variable.value.clone()));
@@ -49,11 +65,27 @@ pub(super) fn commands(service: &Service, project: &Project<'_>, variables: &Var
         commands: Vec::new(),
         words: 0,
     };
-    reader.command(argv(service, project), 0);
+    // Kafka's images set this variable.
+    reader
+        .variables
+        .entry("KAFKA_HOME".to_owned())
+        .or_insert_with(|| "/opt/kafka".to_owned());
+    reader.command(argv.to_vec(), 0);
     reader.commands
 }
 
-pub(super) fn file_name(path: &str) -> &str {
+/// The values of `--flag value` and `--flag=value`. Redpanda's image also takes the former as one argument.
+pub(super) fn values<'a>(command: &'a [String], flags: &[&str]) -> Vec<&'a str> {
+    let value = |(index, word): (usize, &'a String)| match word.split_once(['=', ' ']) {
+        Some((flag, value)) => flags.contains(&flag).then_some(value),
+        None if flags.contains(&word.as_str()) => command.get(index + 1).map(String::as_str),
+        None => None,
+    };
+    command.iter().enumerate().filter_map(value).collect()
+}
+
+/// The last part of a path.
+pub fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
@@ -117,6 +149,9 @@ impl Reader<'_> {
                 }
                 ([_, rest @ ..], Some((name, value))) if rest.is_empty() || value.starts_with('(') => {
                     let value = format!("{value} {}", rest.join(" "));
+                    if value.contains("$(") || value.contains('`') {
+                        self.commands.push(words.clone());
+                    }
                     self.variables
                         .insert(name.to_owned(), value.trim_matches(['(', ')', ' ']).to_owned());
                 }
@@ -127,9 +162,14 @@ impl Reader<'_> {
 
     /// An array is kept as its items with spaces between them.
     fn expand(&self, word: &str) -> String {
-        resolve(Syntax::Shell, &word.replace("[@]}", "}"), &|name| {
-            self.variables.get(name).map(String::as_str)
-        })
+        // An import copies no secret.
+        let syntax = if self.project.syntax == Syntax::Compose {
+            Syntax::Compose
+        } else {
+            Syntax::Shell
+        };
+        let lookup = |name: &str| self.variables.get(name).map(String::as_str);
+        resolve_parts(&word.replace("[@]}", "}"), |part| resolve(syntax, part, &lookup))
     }
 }
 
@@ -159,6 +199,7 @@ fn statements(script: &str) -> Vec<Vec<String>> {
             ('#', None) if line.is_empty() || line.ends_with([' ', '\t']) => {
                 while characters.next_if(|next| *next != '\n').is_some() {}
             }
+            ('&', None) if line.ends_with('>') => line.push(character),
             ('\n' | ';' | '&' | '|', None) => lines.push(std::mem::take(&mut line)),
             _ => {
                 closer = match (character, closer) {

@@ -1,0 +1,117 @@
+//! The variables of a program.
+
+use std::collections::BTreeMap;
+
+use sim_import::compose::{Found, Member, Project, Role, UNRESOLVED};
+
+use super::{Program, database, is_in_host_name};
+use crate::group::GroupExt;
+
+const BOOTSTRAP: &str = "KAFKA_BOOTSTRAP_SERVERS";
+const REGISTRY: &str = "SCHEMA_REGISTRY_URL";
+/// Variables that name folders of the container.
+const CONTAINER_PATHS: [&str; 6] = ["PATH", "HOME", "JAVA_HOME", "PYTHONPATH", "TMPDIR", "PGDATA"];
+
+/// What the values of variables may refer to.
+pub(super) struct Environment {
+    shell: BTreeMap<String, String>,
+    /// How the URLs of schema registries start.
+    registries: Vec<String>,
+}
+
+impl Environment {
+    pub fn new(shell: BTreeMap<String, String>, members: &[Member]) -> Environment {
+        let mut registries = Vec::new();
+        for member in members {
+            let port = match member.role {
+                Role::Registry => "",
+                // Redpanda has a registry built in.
+                Role::Broker => "8081",
+                _ => continue,
+            };
+            registries.extend(member.hosts.iter().map(|host| format!("http://{host}:{port}")));
+        }
+        Environment { shell, registries }
+    }
+
+    pub fn copy(&self, member: &Member, program: &mut Program, project: &Project<'_>, found: &mut Found) {
+        let is_on_host = program.group.image.is_none();
+        for (name, variable) in &member.variables {
+            let literal = escape(&variable.value, |name| {
+                self.shell.contains_key(name) || is_always_set(name)
+            });
+            let value = self.with_trials_registry(literal);
+            // The shell will have the value at run time too, so what may be a secret need not be written down.
+            let is_inherited = project.from_shell.borrow().get(name) == Some(&variable.value) && !database::reads(name);
+            if is_replaced(name, &value) {
+                found.notes.push(format!("{}: Trial sets {name} itself", variable.path));
+            } else if is_inherited && name != BOOTSTRAP {
+                if !is_on_host {
+                    program.group.set_variable(name, &format!("${{{name}}}"));
+                }
+            } else if is_on_host && CONTAINER_PATHS.contains(&name.as_str()) {
+                program.left_out.insert(name.clone());
+            } else if value.contains(UNRESOLVED) {
+                let why = "a placeholder has no value; export it, or add the variable to `env`";
+                found.leave_out(&variable.location(), &format!("`{name}`"), why);
+            } else {
+                program.group.set_variable(name, &value);
+            }
+        }
+        if self.registries.iter().any(|url| member.mentions(&[url])) {
+            let why = "Trial's registry has another address; write `${SCHEMA_REGISTRY_URL}` there";
+            found.leave_out(&member.title, "the schema registry that its command names", why);
+        }
+    }
+
+    /// Replaces the host and port of each registry's URL, and keeps its path.
+    fn with_trials_registry(&self, mut value: String) -> String {
+        for url in &self.registries {
+            while let Some((before, after)) = value.split_once(url) {
+                let path = after.trim_start_matches(|digit: char| digit.is_ascii_digit());
+                value = format!("{before}${{{REGISTRY}}}{path}");
+            }
+        }
+        value
+    }
+}
+
+/// Whether Trial sets a variable to a value of the same form. Brokers in a JSON list, for one, must stay so.
+fn is_replaced(name: &str, value: &str) -> bool {
+    match name {
+        BOOTSTRAP => {
+            value == UNRESOLVED
+                || value
+                    .chars()
+                    .all(|letter| is_in_host_name(letter) || ":, ".contains(letter))
+        }
+        REGISTRY => !value.contains("}/"),
+        _ => false,
+    }
+}
+
+/// Whether every program has a variable.
+pub fn is_always_set(name: &str) -> bool {
+    [
+        BOOTSTRAP,
+        REGISTRY,
+        "HOME",
+        "PATH",
+        "TRIAL_CONTROL",
+        "TRIAL_PROGRAM",
+        "TRIAL_SEED",
+        "TRIAL_STATE",
+    ]
+    .contains(&name)
+}
+
+/// Keeps a trial from replacing `${NAME}`. It leaves unset names alone, and would not unescape them.
+pub fn escape(text: &str, is_set: impl Fn(&str) -> bool) -> String {
+    let mut parts = text.split("${");
+    let mut escaped = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let is_replaced = part.split_once('}').is_some_and(|(name, _)| is_set(name));
+        escaped.extend([if is_replaced { "$${" } else { "${" }, part]);
+    }
+    escaped
+}
