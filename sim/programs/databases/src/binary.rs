@@ -17,12 +17,16 @@ pub(crate) fn uuid(bytes: &[u8]) -> String {
         .join("-")
 }
 
-/// Binary data keeps the text within it. ORMs store a UUID as 16 bytes, which its version and variant give away.
+/// Whether bytes have the length, a version and the variant of a UUID.
+pub(crate) fn is_uuid(bytes: &[u8]) -> bool {
+    bytes.len() == 16 && (1..=8).contains(&(bytes[6] >> 4)) && bytes[8] >> 6 == 2
+}
+
+/// Binary data keeps the text within it. ORMs store a UUID as 16 bytes.
 pub(crate) fn text_of(bytes: &[u8]) -> Value {
-    let is_uuid = bytes.len() == 16 && (1..=8).contains(&(bytes[6] >> 4)) && bytes[8] >> 6 == 2;
     match str::from_utf8(bytes) {
         Ok(text) => text.into(),
-        Err(_) if is_uuid => uuid(bytes).into(),
+        Err(_) if is_uuid(bytes) => uuid(bytes).into(),
         Err(_) => String::from_utf8_lossy(bytes).into(),
     }
 }

@@ -5,6 +5,7 @@
 
 use serde_json::Value;
 
+use super::legacy_uuids;
 use crate::binary::{hex, text_of, uuid};
 
 /// MongoDB's own limit is lower.
@@ -92,6 +93,7 @@ impl<'a> Reader<'a> {
             0x05 => {
                 let length = self.length()?;
                 match self.take(length + 1)?.split_first()? {
+                    (3, bytes) if length == 16 => legacy_uuids::unresolved(bytes),
                     (4, bytes) if length == 16 => uuid(bytes).into(),
                     (_, bytes) => text_of(bytes),
                 }

@@ -1,6 +1,7 @@
 //! The client's side of MongoDB's wire protocol.
 
 mod bson;
+pub(crate) mod legacy_uuids;
 mod login;
 
 use std::io::{self, Read, Write};

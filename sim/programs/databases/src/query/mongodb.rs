@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Plan;
 use crate::contents::Address;
-use crate::mongodb::{call, log_in};
+use crate::mongodb::{call, legacy_uuids, log_in};
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     let mut server = connect(plan)?;
@@ -84,6 +84,7 @@ fn documents(server: &mut TcpStream, database: &str, command: &[(&str, Value)]) 
         }
         let namespace = cursor["ns"].as_str().and_then(|namespace| namespace.split_once('.'));
         let Some((_, collection)) = namespace.filter(|_| cursor["id"] != 0) else {
+            legacy_uuids::resolve(&mut all);
             return Ok(all);
         };
         let more = [("getMore", cursor["id"].clone()), ("collection", json!(collection))];

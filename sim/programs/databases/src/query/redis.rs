@@ -13,6 +13,9 @@ use crate::contents::Address;
 /// With more patterns than this, the keys have no common shapes and are listed together.
 const MOST_PATTERNS: usize = 200;
 const SEPARATORS: [char; 6] = [':', '/', '|', '{', '}', ' '];
+const WORD_SEPARATORS: [char; 3] = ['-', '_', '.'];
+/// If more words with a digit look like names, they are short random ids.
+const MOST_NAMES: usize = 8;
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     let mut server = Connection::open(plan)?;
@@ -24,7 +27,8 @@ pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     {
         server.call(&[b"SELECT", database.as_bytes()])?;
         let keys = server.call(&[b"KEYS", b"*"])?.items;
-        let mut examples = BTreeMap::from_iter(keys.iter().map(|key| (pattern_of(&key.text()), key)));
+        let patterns = patterns(&Vec::from_iter(keys.iter().map(Reply::text)));
+        let mut examples = BTreeMap::from_iter(patterns.into_iter().zip(&keys));
         if examples.len() > MOST_PATTERNS {
             examples = BTreeMap::from([("*".to_owned(), &keys[0])]);
         }
@@ -38,17 +42,53 @@ pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     Ok(tables)
 }
 
-/// A key with `*` for each part that looks like an id.
-fn pattern_of(key: &str) -> String {
+/// Each key with `*` for its ids.
+fn patterns(keys: &[String]) -> Vec<String> {
+    let names = names_with_digits(keys);
+    keys.iter().map(|key| pattern_of(key, &names)).collect()
+}
+
+/// Words such as `b2b` and `oauth2`: they precede a key's id, and no key has them with other digits.
+fn names_with_digits(keys: &[String]) -> BTreeSet<&str> {
+    let mut by_letters: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    for key in keys {
+        let mut words = key.split(SEPARATORS).flat_map(|part| part.split(WORD_SEPARATORS));
+        words.next_back();
+        for word in words.take_while(|word| !is_hex(word)) {
+            let letters = word.replace(|letter: char| letter.is_ascii_digit(), "");
+            match word.len() - letters.len() {
+                0 => {}
+                1..=2 if !letters.is_empty() => drop(by_letters.entry(letters).or_default().insert(word)),
+                _ => break,
+            }
+        }
+    }
+    if by_letters.len() > MOST_NAMES {
+        return BTreeSet::new();
+    }
+    by_letters
+        .into_values()
+        .filter(|words| words.len() == 1)
+        .flatten()
+        .collect()
+}
+
+/// The first group of a UUID may have no digit.
+fn is_hex(word: &str) -> bool {
+    word.bytes().take_while(u8::is_ascii_hexdigit).count() >= 8
+}
+
+fn pattern_of(key: &str, names: &BTreeSet<&str>) -> String {
+    let is_variable = |word: &str| {
+        let is_name = names.contains(word.trim_end_matches(WORD_SEPARATORS));
+        word.contains(|letter: char| letter.is_ascii_digit() && !is_name || letter == char::REPLACEMENT_CHARACTER)
+    };
     let mut pattern = String::new();
     for part in key.split_inclusive(SEPARATORS) {
         let name = part.trim_end_matches(SEPARATORS);
-        let is_variable = |word: &str| word.contains(|c: char| c.is_ascii_digit() || c == char::REPLACEMENT_CHARACTER);
         let is_version = matches!(name.as_bytes(), [b'v', _]);
-        let has_id = is_variable(name) && !is_version;
-        // The first group of a UUID may have no digit.
-        let is_hex = |word: &str| word.bytes().take_while(u8::is_ascii_hexdigit).count() >= 8;
-        let words = name.split_inclusive(['-', '_', '.']);
+        let words = name.split_inclusive(WORD_SEPARATORS);
+        let has_id = words.clone().any(is_variable) && !is_version;
         for letter in words
             .take_while(|word| !(has_id && (is_variable(word) || is_hex(word))))
             .flat_map(str::chars)
@@ -182,14 +222,21 @@ impl Connection {
 mod tests {
     #[test]
     fn ids_in_keys_become_wildcards() {
-        for (key, pattern) in [
+        for (keys, expected) in [
             ("orders", "orders"),
             ("v1:order:17:status", "v1:order:*:status"),
             ("seen_order_17", "seen_order_*"),
             ("order:{abcdefab-cafe-4000-8000-000000000007}", "order:{*}"),
             ("a*[b]:7", r"a\*\[b\]:*"),
+            (
+                "b2b:17 b2c:17 oauth2_seen_17 order:17",
+                "b2b:* b2c:* oauth2_seen_* order:*",
+            ),
+            ("s3:a1:status s3:a2:status", "s3:*:status s3:*:status"),
+            ("failed:a7 2027:17", "failed:* *:*"),
         ] {
-            assert_eq!(super::pattern_of(key), pattern);
+            let keys = Vec::from_iter(keys.split(' ').map(str::to_owned));
+            assert_eq!(super::patterns(&keys).join(" "), expected);
         }
     }
 }
