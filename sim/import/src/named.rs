@@ -1,4 +1,4 @@
-//! What counts as a secret in commands and variables, both when they are imported and in Trial's output.
+//! What counts as a secret in commands, variables and requests, both when they are imported and in Trial's output.
 
 use core::ops::Range;
 
@@ -138,6 +138,8 @@ pub fn is_secret(name: &str, value: &str) -> bool {
         // Vault's AppRole calls its password so.
         ["vault", .., "secret", "id"] => true,
         [.., "pass" | "pwd" | "pw"] | ["oldpwd"] => name != "PWD" && name != "OLDPWD",
+        ["cookie"] => true,
+        [.., "cookie"] if value.contains('=') => true,
         [.., last] if ATTRIBUTE_WORDS.contains(&last) || ends_in(&ATTRIBUTES) => false,
         _ if STEMS.iter().any(|stem| joined.contains(stem)) || ends_in(&ENDINGS) => true,
         _ if KEY_FILES.iter().any(|extension| value.ends_with(extension)) => false,
@@ -165,6 +167,10 @@ fn is_jaas(text: &str) -> bool {
     text.contains("LoginModule")
 }
 
+fn is_web_token(text: &str) -> bool {
+    text.starts_with("eyJ") && text.split('.').count() == 3
+}
+
 fn is_in_name(character: char) -> bool {
     character.is_ascii_alphanumeric() || "_-.".contains(character)
 }
@@ -186,7 +192,10 @@ pub fn find(role: &Role, text: &str) -> Vec<Named> {
     };
     let is_jaas = is_jaas(text);
     let mut found = Vec::new();
-    if let Some((name, start)) = whole.filter(|(name, start)| !is_jaas && is_secret(name, &text[*start..])) {
+    if let Some((name, start)) = whole
+        && !is_jaas
+        && (is_secret(name, &text[start..]) || is_web_token(text))
+    {
         found.push(Named {
             name: variable_name(name),
             range: start..text.len(),
@@ -208,6 +217,12 @@ pub fn find(role: &Role, text: &str) -> Vec<Named> {
         !value.is_empty() && !SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch))
     });
     found
+}
+
+/// Whether a value could also be a user, a database or a topic, as `postgres` is.
+#[must_use]
+pub fn is_ordinary_word(value: &str) -> bool {
+    value.len() < 8 || value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
 fn end_of(text: &str, start: usize, is_end: impl FnMut(char) -> bool) -> usize {
@@ -413,6 +428,9 @@ mod tests {
             ("JAAS=PlainLoginModule required password= 'a' user_me ='b';", "a b"),
             ("AUTH_TOKEN_HEADER=Bearer abc", "Bearer abc"),
             ("DB=jdbc:oracle:thin:me/abc@db:1521/x", "abc"),
+            ("SESSION=eyJa.eyJb.c", "eyJa.eyJb.c"),
+            ("Set-Cookie=s=abc", "s=abc"),
+            ("SESSION_COOKIE=sid", ""),
             ("PASSWORD_MAX_ATTEMPTS=5", ""),
             ("SECRET_ROTATION_INTERVAL=30s", ""),
             ("LLM_MAX_TOKEN=512", ""),

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use sim_import::compose::{STAND_IN, Service, Variables};
 use sim_import::{Message, named};
-use sim_scenario::scenario::Role;
+use sim_scenario::scenario::{Role, Scenario};
 
 use super::Program;
 
 pub(super) const HINT: &str = "if the program needs a real value, export it, and write `${NAME}` in `env`";
 
 /// The values that the Compose file itself gives to a server. They stay, because applications and init scripts often
-/// have them built in. So do the words of a command that is copied.
+/// have them built in. So do the words of a copied command that [`replace`] leaves alone, such as the value
+/// of `-a VALUE` or `-pVALUE`, so that the variables still agree with them.
 pub(super) fn public(program: &Program, product: &str, service: &Service, variables: &Variables) -> Vec<String> {
     let is_inline = |name: &String| {
         variables
@@ -30,30 +31,57 @@ pub(super) fn public(program: &Program, product: &str, service: &Service, variab
         .iter()
         .filter(|(name, _)| program.group.database.is_some() || is_server_login(name));
     let values = logins.filter(|(name, _)| is_inline(name)).map(|(_, value)| value);
-    let words = program.words.iter().filter(|_| program.group.image.is_some());
-    values.chain(words).cloned().collect()
-}
-
-/// Replaces the secrets in a program's variables that are not `public`, and says which.
-pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &str) -> Option<Message> {
-    let mut replaced = Vec::new();
-    for (name, value) in &mut program.group.env {
-        let mut masked = value.clone();
-        for secret in named::find(&Role::Variable(name.clone()), value).into_iter().rev() {
-            if !public.contains(&value[secret.range.clone()]) {
-                masked.replace_range(secret.range, STAND_IN);
+    let mut public = Vec::from_iter(values.cloned());
+    if program.group.image.is_some() {
+        let command = program.words.join(" ");
+        let found = named::find(&Role::Script, &command);
+        for word in &program.words {
+            let is_secret =
+                !named::is_ordinary_word(word) && found.iter().any(|secret| command[secret.range.clone()] == *word);
+            if !is_secret || program.group.database.is_some() {
+                public.push(word.clone());
+                public.extend(word.strip_prefix("-p").map(str::to_owned));
             }
         }
-        if masked != *value {
-            replaced.push(name.as_str());
-            *value = masked;
+    }
+    public
+}
+
+/// Replaces the secrets in a program's variables and commands that are not `public`, and says where.
+pub(super) fn replace(program: &mut Program, public: &BTreeSet<String>, path: &str) -> Option<Message> {
+    let mut scenario = Scenario::blank();
+    scenario.programs = vec![program.group.clone()];
+    let mut places = BTreeSet::new();
+    for (role, text) in scenario.program_texts() {
+        if masked(&role, &text, public) != text {
+            places.insert(match role {
+                Role::Variable(name) => name,
+                _ => "its commands".to_owned(),
+            });
         }
     }
-    (!replaced.is_empty()).then(|| {
+    scenario.rewrite_program_texts(|role, text| masked(role, text, public));
+    program.group = scenario.programs.remove(0);
+    (!places.is_empty()).then(|| {
         Message::new(
             format!("{path}, service {}", program.group.name),
-            format!("`{STAND_IN}` stands in for the secrets in {}", replaced.join(", ")),
+            format!(
+                "`{STAND_IN}` stands in for the secrets in {}",
+                Vec::from_iter(places).join(", ")
+            ),
             HINT,
         )
     })
+}
+
+fn masked(role: &Role, text: &str, public: &BTreeSet<String>) -> String {
+    let mut masked = text.to_owned();
+    for secret in named::find(role, text).into_iter().rev() {
+        let value = &text[secret.range.clone()];
+        let is_computed = !matches!(role, Role::Variable(_)) && value.starts_with(['$', '`']);
+        if !is_computed && !public.contains(value) {
+            masked.replace_range(secret.range, STAND_IN);
+        }
+    }
+    masked
 }

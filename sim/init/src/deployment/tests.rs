@@ -124,6 +124,25 @@ fn secrets_stay_behind_and_logins_still_match() {
 }
 
 #[test]
+fn commands_and_variables_agree_on_a_secret() {
+    let compose = "services:
+      app:
+        image: shop
+        entrypoint: [sh, -c, 'app --password=$$PASSWORD -pkept-as-it-is']
+        command: [--db, 'postgres://shop:made-up-1@db/shop', --token, made-up-2]
+        environment: { DB: 'postgres://shop:made-up-1@db/shop', PASSWORD: kept-as-it-is, TOKEN: made-up-2 }";
+    let table = with_images(compose, &[]).programs[0].group.write().concise();
+    for (text, count) in [
+        ("made-up", 0),
+        ("shop:trial@db", 2),
+        ("kept-as-it-is", 2),
+        ("$PASSWORD", 1),
+    ] {
+        assert_eq!(table.matches(text).count(), count, "{text} in {table}");
+    }
+}
+
+#[test]
 fn other_formats_are_refused() {
     let error = read("server.properties", "node.id=1").unwrap_err();
     assert!(error.text.contains("Compose"), "{error}");

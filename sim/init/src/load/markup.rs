@@ -2,21 +2,14 @@
 
 use core::ops::Range;
 
-use sim_import::named;
-use sim_scenario::scenario::Role;
-
-/// The names and places of XML elements' texts, of multipart fields, and of quoted secrets. They may overlap.
+/// The names and places of XML elements' texts and of multipart fields. They may overlap.
 pub(super) fn named_values(body: &str) -> Vec<(String, Range<usize>)> {
     let after = |(start, found): (usize, &str)| start + found.len();
     let elements = body.match_indices('<').filter_map(|found| element(body, after(found)));
     let fields = body
         .match_indices("form-data; name=")
         .filter_map(|found| field(body, after(found)));
-    let quoted = named::find(&Role::Script, body)
-        .into_iter()
-        .filter(|secret| body[..secret.range.start].ends_with(['"', '\'']))
-        .map(|secret| (secret.name, secret.range));
-    elements.chain(fields).chain(quoted).collect()
+    elements.chain(fields).collect()
 }
 
 /// The element whose name is at `start`, unless it has children.

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim_check::IdSet;
 use sim_scenario::scenario::Capture;
+use sim_security::Redactor;
 
 use super::flow::{Place, Row};
 use super::ids::Shape;
@@ -226,8 +227,8 @@ impl Load {
 
     pub fn redact(&self, text: &str) -> String {
         let slots = self.samples.iter().flat_map(|sample| &sample.slots);
-        let secrets = slots.filter(|slot| slot.is_secret && slot.value.len() >= 4);
-        secrets.fold(text.to_owned(), |text, slot| text.replace(&slot.value, "[redacted]"))
+        let secrets = slots.filter(|slot| slot.is_secret).map(|slot| slot.value.as_str());
+        Redactor::default().with(secrets).redact(text)
     }
 
     /// What was decided about the samples, as a sentence each.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Deserializer, Value};
-use sim_import::named;
-use sim_scenario::scenario::Request;
+use sim_import::named::{self, Named};
+use sim_scenario::scenario::{Request, Role};
 
 use super::markup;
 use crate::names;
@@ -82,6 +82,11 @@ impl Sample {
         for (name, value) in &request.headers {
             sample.add_header(name, value);
         }
+        sample.slots = sample
+            .slots
+            .iter()
+            .flat_map(|slot| slot.narrowed(sample.text(slot.part)))
+            .collect();
         sample.identities = sample.slots.iter().map(|slot| slot.identity.clone()).collect();
         sample
     }
@@ -97,6 +102,14 @@ impl Sample {
         self.headers.push((name.to_owned(), value.to_owned()));
     }
 
+    fn text(&self, part: Part) -> &str {
+        match part {
+            Part::Url => &self.url,
+            Part::Header(index) => &self.headers[index].1,
+            Part::Body => self.body.as_deref().unwrap_or_default(),
+        }
+    }
+
     pub fn path(&self) -> &str {
         &self.url[path_range(&self.url)]
     }
@@ -109,7 +122,8 @@ impl Sample {
 
     /// `fill` gives the template of each slot that does not stay as it is.
     pub fn request(&self, fill: impl Fn(&Slot) -> Option<String>) -> Request {
-        let template = |part: Part, original: &str| {
+        let template = |part: Part| {
+            let original = self.text(part);
             let mut template = String::new();
             let mut end = 0;
             for slot in self.slots.iter().filter(|slot| slot.part == part) {
@@ -123,13 +137,11 @@ impl Sample {
         };
         let mut request = Request::blank();
         request.method.clone_from(&self.method);
-        request.url = template(Part::Url, &self.url);
-        for (index, (name, value)) in self.headers.iter().enumerate() {
-            request
-                .headers
-                .push((name.clone(), template(Part::Header(index), value)));
+        request.url = template(Part::Url);
+        for (index, (name, _)) in self.headers.iter().enumerate() {
+            request.headers.push((name.clone(), template(Part::Header(index))));
         }
-        request.body = self.body.as_ref().map(|body| template(Part::Body, body));
+        request.body = self.body.is_some().then(|| template(Part::Body));
         request
     }
 }
@@ -147,7 +159,7 @@ impl Slot {
         let is_distinctive = names::is_id(name) && value.len() > 3;
         Slot {
             name: name.to_owned(),
-            is_secret: is_secret(name, &value),
+            is_secret: !secrets_in(name, &value).is_empty(),
             identity: Identity {
                 value: value.clone(),
                 name: (!is_distinctive).then(|| name.to_owned()),
@@ -157,6 +169,31 @@ impl Slot {
             is_nested: false,
             part,
             range,
+        }
+    }
+
+    /// The secrets within its value, such as a URL's password. It stays whole if it has none, or if escapes hide them.
+    fn narrowed(&self, whole: &str) -> Vec<Slot> {
+        let start = self.range.start;
+        let slot = |Named { name, range }| Slot {
+            is_secret: true,
+            ..Slot::new(
+                &name,
+                whole,
+                start + range.start..start + range.end,
+                self.part,
+                self.syntax,
+            )
+        };
+        let inner = Vec::from_iter(secrets_in(&self.name, &whole[self.range.clone()]).into_iter().map(slot));
+        let expected = secrets_in(&self.name, &self.value)
+            .into_iter()
+            .map(|secret| &self.value[secret.range]);
+        let is_part = inner.first().is_some_and(|first| first.range != self.range);
+        if is_part && expected.eq(inner.iter().map(|slot| &slot.value)) {
+            inner
+        } else {
+            vec![self.clone()]
         }
     }
 
@@ -173,10 +210,16 @@ impl Slot {
     }
 }
 
-fn is_secret(name: &str, value: &str) -> bool {
-    let is_web_token = value.starts_with("eyJ") && value.split('.').count() == 3;
-    let is_named = names::ends_in(name, "authorization cookie") || named::is_secret(name, value);
-    is_web_token || is_named && !value.is_empty() && !names::has_word(name, "idempotency")
+fn secrets_in(name: &str, value: &str) -> Vec<Named> {
+    if names::has_word(name, "idempotency") {
+        return Vec::new();
+    }
+    let mut secrets = named::find(&Role::Variable(name.to_owned()), value);
+    // In GraphQL, `password: $password` names a variable.
+    secrets.retain(|secret| {
+        !(value[..secret.range.start].ends_with(": ") && value[secret.range.start..].starts_with('$'))
+    });
+    secrets
 }
 
 fn path_range(url: &str) -> Range<usize> {
@@ -242,9 +285,19 @@ fn body_slots(body: &str) -> Vec<Slot> {
 }
 
 fn secret_slots(body: &str) -> Vec<Slot> {
-    let values = markup::named_values(body).into_iter();
-    let mut slots = Vec::from_iter(values.map(|(name, range)| Slot::new(&name, body, range, Part::Body, Syntax::Text)));
+    let slot = |name: &str, range| Slot::new(name, body, range, Part::Body, Syntax::Text);
+    let mut slots = Vec::from_iter(
+        markup::named_values(body)
+            .into_iter()
+            .map(|(name, range)| slot(&name, range)),
+    );
     slots.retain(|slot| slot.is_secret);
+    for Named { name, range } in secrets_in("body", body) {
+        slots.push(Slot {
+            is_secret: true,
+            ..slot(&name, range)
+        });
+    }
     slots.sort_by_key(|slot| slot.range.start);
     slots.dedup_by(|slot, previous| slot.range.start < previous.range.end);
     slots

@@ -105,7 +105,7 @@ fn secrets_become_variables_unless_a_response_has_them() {
 }
 
 #[test]
-fn secrets_are_found_in_xml_and_multipart_bodies() {
+fn secrets_are_found_within_values_and_in_any_body() {
     for (arguments, expected) in [
         (
             "-d '<credentials> <user>é</user><password>hunter22</password></credentials>'",
@@ -117,6 +117,20 @@ fn secrets_are_found_in_xml_and_multipart_bodies() {
         ),
         ("-d '<login password=\"hunter22\"/>'", "${SECRET_PASSWORD}"),
         ("-d '<secret>token=\"hunter22\"</secret>'", ">${SECRET_SECRET}<"),
+        (
+            "-e 'http://shop/?token=hunter22&page=1'",
+            "/?token=${SECRET_TOKEN}&page=1",
+        ),
+        (
+            r#"-d '{"db": "redis://:hunter22@db"}'"#,
+            "redis://:${SECRET_REDIS_PASSWORD}@db",
+        ),
+        ("--data-urlencode db=redis://:hunter22@db", "db=${SECRET_DB}"),
+        (r"-d $'user: ada\npassword: hunter22'", "password: ${SECRET_PASSWORD}"),
+        (
+            r#"-d '{"query": "{ login(token: $t, password: \"hunter22\") }"}'"#,
+            r#"token: $$t, password: \"${SECRET_PASSWORD}\""#,
+        ),
         ("-F user=ada -F password=hunter22", "${SECRET_PASSWORD}"),
     ] {
         let load = load(&[&format!("curl api/orders {arguments}")]);

@@ -265,9 +265,9 @@ impl Command {
 
     fn redact(&self, text: String) -> String {
         if !text.is_empty()
-            && let Some(mut redactor) = self.redactor(0)
+            && let Some(redactor) = self.redactor(0)
         {
-            return String::from_utf8_lossy(&[redactor.push(text.as_bytes()), redactor.finish()].concat()).into_owned();
+            return redactor.redact(&text);
         }
         text
     }

@@ -83,6 +83,13 @@ impl Redactor {
         self.secrets.iter().any(|secret| text.contains(secret))
     }
 
+    /// Redacts a complete text.
+    #[must_use]
+    pub fn redact(mut self, text: &str) -> String {
+        self.pending.extend_from_slice(text.as_bytes());
+        String::from_utf8_lossy(&self.finish()).into_owned()
+    }
+
     /// Takes more of the stream, and returns all of it that cannot be the beginning of a secret.
     pub fn push(&mut self, output: &[u8]) -> Vec<u8> {
         self.pending.extend_from_slice(output);

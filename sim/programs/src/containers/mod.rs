@@ -12,7 +12,7 @@ use std::{fs, io};
 
 use reports::escape::terminal;
 use sim_gateway::Command;
-use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Scenario, Time, VolumeSource};
+use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Role, Scenario, Time, VolumeSource};
 
 pub use store::image;
 
@@ -82,6 +82,23 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
         }
     }
     Ok(())
+}
+
+/// The variables and commands that are built into the images. [`install`] reports an image that cannot be read.
+pub fn image_texts(scenario: &Scenario) -> Vec<(Role, String)> {
+    let mut texts = Vec::new();
+    let names = scenario.programs.iter().filter_map(|group| group.image.as_ref());
+    for image in names.filter_map(|name| image(name, directory(scenario)).ok()) {
+        let config = &image.config;
+        texts.extend(
+            config
+                .env
+                .iter()
+                .map(|(name, value)| (Role::Variable(name.clone()), value.clone())),
+        );
+        texts.push((Role::Script, [&config.entrypoint[..], &config.cmd].concat().join(" ")));
+    }
+    texts
 }
 
 /// The name of each such program, and the digest of its image.

@@ -15,8 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use origin::relative;
 use reports::escape::{printable, terminal};
-use secrets::Values;
-pub use secrets::inherited as inherited_secrets;
+pub use secrets::{Values, inherited as inherited_secrets};
 use sim_engine::load::files::{self, Loaded};
 use sim_gateway::expand;
 use sim_import::named;
@@ -189,7 +188,7 @@ fn fill_placeholders(texts: &[(Role, String)], secrets: &mut Values) -> io::Resu
 fn collect_inherited(scenario: &Scenario, texts: &[(Role, String)], secrets: &mut Values) {
     for (name, value) in secrets::inherited() {
         // A user of `[security]` has a stricter rule: such a scenario is refused.
-        let is_candidate = !secrets::is_ordinary_word(&value) && !is_password_variable(scenario, &name);
+        let is_candidate = !named::is_ordinary_word(&value) && !is_password_variable(scenario, &name);
         if is_candidate && texts.iter().any(|(_, text)| text.contains(&value)) {
             let is_whole = env::var(&name).is_ok_and(|whole| whole == value);
             secrets.add(&if is_whole { name } else { format!("{name}_SECRET") }, &value);
@@ -250,10 +249,11 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             .unwrap_or(header.clone());
         for (_, value) in header.split(';').filter_map(|cookie| cookie.split_once('=')) {
             let value = secrets::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok());
-            values.extend(value.filter(|value| !secrets::is_ordinary_word(value)));
+            values.extend(value.filter(|value| !named::is_ordinary_word(value)));
         }
     }
     let mut texts = attached.program_texts();
+    texts.extend(crate::containers::image_texts(&attached));
     texts.extend(
         arguments
             .windows(2)
@@ -271,6 +271,8 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             );
         }
     }
+    // JSON's `"token": null,` is found with its punctuation.
+    values.retain(|value| !matches!(value.trim_end_matches([',', '}', ']']), "null" | "true" | "false"));
     // A password that is also the name of a topic or a user is public, and hiding it would garble the logs.
     let public = to_toml(scenario).replace("${secret:", " ");
     let is_public = |value: &str| {
@@ -278,6 +280,6 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             .split(|character: char| !character.is_alphanumeric())
             .any(|word| word == value)
     };
-    values.retain(|value| !secrets::is_ordinary_word(value) || !is_public(value));
+    values.retain(|value| !named::is_ordinary_word(value) || !is_public(value));
     values
 }

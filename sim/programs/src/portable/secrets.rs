@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::{env, io};
 
-use sim_import::named;
+use sim_import::named::{self, is_ordinary_word};
 use sim_scenario::scenario::Role;
 
 const OPENING: &str = "${secret:";
@@ -13,7 +13,7 @@ const MAX_REVEALED: usize = 16 << 20;
 
 /// The values of placeholders, by name.
 #[derive(Clone, Default)]
-pub(super) struct Values(pub BTreeMap<String, String>);
+pub struct Values(pub BTreeMap<String, String>);
 
 /// The secrets in Trial's own environment, each with the variable that is or contains it.
 pub fn inherited() -> Vec<(String, String)> {
@@ -27,11 +27,6 @@ pub fn inherited() -> Vec<(String, String)> {
     }
     secrets.sort();
     secrets
-}
-
-/// Whether a value could also be a user, a database or a topic, as `postgres` is.
-pub(super) fn is_ordinary_word(value: &str) -> bool {
-    value.len() < 8 || value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
 /// The variable that a value such as `$NAME` or `${NAME}` stands for.

@@ -1,12 +1,12 @@
 //! Writes requests, with the values and cookies that earlier responses have left.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use sim_scenario::scenario::Request;
 use sim_scenario::scenario::request_text::Url;
+use sim_security::Redactor;
 
 use super::escape::{Syntax, Values};
 use super::response::Response;
@@ -42,15 +42,13 @@ impl Session {
         }
     }
 
-    /// Puts names in the place of its values and cookies. A refusal may quote a token that only this process knows.
+    /// Hides its values and cookies. A refusal may quote a token that only this process knows.
     pub fn redact(&self, text: &str) -> String {
-        let mut values = Vec::from_iter(self.values.named.iter().chain(self.cookies.values().flatten()));
-        values.retain(|(_, value)| value.len() >= SHORTEST_TOKEN);
-        // One value may contain another.
-        values.sort_by_key(|(_, value)| Reverse(value.len()));
-        values.into_iter().fold(text.to_owned(), |text, (name, value)| {
-            text.replace(value, &format!("${{{name}}}"))
-        })
+        let values = self.values.named.iter().chain(self.cookies.values().flatten());
+        let tokens = values
+            .map(|(_, value)| value.as_str())
+            .filter(|value| value.len() >= SHORTEST_TOKEN);
+        Redactor::default().with(tokens).redact(text)
     }
 
     pub fn encode(&self, request: &Request, url: Url<'_>) -> io::Result<String> {

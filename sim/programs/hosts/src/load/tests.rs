@@ -144,7 +144,7 @@ fn a_login_gives_its_values_to_the_next_request_and_a_refusal_ends_the_load() {
     let error = send_all(&plan, 0, &mut io::sink()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "request 2 (cart) got status 422: no new cart for ${token}"
+        "request 2 (cart) got status 422: no new cart for [redacted]"
     );
     assert_eq!(
         server.unwrap().join().unwrap()[1][..2],
