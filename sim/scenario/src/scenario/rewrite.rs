@@ -17,7 +17,8 @@ pub enum Role {
 }
 
 impl Scenario {
-    /// Every script, argument and variable of its programs and queries, and last those of its command.
+    /// Every script, argument and variable of its programs and queries, then those of its command, and last
+    /// the responses of its stubs. Stored files depend on this order for the names of their secrets.
     #[doc(hidden)]
     #[must_use]
     pub fn program_texts(&self) -> Vec<(Role, String)> {
@@ -76,6 +77,13 @@ impl Scenario {
                 Command::Shell(script) => visit(Role::Script, script),
                 Command::Argv(arguments) => visit_arguments(arguments, visit),
             }
+        }
+        let stubs = self.programs.iter_mut().filter_map(|group| group.stub.as_mut());
+        for response in stubs.flat_map(|stub| &mut stub.responses) {
+            for (name, value) in &mut response.headers {
+                visit(Role::Variable(name.clone()), value);
+            }
+            visit(Role::Script, &mut response.body);
         }
     }
 }
