@@ -258,6 +258,12 @@ impl Load {
             self.redirect
                 .map(|status| format!("status {status} means that a request is accepted")),
         );
+        let differences = BTreeSet::from_iter(self.samples.iter().flat_map(|sample| &sample.differences));
+        guesses.extend(
+            differences
+                .iter()
+                .map(|difference| format!("unlike in the sample, {difference}")),
+        );
         guesses
     }
 }

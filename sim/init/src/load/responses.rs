@@ -79,7 +79,7 @@ impl Load {
             if let Some(part) = parts.iter().find(is_token) {
                 self.captures.entry(TOKEN.to_owned()).or_insert((sample, capture(part)));
                 for later in &mut self.samples[sample + 1..] {
-                    later.add_header("Authorization", "Bearer ");
+                    later.add_default_header("Authorization", "Bearer ");
                 }
             }
             let id = self.id_name(sample);

@@ -10,7 +10,7 @@ use sim_scenario::scenario::{Request, Role};
 
 use super::markup;
 use crate::names;
-use crate::request::SampleRequest;
+use crate::request::{BYTE_ORDER_MARK, SampleRequest};
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
@@ -20,6 +20,8 @@ pub(super) struct Sample {
     pub url: String,
     headers: Vec<(String, String)>,
     body: Option<String>,
+    generated: Vec<(String, String)>,
+    pub differences: BTreeSet<String>,
     /// In the order of their positions within each part.
     pub slots: Vec<Slot>,
     /// Those of its slots.
@@ -74,6 +76,8 @@ impl Sample {
             url: request.url,
             headers: Vec::new(),
             body: request.body,
+            generated: request.generated,
+            differences: request.differences,
             slots: Vec::new(),
             identities: BTreeSet::new(),
         };
@@ -87,18 +91,32 @@ impl Sample {
             .iter()
             .flat_map(|slot| slot.narrowed(sample.text(slot.part)))
             .collect();
+        for slot in &mut sample.slots {
+            slot.is_secret = slot.is_secret && sample.generated.iter().all(|(value, _)| *value != slot.value);
+        }
         sample.identities = sample.slots.iter().map(|slot| slot.identity.clone()).collect();
         sample
     }
 
-    pub fn add_header(&mut self, name: &str, value: &str) {
-        if self.headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
-            return;
+    pub fn add_default_header(&mut self, name: &str, value: &str) {
+        if !self.headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
+            self.add_header(name, value);
         }
-        let scheme = value.find(' ').filter(|_| names::ends_in(name, "authorization"));
+    }
+
+    fn add_header(&mut self, name: &str, value: &str) {
+        // A repeated header is spelled like `aUTHORIZATION`, which is still one word.
+        let is_repeated = self.headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(name));
+        let slot_name = if is_repeated { &name.to_ascii_uppercase() } else { name };
+        let scheme = if names::ends_in(slot_name, "authorization") {
+            value.find(' ')
+        } else {
+            None
+        };
         let range = scheme.map_or(0, |end| end + 1)..value.len();
         let part = Part::Header(self.headers.len());
-        self.slots.push(Slot::new(name, value, range, part, Syntax::Header));
+        self.slots
+            .push(Slot::new(slot_name, value, range, part, Syntax::Header));
         self.headers.push((name.to_owned(), value.to_owned()));
     }
 
@@ -133,7 +151,11 @@ impl Sample {
                     end = slot.range.end;
                 }
             }
-            template + &original[end..].replace('$', "$$")
+            template += &original[end..].replace('$', "$$");
+            for (sample, placeholder) in &self.generated {
+                template = template.replace(sample, placeholder);
+            }
+            template
         };
         let mut request = Request::blank();
         request.method.clone_from(&self.method);
@@ -267,7 +289,7 @@ fn form_slots(whole: &str, mut start: usize, part: Part) -> Vec<Slot> {
 }
 
 fn body_slots(body: &str) -> Vec<Slot> {
-    if serde_json::from_str::<Value>(body).is_ok() {
+    if serde_json::from_str::<Value>(body.trim_start_matches(BYTE_ORDER_MARK)).is_ok() {
         json_slots(body)
     } else if body.is_empty() || body.trim_end().contains(['\n', '<', '{']) {
         secret_slots(body)

@@ -183,3 +183,22 @@ fn only_a_value_that_the_request_lacks_is_captured() {
     let ids = Vec::from_iter(place.rows[0].fields.iter().map(|(field, _)| load.source_id(field)));
     assert_eq!(ids, ["Ada1${id:7}", "${order_id}"]);
 }
+
+#[test]
+fn each_dynamic_variable_gets_new_values_of_its_own() {
+    let file = "@a = {{$guid}}\nPOST api\n\nfrom={{a}}&to={{$guid}}&by={{a}}&ticket={{$randomInt}}&ts={{$timestamp}}";
+    let load = Load::new(crate::request::requests("a.http", &|_| Ok(file.into())).unwrap()).unwrap();
+    assert_has(
+        &load,
+        &[
+            "from=00000010-0000-4000-8000-${id:12}&to=00000011-",
+            "by=00000010-",
+            "ticket=12${id}&",
+        ],
+    );
+    assert!(
+        load.guesses()
+            .concat()
+            .contains("`{{$timestamp}}` is read as 1767225600")
+    );
+}

@@ -1,13 +1,15 @@
 //! From the options of a `curl` command to the request that it would send.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use sim_import::Message;
 
 use super::words::{self, Word};
-use super::{FORM, Read, SampleRequest, basic, included};
+use super::{BYTE_ORDER_MARK, FORM, Read, SampleRequest, basic, included};
 
 const BOUNDARY: &str = "trial-form-boundary";
+const JSON: &str = "application/json";
 
 /// What an option does to the request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -15,14 +17,19 @@ enum Effect {
     /// None: it concerns the output or the transfer.
     Ignored,
     IgnoredWithValue,
+    /// Trial cannot do the same, and says so.
+    Differs(&'static str),
+    Retry,
+    NoGlobs,
+    PathAsIs,
     Get,
     Head,
     Method,
     Url,
     Query,
     Header,
-    /// Its value completes this header line.
-    HeaderValue(&'static str),
+    /// Its value goes into this header, after this prefix, unless `-H` gives the header.
+    HeaderValue(&'static str, &'static str),
     Cookie,
     User,
     Data,
@@ -43,9 +50,9 @@ fn effect_of(option: &str) -> Option<Effect> {
         "--url" => Effect::Url,
         "--url-query" => Effect::Query,
         "-H" | "--header" => Effect::Header,
-        "-A" | "--user-agent" => Effect::HeaderValue("User-Agent:"),
-        "-e" | "--referer" => Effect::HeaderValue("Referer:"),
-        "--oauth2-bearer" => Effect::HeaderValue("Authorization: Bearer"),
+        "-A" | "--user-agent" => Effect::HeaderValue("User-Agent", ""),
+        "-e" | "--referer" => Effect::HeaderValue("Referer", ""),
+        "--oauth2-bearer" => Effect::HeaderValue("Authorization", "Bearer "),
         "-b" | "--cookie" => Effect::Cookie,
         "-u" | "--user" => Effect::User,
         "-d" | "--data" | "--data-ascii" => Effect::Data,
@@ -55,14 +62,19 @@ fn effect_of(option: &str) -> Option<Effect> {
         "--json" => Effect::Json,
         "-F" | "--form" => Effect::Form,
         "--form-string" => Effect::FormString,
+        "-g" | "--globoff" => Effect::NoGlobs,
+        "--path-as-is" => Effect::PathAsIs,
+        "-L" | "--location" => Effect::Differs("no redirect is followed"),
+        "--compressed" => Effect::Differs("`accept-encoding` is left out"),
+        "-0" | "--http1.0" | "--http2" => Effect::Differs("HTTP/1.1 is used"),
         "-s" | "--silent" | "-S" | "--show-error" | "-v" | "--verbose" | "-i" | "--include" | "--show-headers"
-        | "-L" | "--location" | "-k" | "--insecure" | "-f" | "--fail" | "--fail-with-body" | "--compressed"
-        | "-g" | "--globoff" | "-N" | "--no-buffer" | "-#" | "--progress-bar" | "--no-progress-meter" | "--basic"
-        | "-O" | "--remote-name" | "-4" | "--ipv4" | "-6" | "--ipv6" | "-q" | "--disable" | "--path-as-is"
-        | "-0" | "--http1.0" | "--http1.1" | "--http2" | "--retry-connrefused" | "--retry-all-errors"
-        | "--no-keepalive" | "--" => Effect::Ignored,
+        | "-k" | "--insecure" | "-f" | "--fail" | "--fail-with-body" | "-N" | "--no-buffer" | "-#" | "--progress-bar"
+        | "--no-progress-meter" | "--basic" | "-O" | "--remote-name" | "-4" | "--ipv4" | "-6" | "--ipv6" | "-q"
+        | "--disable" | "--http1.1" | "--retry-connrefused" | "--retry-all-errors" | "--no-keepalive"
+        | "--" => Effect::Ignored,
+        "--retry" => Effect::Retry,
         "-o" | "--output" | "-w" | "--write-out" | "-m" | "--max-time" | "--connect-timeout" | "-D" | "--dump-header"
-        | "-c" | "--cookie-jar" | "--retry" | "--retry-delay" | "--retry-max-time" | "--max-redirs" | "--noproxy"
+        | "-c" | "--cookie-jar" | "--retry-delay" | "--retry-max-time" | "--max-redirs" | "--noproxy"
         | "--cacert" | "--trace" | "--trace-ascii" | "--stderr" | "--limit-rate" => Effect::IgnoredWithValue,
         _ => return None,
     })
@@ -106,7 +118,10 @@ fn request(words: &[Word], read: Read<'_>) -> Result<SampleRequest, Message> {
                 let hint = "remove it, or state what it sends with `-X`, `-H` and `-d`";
                 Message::new(location, format!("the option `{option}` is not supported"), hint)
             })?;
-            if matches!(effect, Effect::Ignored | Effect::Get | Effect::Head) {
+            if matches!(
+                effect,
+                Effect::Ignored | Effect::Differs(_) | Effect::NoGlobs | Effect::PathAsIs | Effect::Get | Effect::Head
+            ) {
                 transfer.apply(effect, "", location, read)?;
                 continue;
             }
@@ -139,10 +154,14 @@ struct Transfer {
     request: SampleRequest,
     url_location: Option<String>,
     query: Vec<String>,
-    data: Vec<String>,
+    data: Option<String>,
     form_parts: Vec<String>,
-    is_get: bool,
-    is_json: bool,
+    cookies: Vec<String>,
+    /// The headers of options other than `-H`. The last such option wins.
+    default_headers: BTreeMap<&'static str, String>,
+    /// The names in `-H 'Name:'`, in lower case.
+    removed_headers: Vec<String>,
+    effects: Vec<Effect>,
 }
 
 impl Transfer {
@@ -152,10 +171,16 @@ impl Transfer {
             Some(path) => included(Path::new(path), location, read),
             None => Ok(value.to_owned()),
         };
+        self.effects.push(effect);
         match effect {
-            Effect::Ignored | Effect::IgnoredWithValue => {}
-            Effect::Get => self.is_get = true,
-            Effect::Head => self.request.method = "HEAD".to_owned(),
+            Effect::Ignored
+            | Effect::IgnoredWithValue
+            | Effect::NoGlobs
+            | Effect::PathAsIs
+            | Effect::Get
+            | Effect::Head => {}
+            Effect::Differs(difference) => self.request.note(difference),
+            Effect::Retry => self.request.note("no request is retried"),
             Effect::Method => self.request.method = value.to_owned(),
             Effect::Url if self.url_location.is_some() => {
                 let hint = "quote a value that has spaces; if your shell has removed the quotes, save the command in a \
@@ -172,92 +197,184 @@ impl Transfer {
             }),
             Effect::Header if value.starts_with('@') => {
                 for line in content()?.lines().filter(|line| !line.trim().is_empty()) {
-                    self.request.add_header(line, location)?;
+                    self.add_header(line.trim_start_matches(BYTE_ORDER_MARK), location)?;
                 }
             }
-            // Browsers write a header without a value as `Name;`.
-            Effect::Header if value.ends_with(';') && !value.contains(':') => {}
-            Effect::Header => self.request.add_header(value, location)?,
-            Effect::HeaderValue(start) => self.request.add_header(&format!("{start} {value}"), location)?,
+            Effect::Header => self.add_header(value, location)?,
+            Effect::HeaderValue(name, prefix) => {
+                // `--referer` takes this suffix for redirects.
+                self.default_headers
+                    .insert(name, format!("{prefix}{}", value.trim_end_matches(";auto")));
+            }
             Effect::Cookie if !value.contains('=') => {
                 let hint = "write `-b NAME=VALUE`, or remove it and give the login as an earlier request";
                 return refuse("cookies are not read from a file", hint);
             }
-            Effect::Cookie => self.request.add_header(&format!("Cookie: {value}"), location)?,
+            Effect::Cookie => self.cookies.push(value.to_owned()),
             Effect::User if !value.contains(':') => {
                 return refuse("curl would ask for a password", "write `-u USER:PASSWORD`");
             }
-            Effect::User => self.request.add_default_header("Authorization", &basic(value)),
-            Effect::Data if value.starts_with('@') => self.data.push(content()?.replace(['\r', '\n'], "")),
-            Effect::Data | Effect::Raw => self.data.push(value.to_owned()),
-            Effect::Binary | Effect::Json => {
-                self.is_json |= effect == Effect::Json;
-                self.data.push(content()?);
-            }
-            Effect::Encoded => self.data.push(encoded(value, location, read)?),
-            Effect::Form | Effect::FormString => {
-                let Some((name, mut text)) = value
-                    .split_once('=')
-                    .filter(|(name, _)| !name.contains(['"', '\r', '\n']))
-                else {
-                    return refuse("this is not a field of a form", "write `-F NAME=VALUE`");
-                };
-                if effect == Effect::Form {
-                    if text.starts_with(['@', '<']) || text.contains([';', '\\']) {
-                        return refuse(
-                            "files, types and escapes in a form are not supported",
-                            "write `--form-string NAME=TEXT`",
-                        );
-                    }
-                    text = text
-                        .strip_prefix('"')
-                        .and_then(|rest| rest.strip_suffix('"'))
-                        .unwrap_or(text);
-                }
-                self.form_parts.push(format!(
-                    "--{BOUNDARY}\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n"
-                ));
-            }
+            Effect::User => drop(self.default_headers.insert("Authorization", basic(value))),
+            Effect::Data if value.starts_with('@') => self.add_data("&", &content()?.replace(['\r', '\n'], "")),
+            Effect::Data | Effect::Raw => self.add_data("&", value),
+            Effect::Binary => self.add_data("&", &content()?),
+            Effect::Json => self.add_data("", &content()?),
+            Effect::Encoded => self.add_data("&", &encoded(value, location, read)?),
+            Effect::Form | Effect::FormString => self.form_parts.push(form_part(effect, value, location)?),
         }
         Ok(())
     }
 
+    /// `Name:` removes one of curl's own headers, and `Name;` sends an empty one.
+    fn add_header(&mut self, line: &str, location: &str) -> Result<(), Message> {
+        match (line.trim_end().split_once(':'), line.strip_suffix(';')) {
+            (Some((name, "")), _) => self.removed_headers.push(name.to_ascii_lowercase()),
+            (None, Some(name)) => self.request.add_header(&format!("{name}:"), location)?,
+            _ => self.request.add_header(line, location)?,
+        }
+        Ok(())
+    }
+
+    fn add_data(&mut self, separator: &str, text: &str) {
+        let data = self.data.get_or_insert_default();
+        if !data.is_empty() {
+            data.push_str(separator);
+        }
+        data.push_str(text);
+    }
+
     fn finish(mut self, location: &str) -> Result<SampleRequest, Message> {
-        let mut request = self.request;
-        let Some(url_location) = self.url_location else {
+        let Some(url_location) = self.url_location.take() else {
             let hint = "put the whole command in quotes: `--request 'curl -d @order.json localhost:8080/orders'`";
             return Err(Message::new(location, "the command has no URL", hint));
         };
-        if self.is_get {
-            self.query.append(&mut self.data);
+        self.finish_url(&url_location)?;
+        self.finish_body(location)?;
+        self.finish_headers(location)?;
+        if self.request.method.is_empty() {
+            self.request.method += match self.request.body {
+                _ if self.effects.contains(&Effect::Head) => "HEAD",
+                Some(_) => "POST",
+                None => "GET",
+            };
         }
-        if !self.form_parts.is_empty() {
-            if !self.data.is_empty() {
+        self.request.normalized(&url_location)
+    }
+
+    fn finish_url(&mut self, location: &str) -> Result<(), Message> {
+        let url = &mut self.request.url;
+        if !self.effects.contains(&Effect::NoGlobs) {
+            *url = without_globs(url).ok_or_else(|| {
+                let hint = "write one value in its place, or add `--globoff` to send the brackets";
+                Message::new(location, "curl would expand the `{…}` or `[…]` in this URL", hint)
+            })?;
+        }
+        url.truncate(url.find('#').unwrap_or(url.len()));
+        if self.effects.contains(&Effect::Get)
+            && let Some(data) = self.data.take()
+        {
+            self.query = vec![data];
+        }
+        // curl 7.88 disregards `--path-as-is` when it adds a query.
+        let keeps_dots = self.effects.contains(&Effect::PathAsIs) && self.query.is_empty();
+        let mut segments = url.split('?').next().unwrap_or_default().split('/');
+        if segments.any(|segment| matches!(segment, "." | "..")) && !keeps_dots {
+            let hint = "write the path without it";
+            return Err(Message::new(
+                location,
+                "curl would remove the `.` or `..` from this path",
+                hint,
+            ));
+        }
+        for parameter in &self.query {
+            if !url.ends_with(['?', '&']) {
+                url.push(if url.contains('?') { '&' } else { '?' });
+            }
+            url.push_str(parameter);
+        }
+        Ok(())
+    }
+
+    fn finish_body(&mut self, location: &str) -> Result<(), Message> {
+        let request = &mut self.request;
+        request.body = self.data.take();
+        let content_type = if !self.form_parts.is_empty() {
+            if request.body.is_some() {
                 return Err(Message::new(location, "`-F` and `-d` exclude each other", "remove one"));
             }
-            request
-                .headers
-                .retain(|(name, _)| !name.eq_ignore_ascii_case("Content-Type"));
-            request.add_default_header("Content-Type", &format!("multipart/form-data; boundary={BOUNDARY}"));
             request.body = Some(format!("{}--{BOUNDARY}--\r\n", self.form_parts.concat()));
-        } else if self.is_json {
-            request.add_default_header("Content-Type", "application/json");
-            request.add_default_header("Accept", "application/json");
-            request.body = Some(self.data.concat());
-        } else if !self.data.is_empty() {
-            request.add_default_header("Content-Type", FORM);
-            request.body = Some(self.data.join("&"));
-        }
-        if request.method.is_empty() {
-            request.method = if request.body.is_some() { "POST" } else { "GET" }.to_owned();
-        }
-        request.url.truncate(request.url.find('#').unwrap_or(request.url.len()));
-        for parameter in self.query {
-            request.url.push(if request.url.contains('?') { '&' } else { '?' });
-            request.url += &parameter;
-        }
-        request.normalized(&url_location)
+            let given = request.remove_header("Content-Type");
+            if given.is_some_and(|given| !given.starts_with("multipart/form-data")) {
+                request.note("`content-type` is `multipart/form-data`");
+            }
+            format!("multipart/form-data; boundary={BOUNDARY}")
+        } else if self.effects.contains(&Effect::Json) {
+            self.default_headers.insert("Accept", JSON.to_owned());
+            JSON.to_owned()
+        } else if request.body.is_some() {
+            FORM.to_owned()
+        } else {
+            return Ok(());
+        };
+        self.default_headers.insert("Content-Type", content_type);
+        Ok(())
     }
+
+    fn finish_headers(&mut self, location: &str) -> Result<(), Message> {
+        self.default_headers.insert("Cookie", self.cookies.join("; "));
+        for (name, value) in std::mem::take(&mut self.default_headers) {
+            if self.request.header(name).is_none() && !self.removed_headers.contains(&name.to_ascii_lowercase()) {
+                self.add_header(&format!("{name}: {value}"), location)?;
+            }
+        }
+        for name in &self.removed_headers {
+            if matches!(name.as_str(), "accept" | "host" | "user-agent") {
+                self.request.note(format!("`{name}` is added"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A URL without the backslashes that escape its brackets. `None` if it has a list or a range.
+fn without_globs(url: &str) -> Option<String> {
+    let mut plain = String::new();
+    for (index, character) in url.char_indices() {
+        match character {
+            '[' | ']' | '{' | '}' if plain.ends_with('\\') => plain.truncate(plain.len() - 1),
+            '{' => return None,
+            '[' if url[index..].split(']').next()?.contains('-') => return None,
+            _ => {}
+        }
+        plain.push(character);
+    }
+    Some(plain)
+}
+
+fn form_part(effect: Effect, field: &str, location: &str) -> Result<String, Message> {
+    let Some((name, mut text)) = field
+        .split_once('=')
+        .filter(|(name, _)| !name.contains(['"', '\r', '\n']))
+    else {
+        return Err(Message::new(
+            location,
+            "this is not a field of a form",
+            "write `-F NAME=VALUE`",
+        ));
+    };
+    if effect == Effect::Form {
+        if text.starts_with(['@', '<', '(']) || text.contains([';', '\\']) {
+            let problem = "files, types and escapes in a form are not supported";
+            return Err(Message::new(location, problem, "write `--form-string NAME=TEXT`"));
+        }
+        text = text.trim();
+        if let Some((quoted, _)) = text.strip_prefix('"').and_then(|rest| rest.split_once('"')) {
+            text = quoted;
+        }
+    }
+    Ok(format!(
+        "--{BOUNDARY}\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n"
+    ))
 }
 
 /// The value of `--data-urlencode`: `TEXT`, `NAME=TEXT` or `NAME@FILE`.
@@ -268,6 +385,8 @@ fn encoded(value: &str, location: &str, read: Read<'_>) -> Result<String, Messag
         (None, None) => ("", value.to_owned()),
     };
     let text: String = form_urlencoded::byte_serialize(text.as_bytes()).collect();
+    // curl differs from browsers in these two.
+    let text = text.replace('*', "%2A").replace("%7E", "~");
     Ok(if name.is_empty() {
         text
     } else {

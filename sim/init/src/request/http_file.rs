@@ -6,10 +6,13 @@ use serde_json::Value;
 use sim_import::Message;
 use sim_import::folder;
 
-use super::{FORM, Read, SampleRequest, basic, curl, included};
+use super::dynamic::DynamicVariables;
+use super::{BYTE_ORDER_MARK, FORM, Read, SampleRequest, basic, curl, included};
 
 /// Those of `http-client.env.json` that are taken if it has several, the first by preference.
 const ENVIRONMENTS: [&str; 4] = ["local", "localhost", "dev", "development"];
+/// This header is for the REST Client itself.
+const REQUEST_TYPE: &str = "X-Request-Type";
 /// These two end variables that refer to themselves.
 const MAX_REPLACEMENTS: usize = 1_000;
 const MAX_EXPANDED: usize = 1 << 20;
@@ -23,6 +26,7 @@ pub(super) fn parse(path: &str, text: &str, read: Read<'_>) -> Result<Vec<Sample
         read,
         variables: environment(path, read),
         has_earlier_request: false,
+        dynamic: DynamicVariables::default(),
     };
     let lines: Vec<Line<'_>> = (1..).zip(text.lines()).collect();
     let mut requests = Vec::new();
@@ -37,6 +41,9 @@ pub(super) fn parse(path: &str, text: &str, read: Read<'_>) -> Result<Vec<Sample
             "write a line such as `POST http://localhost:8080/orders`",
         ));
     }
+    for request in &mut requests {
+        file.dynamic.add_to(request);
+    }
     Ok(requests)
 }
 
@@ -49,7 +56,8 @@ fn environment(path: &str, read: Read<'_>) -> BTreeMap<String, String> {
             .ancestors()
             .find_map(|folder| included(&folder.join(name), path, read).ok());
         let text = nearest.unwrap_or_default();
-        let listed: BTreeMap<String, BTreeMap<String, Value>> = serde_json::from_str(&text).unwrap_or_default();
+        let listed: BTreeMap<String, BTreeMap<String, Value>> =
+            serde_json::from_str(text.trim_start_matches(BYTE_ORDER_MARK)).unwrap_or_default();
         for (name, variables) in listed {
             environments.entry(name).or_default().extend(variables);
         }
@@ -73,6 +81,7 @@ struct File<'a> {
     read: Read<'a>,
     variables: BTreeMap<String, String>,
     has_earlier_request: bool,
+    dynamic: DynamicVariables,
 }
 
 impl File<'_> {
@@ -87,6 +96,11 @@ impl File<'_> {
                     .map(|name| name.trim_matches([' ', '=']).to_owned())
                     .or(name);
             } else if let Some((variable, value)) = line.strip_prefix('@').and_then(|rest| rest.split_once('=')) {
+                // All uses of a variable share its dynamic value. Other variables in it may be defined later.
+                let mut value = value.to_owned();
+                if value.contains("{{$") {
+                    value = self.expand((number, &value)).unwrap_or(value);
+                }
                 self.variables
                     .insert(variable.trim().to_owned(), value.trim().to_owned());
             } else if line.starts_with("< ") {
@@ -107,7 +121,7 @@ impl File<'_> {
         Ok(Vec::new())
     }
 
-    fn request(&self, first: Line<'_>, lines: &[Line<'_>]) -> Result<SampleRequest, Message> {
+    fn request(&mut self, first: Line<'_>, lines: &[Line<'_>]) -> Result<SampleRequest, Message> {
         let location = self.location(first.0);
         let is_about_response = |(_, line): &Line<'_>| {
             [">> ", ">>! ", "<> ", "> {%", ">{%"]
@@ -147,17 +161,25 @@ impl File<'_> {
             let hint = "write a line such as `POST http://localhost:8080/orders`";
             return Err(Message::new(location, "this is not an HTTP request", hint));
         }
-        let url = url.trim();
-        let host = request.header("Host").filter(|_| url.starts_with('/'));
-        request.url = format!("{}{url}", host.unwrap_or_default());
-        request
-            .headers
-            .retain(|(name, _)| !(url.starts_with('/') && name.eq_ignore_ascii_case("Host")));
+        url.trim().clone_into(&mut request.url);
+        if request.url.starts_with('/')
+            && let Some(host) = request.remove_header("Host")
+        {
+            request.url.insert_str(0, &host);
+        }
         for (_, value) in request
             .headers
             .iter_mut()
             .filter(|(name, _)| name.eq_ignore_ascii_case("Authorization"))
         {
+            if matches!(value.split(' ').next(), Some("Digest" | "AWS" | "COGNITO" | "NTLM")) {
+                let hint = "use `Basic` or `Bearer`, or log in with an earlier request";
+                return Err(Message::new(
+                    location,
+                    "the editor would compute this `Authorization`",
+                    hint,
+                ));
+            }
             // The editors encode a login that is given in clear.
             if let Some((user, password)) = value
                 .strip_prefix("Basic ")
@@ -170,10 +192,17 @@ impl File<'_> {
             parts.next().unwrap_or_default(),
             request.header("Content-Type").unwrap_or_default(),
         )?;
+        if request
+            .header(REQUEST_TYPE)
+            .is_some_and(|kind| kind.eq_ignore_ascii_case("GraphQL"))
+        {
+            request.remove_header(REQUEST_TYPE);
+            request.body = request.body.as_deref().map(graphql);
+        }
         request.normalized(&location)
     }
 
-    fn body(&self, lines: &[Line<'_>], content_type: &str) -> Result<Option<String>, Message> {
+    fn body(&mut self, lines: &[Line<'_>], content_type: &str) -> Result<Option<String>, Message> {
         let mut texts = Vec::new();
         for &(number, line) in lines.iter().filter(|(_, line)| comment(line).is_none()) {
             let content =
@@ -198,7 +227,7 @@ impl File<'_> {
     }
 
     /// Replaces each `{{name}}`.
-    fn expand(&self, (number, line): Line<'_>) -> Result<String, Message> {
+    fn expand(&mut self, (number, line): Line<'_>) -> Result<String, Message> {
         let mut text = line.to_owned();
         for _ in 0..MAX_REPLACEMENTS {
             let Some((before, (name, after))) = text
@@ -208,11 +237,15 @@ impl File<'_> {
                 return Ok(text);
             };
             let name = name.trim();
-            let value = self.variables.get(name).map(String::as_str).or_else(|| sample(name)).ok_or_else(|| {
-                let hint = "write a value in its place, or define it above with `@name = value`; scripts are not run, and \
-                            responses are not read";
-                Message::new(self.location(number), format!("`{{{{{name}}}}}` has no value"), hint)
-            })?;
+            let Some(value) = self.variables.get(name).cloned().or_else(|| self.dynamic.sample(name)) else {
+                let hint = "write a value in its place, or define it above with `@name = value`; scripts are not run, \
+                            and responses are not read";
+                return Err(Message::new(
+                    self.location(number),
+                    format!("`{{{{{name}}}}}` has no value"),
+                    hint,
+                ));
+            };
             text = format!("{before}{value}{after}");
             if text.len() > MAX_EXPANDED {
                 break;
@@ -235,15 +268,14 @@ fn comment(line: &str) -> Option<&str> {
     line.strip_prefix('#').or(line.strip_prefix("//")).map(str::trim)
 }
 
-/// One of the values that an editor's dynamic variable can have.
-fn sample(variable: &str) -> Option<&str> {
-    let mut words = variable.split([' ', '(', ',', ')']).filter(|word| !word.is_empty());
-    Some(match (words.next()?, words.next()) {
-        ("$uuid" | "$guid" | "$random.uuid" | "$randomUUID", _) => "3f2b8c1e-5d47-4a96-b0e3-7c19d2a4f658",
-        ("$randomInt" | "$random.integer", least) => least.unwrap_or("1"),
-        ("$random.email", _) => "ada@example.org",
-        ("$timestamp", None) => "1767225600",
-        ("$isoTimestamp", None) | ("$datetime", Some("iso8601")) => "2026-01-01T00:00:00Z",
-        _ => return None,
-    })
+/// The body for a query, which a blank line and a JSON object of variables may follow.
+fn graphql(text: &str) -> String {
+    let mut splits = text.match_indices("\n\n").map(|(index, _)| text.split_at(index));
+    let split = splits.find(|(_, rest)| matches!(rest.parse(), Ok(Value::Object(_))));
+    let (query, variables) = split.unwrap_or((text, "{}"));
+    format!(
+        r#"{{"query": {}, "variables": {}}}"#,
+        Value::from(query),
+        variables.trim()
+    )
 }

@@ -1,14 +1,17 @@
 //! Reads sample HTTP requests for `trial init --request`: `curl` commands and `.http` files. Nothing is ever run.
 //!
-//! `words` splits a command as its shell would, `curl` interprets the options, and `http_file` reads the editors' format.
+//! `words` splits a command as its shell would, `curl` interprets the options, and `http_file` reads the
+//! editors' format. Whatever Trial would send differently is refused, or listed in [`SampleRequest::differences`].
 
 mod curl;
+mod dynamic;
 mod http_file;
 mod words;
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
@@ -27,14 +30,14 @@ const TRANSFER_HEADERS: [&str; 6] = [
     "te",
     "transfer-encoding",
 ];
-const ILLEGAL_IN_URL: &AsciiSet = &CONTROLS.add(b' ');
+const ILLEGAL_IN_URL: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>');
 const FORM: &str = "application/x-www-form-urlencoded";
+pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 type Read<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
 
 /// An HTTP request. All of it is literal text.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct SampleRequest {
     /// Its `@name` in an `.http` file.
     pub name: Option<String>,
@@ -42,10 +45,14 @@ pub struct SampleRequest {
     pub method: String,
     /// Starts with `http://` or `https://`, and has no login or fragment.
     pub url: String,
-    /// Without those of the transfer, such as `Content-Length`.
+    /// Without those of the transfer, such as `Content-Length`. No two names are spelled alike.
     pub headers: Vec<(String, String)>,
     /// The body, if it has one.
     pub body: Option<String>,
+    /// The texts that stand for an editor's dynamic variables, each with the template of its new values.
+    pub generated: Vec<(String, String)>,
+    /// How Trial's request differs from the one that curl or the editor sends, as a clause each.
+    pub differences: BTreeSet<String>,
 }
 
 /// The requests of `argument`, which is a `curl` command, or the path of an `.http` file or of saved commands. There
@@ -91,6 +98,17 @@ impl SampleRequest {
         Ok(())
     }
 
+    fn remove_header(&mut self, name: &str) -> Option<String> {
+        let removed = self
+            .headers
+            .extract_if(.., |(known, _)| known.eq_ignore_ascii_case(name));
+        removed.last().map(|(_, value)| value)
+    }
+
+    fn note(&mut self, difference: impl Into<String>) {
+        self.differences.insert(difference.into());
+    }
+
     fn add_default_header(&mut self, name: &str, value: &str) {
         if self.header(name).is_none() {
             self.headers.push((name.to_owned(), value.to_owned()));
@@ -106,9 +124,15 @@ impl SampleRequest {
                 "write one such as `POST`",
             ));
         }
-        self.method.make_ascii_uppercase();
-        let url = self.url.split('#').next().unwrap_or_default().trim();
-        let url = utf8_percent_encode(url, ILLEGAL_IN_URL).to_string();
+        if self.method.contains(char::is_lowercase) {
+            self.method.make_ascii_uppercase();
+            self.note("the method is in upper case");
+        }
+        let written = self.url.split('#').next().unwrap_or_default().trim();
+        let url = utf8_percent_encode(written, ILLEGAL_IN_URL).to_string();
+        if url != written {
+            self.note("the URL is percent-encoded");
+        }
         let (scheme, rest) = url
             .split_once("://")
             .filter(|(scheme, _)| is_token(scheme))
@@ -125,10 +149,43 @@ impl SampleRequest {
             self.add_default_header("Authorization", &basic(&login));
         }
         self.url = format!("{scheme}://{host}/{}", target.strip_prefix('/').unwrap_or(target));
-        // An empty value is how curl is told to leave a header out.
-        self.headers
-            .retain(|(name, value)| !value.is_empty() && !TRANSFER_HEADERS.contains(&&*name.to_ascii_lowercase()));
+        for name in TRANSFER_HEADERS {
+            if self.remove_header(name).is_some() && !matches!(name, "connection" | "content-length") {
+                self.note(format!("`{name}` is left out"));
+            }
+        }
+        if self.body.is_some() && self.header("Content-Type").is_none() {
+            self.note("`content-type` is added");
+        }
+        self.respell_repeated_headers(location)?;
         Ok(self)
+    }
+
+    /// A scenario's headers are a sorted table. HTTP ignores case, so `X-ROLE` and `x-ROLE` keep two lines in order.
+    fn respell_repeated_headers(&mut self, location: &str) -> Result<(), Message> {
+        let names = BTreeSet::from_iter(self.headers.iter().map(|(name, _)| name.to_ascii_uppercase()));
+        for mut spelling in names {
+            let mut lines = Vec::from_iter(
+                self.headers
+                    .iter_mut()
+                    .filter(|(name, _)| name.eq_ignore_ascii_case(&spelling)),
+            );
+            let [(first, _), later @ ..] = &mut lines[..] else {
+                continue;
+            };
+            if !later.is_empty() {
+                first.clone_from(&spelling);
+            }
+            for (name, _) in later {
+                let Some(index) = spelling.find(char::is_uppercase) else {
+                    let text = format!("the header `{name}` is repeated too often");
+                    return Err(Message::new(location, text, "join its values with commas"));
+                };
+                spelling[index..=index].make_ascii_lowercase();
+                name.clone_from(&spelling);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -149,7 +206,8 @@ fn is_host_and_port(text: &str) -> bool {
 }
 
 fn basic(login: &str) -> String {
-    format!("Basic {}", STANDARD.encode(login))
+    let (user, password) = login.split_once(':').unwrap_or((login, ""));
+    format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
 }
 
 /// A file that the request at `location` takes its body or its headers from.
@@ -164,12 +222,11 @@ fn included(path: &Path, location: &str, read: Read<'_>) -> Result<String, Messa
         Message::new(location, format!("failed to read {name}: {error}"), hint)
     })?;
     // Another encoding would be sent as other bytes than the file has.
-    let text = String::from_utf8(bytes)
+    String::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains('\0'))
         .ok_or_else(|| {
             let hint = "save it as UTF-8; to send binary data, make the load one of the `[[programs]]`";
             Message::new(location, format!("{name} is not UTF-8 text"), hint)
-        })?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+        })
 }

@@ -34,7 +34,7 @@ fn commands_of_readmes_and_browsers() {
         ("curl -d @order.json h", "POST http://h/ | FORM | {\"id\": 1}"),
         ("curl --data-binary @order.json -H Content-Type: h", "POST http://h/ | {\r\n\"id\": 1}\n"),
         ("curl --data-raw @a -d '$(b) ^\"' --url=h", "POST http://h/ | FORM | @a&$(b) ^\""),
-        ("curl --json 1 h", "POST http://h/ | Content-Type: application/json | Accept: application/json | 1"),
+        ("curl --json 1 h", "POST http://h/ | Accept: application/json | Content-Type: application/json | 1"),
         ("curl -G --data-urlencode 'q=a&b' 'h?u=http://x#top'", "GET http://h/?u=http://x&q=a%26b"),
         ("curl -u a:b -b s=1 https://h", "GET https://h/ | Authorization: Basic YTpi | Cookie: s=1"),
         ("curl a:b@h/é", "GET http://h/%C3%A9 | Authorization: Basic YTpi"),
@@ -43,6 +43,8 @@ fn commands_of_readmes_and_browsers() {
         ("curl ^\"h?a=%^C3%^A9^&b^\" ^\r\n -d ^\"^{^\\^\"a^\\^\":^\n\n1^}^\"", "POST http://h/?a=%C3%A9&b | FORM | {\"a\":\n1}"),
         (r#"curl "h" --data-raw "^{^\^"a^\^":1^}""#, r#"POST http://h/ | FORM | {"a":1}"#),
         (r#"curl.exe "h" --data-raw "{""a"":""$b""}""#, r#"POST http://h/ | FORM | {"a":"$b"}"#),
+        (r#"curl "h" -H "A: it's" -d "[{""a"":""b""}]""#, r#"POST http://h/ | A: it's | FORM | [{"a":"b"}]"#),
+        (r#"curl h -d'{"a":""}' -H 'Id: b' -H 'Id: a'"#, r#"POST http://h/ | ID: b | iD: a | FORM | {"a":""}"#),
         ("curl h/a ;\ncurl -I `\n h/b", "GET http://h/a ; HEAD http://h/b"),
         ("saved.sh", "GET http://h/a"),
     ] {
@@ -69,6 +71,12 @@ fn refusals_have_a_location_and_quote_no_value() {
         ("curl h -d @image.png", ":1:8: image.png is not UTF-8 text"),
         ("curl h -H $'A: b\\r\\nC: d'", ":1:8: this is not a header"),
         ("curl h -H A: secret", ":1:14: curl would take this word for a second URL"),
+        ("curl 'h/[1-3]'", ":1:6: curl would expand the `{…}` or `[…]` in this URL"),
+        ("curl 'h/{id}'", ":1:6: curl would expand the `{…}` or `[…]` in this URL"),
+        ("curl h -d {a,b}", ":1:13: a shell would split these braces"),
+        ("curl h/a/../b", ":1:6: curl would remove the `.` or `..` from this path"),
+        ("curl h/.. --path-as-is -Gda", ":1:6: curl would remove the `.` or `..` from this path"),
+        ("curl h -HA:1 -HA:2 -HA:3", ":1:6: the header `A` is repeated too often"),
         ("curl ftp://h", ":1:6: this is not an HTTP URL"),
         ("curl", ":1:1: the command has no URL"),
         ("wget secret", ": this is neither a curl command nor a readable file: missing"),
@@ -91,11 +99,31 @@ fn files_of_editors() {
         ("@a = {{a}}\nGET {{a}}", "api/a.http:2: the variables of this line grow too large"),
         ("POST h\n{\"a\": 1}", "api/a.http:2: this is not a header"),
         ("# buy\rPOST h\r\r{}", "POST http://h/ | {}"),
+        ("POST h\nX-REQUEST-TYPE: GraphQL\n\n{ a }\n\n{\"n\": 1}", r#"POST http://h/ | {"query": "{ a }", "variables": {"n": 1}}"#),
+        ("GET h\nAuthorization: Digest a b", "api/a.http:1: the editor would compute this `Authorization`"),
         ("GRPC h/a", "api/a.http:1: this is not an HTTP request"),
         ("###\ncurl $A", "api/a.http:2:6: a shell would insert a variable here"),
         ("# nothing", "api/a.http: the file has no request"),
     ] {
         assert_eq!(parsed("api/a.http", saved), expected, "{saved}");
+    }
+}
+
+#[test]
+fn what_is_sent_differently_is_listed() {
+    for (options, expected) in [
+        ("-s -d a -H 'Connection: keep-alive'", ""),
+        ("-L", "no redirect is followed"),
+        ("--http2", "HTTP/1.1 is used"),
+        ("-X put", "the method is in upper case"),
+        ("-d a -H Content-Type:", "`content-type` is added"),
+        ("-A ''", "`user-agent` is added"),
+        ("-H 'Transfer-Encoding: chunked'", "`transfer-encoding` is left out"),
+    ] {
+        let request = requests(&format!("curl h {options}"), &|path| std::fs::read(path))
+            .unwrap()
+            .remove(0);
+        assert_eq!(String::from_iter(request.differences), expected, "{options}");
     }
 }
 

@@ -23,15 +23,32 @@ pub(super) fn commands(origin: &str, text: &str) -> Result<Vec<Vec<Word>>, Messa
         characters: characters.collect(),
         index: 0,
     };
-    let is_cmd = [" ^\"", " ^\n", "^\\^\"", " \"{\"\""].iter().any(|sign| {
-        // cmd has no single quotes, so a sign after one is a value.
-        text.find(sign)
-            .is_some_and(|index| !text[..index].contains(" '") && !text[..index].contains(" $'"))
-    });
+    let is_cmd = is_for_cmd(text);
     if is_cmd {
         scanner.remove_carets(text.contains("^\\^\""));
     }
     scanner.commands(is_cmd)
+}
+
+/// Whether a caret or a doubled quote comes before the first single quote, which `cmd` does not have.
+fn is_for_cmd(text: &str) -> bool {
+    let mut is_quoted = false;
+    let lines = text.split_inclusive('\n').filter(|line| !line.starts_with('#'));
+    let text = String::from_iter(lines);
+    let mut rest = text.as_bytes();
+    loop {
+        match rest {
+            [] => return false,
+            [b' ', b'^', b'"' | b'\n', ..] if !is_quoted => return true,
+            [b'^', b'\\', b'^', b'"', ..] => return true,
+            [b'"', b'"', ..] if is_quoted => return true,
+            [b'"', ..] => is_quoted = !is_quoted,
+            [b'\'', ..] if !is_quoted => return false,
+            [b'\\', _, ..] => rest = &rest[1..],
+            _ => {}
+        }
+        rest = &rest[1..];
+    }
 }
 
 struct Scanner<'a> {
@@ -82,6 +99,7 @@ impl Scanner<'_> {
 
     fn posix_word(&mut self) -> Result<String, Message> {
         let mut word = String::new();
+        let mut is_in_braces = false;
         while let Some(character) = self.peek(0) {
             let start = self.index;
             let is_in_query = character == '&' && self.peek(1).is_some_and(char::is_alphanumeric);
@@ -108,6 +126,13 @@ impl Scanner<'_> {
                         "a shell would end the command here",
                         "put the argument in quotes",
                     ));
+                }
+                '{' | '}' => {
+                    is_in_braces = character == '{';
+                    word.push(character);
+                }
+                ',' if is_in_braces => {
+                    return Err(self.error(start, "a shell would split these braces", "put the argument in quotes"));
                 }
                 '‘' | '’' | '“' | '”' => {
                     return Err(self.error(start, "this is a typographic quote", "write ' or \""));
