@@ -56,6 +56,11 @@ services:
     depends_on: { admin: { condition: service_healthy } }
 secrets: { word: { file: word.txt } }
 """
+STEPS = """
+services:
+  db: { image: "postgres:17", environment: [POSTGRES_PASSWORD=example] }
+  app: { image: "postgres:17", command: sleep 1000, environment: [PGHOST=db, PGUSER=postgres, PGPASSWORD=example] }
+"""
 
 
 class User:
@@ -159,3 +164,18 @@ def test_services_keep_their_users_volumes_and_health_checks(user: User) -> None
     user.trial("exec", "scenario.toml", "--out=run")
     [log] = user.project.glob("run/**/reader-1.log")
     assert "1234 99 hello" in log.read_text()
+
+
+def test_steps_run_from_the_images_of_their_services(user: User) -> None:
+    user.add_image("postgres", "postgres:17")
+    (user.project / "compose.yml").write_text(STEPS)
+    (user.project / "seed.sql").write_text("INSERT INTO products VALUES ('green tea')")
+    steps = [
+        "--migrate=psql -c 'CREATE TABLE products (name text)'",
+        "--seed-sql=seed.sql",
+        "--seed-command=psql -c 'TABLE products'",
+    ]
+    user.trial("init", "--exec", "--from", "compose.yml", *steps)
+    user.trial("exec", "scenario.toml", "--out=run")
+    [log] = user.project.glob("run/**/seed2-1.log")
+    assert log.read_text().count("green tea") == 1

@@ -151,3 +151,46 @@ def test_brokers_that_create_no_topics_stay_so(tmp_path: Path) -> None:
     scenario, messages = init(tmp_path, "--from=compose.yml", "--", sys.executable, HERE / "init/service.py")
     assert scenario["cluster"]["config"]["auto.create.topics.enable"] is False
     assert "creates no topic, but writes to invoices" in messages
+
+
+@pytest.mark.parametrize(
+    ("server", "client"),
+    [
+        ("postgres, environment: [POSTGRES_DB=shop]", "psql -XAt -h db -U postgres shop -c"),
+        ("mysql, environment: [MYSQL_DATABASE=shop, MYSQL_ROOT_PASSWORD=a]", "mysql -N -h db -u root -pa shop -e"),
+    ],
+    ids=["postgresql", "mysql"],
+)
+def test_seed_data_is_inserted_once_into_tables_that_appear_late(server: str, client: str, tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        f"services: {{ db: {{ image: {server} }}, app: {{ build: ., environment: [SQL={client}] }} }}"
+    )
+    (tmp_path / "seed.sql").write_text("INSERT INTO early VALUES (1); INSERT INTO late VALUES (2);")
+    init(
+        tmp_path,
+        "--from=compose.yml",
+        "--migrate=$SQL 'CREATE TABLE early (id int)'",
+        "--program=app=sleep 0.5; $SQL 'CREATE TABLE late AS SELECT * FROM early'; sleep 600",
+        "--seed-sql=db/shop=seed.sql",
+        "--seed-command=$SQL 'SELECT * FROM early, late' > rows",
+    )
+    assert (tmp_path / "rows").read_text().split() == ["1", "2"]
+
+
+def test_a_job_calls_its_service_from_the_host(tmp_path: Path) -> None:
+    (tmp_path / "connector.txt").write_text("name=orders")
+    (tmp_path / "compose.yml").write_text(
+        """services:
+          connect: { image: debezium/connect, expose: [8083], environment: [OFFSET_STORAGE_TOPIC=offsets] }
+          register:
+            image: curlimages/curl
+            command: --noproxy * -G -d @/conf/a.txt http://connect:8083/connectors
+            volumes: ["./connector.txt:/conf/a.txt"]
+            depends_on: [connect]
+          tables: { image: flyway/flyway, command: migrate }"""
+    )
+    connect = f"connect=sleep 2; exec {sys.executable} -m http.server -b 127.0.0.1 8083 2> calls"
+    scenario, messages = init(tmp_path, "--from=compose.yml", "--program", connect)
+    assert (tmp_path / "calls").read_text().count("GET /connectors?name=orders") == 1
+    assert "need their containers, so they are left as comments: tables" in messages
+    assert "topics" not in scenario
