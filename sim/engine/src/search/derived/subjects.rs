@@ -9,7 +9,7 @@ use sim_history::history::SimTime;
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::DatabaseKind;
-use sim_scenario::scenario::{Listed, ProgramGroup, Request, Scenario, Time};
+use sim_scenario::scenario::{Listed, ProgramGroup, Ready, Request, Scenario, Time};
 
 use super::prices::Prices;
 use super::seconds;
@@ -85,6 +85,8 @@ impl Subjects {
             .programs
             .iter()
             .filter(|group| !group.is_load && !unused.contains(&group.name))
+            // A job has ended before the first fault, and a restart would repeat it.
+            .filter(|group| group.ready != Some(Ready::Exit))
             .map(Some)
             .chain([None]);
         let all = Vec::from_iter(groups.filter_map(|group| Subject::of(group, scenario, observation)));

@@ -130,6 +130,18 @@ fn every_attempt_is_tried_alone_in_a_valid_scenario() {
 }
 
 #[test]
+fn a_job_is_no_target_even_if_it_uses_kafka() {
+    let mut observation = observation();
+    let client = observation.clients["billing/1"].clone();
+    observation.clients.insert("seed/1".to_owned(), client);
+    for (ready, is_target) in [("exit = 0", false), ("port = 80", true)] {
+        let seed = format!("programs = [{{ name = 'seed', command = 'seed', ready = {{ {ready} }} }}, ");
+        let subjects = Subjects::of(&scenario(&SCENARIO.replace("programs = [", &seed)), &observation).unwrap();
+        assert_eq!(subjects.with_instance("seed/1").is_some(), is_target);
+    }
+}
+
+#[test]
 fn an_http_load_builds_backlogs_behind_its_server_and_is_never_a_target() {
     let producers = SCENARIO.lines().find(|line| line.starts_with("producers")).unwrap();
     let text = SCENARIO.replace(
