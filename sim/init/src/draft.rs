@@ -2,28 +2,31 @@
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use broker_core::protocol::ApiKey;
 use chrono::{DateTime, Utc};
-use reports::escape::terminal;
 use sim_history::verdict::Check;
-use sim_scenario::scenario::{Guarantee, Request};
-use sim_scenario::toml_file::writer::{Written, list, quoted, text};
+use sim_programs::portable;
+use sim_scenario::scenario::{GroupSettings, ProducerGroup, Request, TOP};
+use sim_scenario::toml_file::writer::{Written, commented, duration, list, quoted};
 
+use super::deployment::TopicSettings;
+use super::error::{Error, failed, path_text};
+use super::group::GroupExt;
 use super::hosts::Hosts;
 use super::load::{self, Load};
+use super::pipelines::{self, Proposal};
 use super::records::Records;
-use crate::deployment::TopicSettings;
+use super::{cluster, rate};
 
-/// Records per second into each input.
-pub(super) const DEFAULT_RATE: f64 = 10.0;
-/// How many seconds a patient run goes on after its last input. Timers and batch jobs of 30 s are common.
-const PATIENCE: u64 = 35;
+/// How long a run waits for late outputs. Timers and batch jobs of 30 s are common.
+pub(super) const PATIENCE: Duration = Duration::from_secs(35);
 
-#[derive(Clone, PartialEq, Default)]
+#[derive(Clone, Default)]
 pub(super) struct Draft {
     pub hosts: Hosts,
-    /// Where the programs run, relative to the file, unless that is the file's folder.
+    /// Where the programs run, unless that is the file's folder.
     pub directory: Option<String>,
     pub is_real_time: bool,
     /// When trials in virtual time start.
@@ -31,11 +34,6 @@ pub(super) struct Draft {
     /// The topics that it declares.
     pub topics: BTreeSet<String>,
     pub topic_settings: TopicSettings,
-    /// The topics that programs have created, and those that they have written to.
-    pub created: BTreeSet<String>,
-    pub written: BTreeSet<String>,
-    /// The topics that the user has named, or that came to exist without being declared.
-    pub provided: BTreeSet<String>,
     pub share_groups: BTreeSet<String>,
     /// The programs that are ready once they send this request.
     pub consumers: BTreeMap<String, ApiKey>,
@@ -45,69 +43,81 @@ pub(super) struct Draft {
     pub inputs: BTreeSet<String>,
     pub records: Records,
     pub load: Option<Load>,
-    /// Inputs per second, once the throughput is known.
+    /// Inputs per second, if the programs are too slow for the default.
     pub rate: Option<f64>,
     /// Whether inputs wait for a consumer that starts at the end of its topic, later than its program is ready.
     pub starts_late: bool,
-    /// Whether exploring runs wait for late outputs.
-    pub is_patient: bool,
-    /// Whether they send more inputs than the file, to see rare outcomes.
-    pub is_thorough: bool,
     pub pipelines: Vec<Proposal>,
-    /// Whether an input has several outputs even without faults, which may be by design.
-    pub repeats_outputs: bool,
-    /// Why no output is checked, if none is.
-    pub gap: Option<String>,
+    pub caveats: Caveats,
 }
 
-/// A pipeline.
-#[derive(Clone, PartialEq)]
-pub(super) struct Proposal {
-    pub title: String,
-    pub lines: Vec<String>,
-    pub guarantee: Guarantee,
-    /// Its input topic, if that is searched for the ids of an earlier pipeline with the topic among its `outputs`.
-    pub searched_input: Option<String>,
-    pub outputs: Vec<String>,
-    /// Whether it is written as a comment, because it did not hold without faults.
-    pub has_failed: bool,
+/// What the file says about its own limits.
+#[derive(Clone, Default)]
+pub(super) struct Caveats {
+    /// An input has several outputs even without faults, which may be by design.
+    pub repeats_outputs: bool,
+    /// No record was sent, so the file requires one.
+    pub lacks_records: bool,
+    /// Why no output is checked, if none is.
+    pub gap: Option<String>,
 }
 
 /// What a draft's text is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A short run that lists every database.
-    Explore,
+    /// A run that lists every database. It is short unless it has pipelines to check.
+    Survey,
+    /// The same, with a wait for late outputs.
+    Wait,
     /// A short run of which only the traffic matters.
     Measure,
-    /// A run of the file, with the samples' secrets.
-    Check,
     File,
 }
 
-/// A share consumer cannot state its group's configs, so they cannot be inferred.
-fn share_group(name: &str) -> String {
-    format!(
-        "# Use the configs that your group has. Kafka's default is \"latest\", which may skip the first records.\n\
-         # Without `errors.deadletterqueue.topic.name`, a record that uses up its deliveries is lost.\n\
-         [[groups]]\nname = {}\nconfig = {{ \"share.auto.offset.reset\" = \"earliest\" }}\n",
-        text(name)
-    )
+impl Purpose {
+    pub fn is_surveyed(self) -> bool {
+        matches!(self, Purpose::Survey | Purpose::Wait)
+    }
 }
 
 impl Draft {
     pub fn rate(&self) -> f64 {
         self.rate
-            .unwrap_or(if self.load.is_some() { load::RATE } else { DEFAULT_RATE })
+            .unwrap_or(if self.load.is_some() { load::RATE } else { rate::DEFAULT })
     }
 
-    /// The second of the first input.
-    pub fn start(&self) -> u64 {
-        if self.starts_late { 10 } else { 0 }
+    /// The time of the first input.
+    pub fn start(&self) -> Duration {
+        Duration::from_secs(if self.starts_late { 10 } else { 0 })
+    }
+
+    /// How long the inputs last. A slow service gets as many inputs as another gets seconds.
+    pub fn length(&self, purpose: Purpose) -> Duration {
+        let seconds = match purpose {
+            _ if self.is_full(purpose) => 20.0,
+            // Until the service reads a topic, nothing says when it is ready.
+            _ if self.load.is_none() && self.inputs.is_empty() => 15.0,
+            Purpose::Survey | Purpose::Wait if self.load.is_none() => 6.0,
+            _ => 10.0,
+        };
+        Duration::from_secs_f64((seconds / self.rate().min(1.0)).round())
+    }
+
+    /// Whether the text has the inputs and the checks of the file.
+    pub fn is_full(&self, purpose: Purpose) -> bool {
+        !self.pipelines.is_empty() || purpose == Purpose::File
     }
 
     pub fn held(&self) -> impl Iterator<Item = &Proposal> {
         self.pipelines.iter().filter(|pipeline| !pipeline.has_failed)
+    }
+
+    /// Whether a program runs once, before the load.
+    pub fn is_job(&self, name: &str) -> bool {
+        self.hosts
+            .programs
+            .iter()
+            .any(|program| program.name == name && program.is_job())
     }
 
     pub fn redact(&self, text: &str) -> String {
@@ -116,143 +126,120 @@ impl Draft {
             .map_or_else(|| text.to_owned(), |load| load.redact(text))
     }
 
-    pub fn text(&self, purpose: Purpose) -> String {
-        let (seconds, settle) = match purpose {
-            Purpose::Check | Purpose::File => (20.0, "90s"),
-            Purpose::Explore if self.is_thorough => (45.0, "90s"),
-            // Until the service reads a topic, nothing says when it is ready.
-            _ if self.load.is_none() && self.inputs.is_empty() => (15.0, "30s"),
-            Purpose::Explore if self.load.is_none() => (6.0, "30s"),
-            Purpose::Explore | Purpose::Measure => (10.0, "30s"),
+    /// The text of a file in `folder`, with paths that are relative to it.
+    pub fn file_in(&self, folder: &Path) -> Result<String, Error> {
+        let folder = folder.canonicalize().map_err(failed("find", folder))?;
+        let relative = |path: &str| {
+            path_text(&portable::relative(&folder, Path::new(path)).unwrap_or_else(|| PathBuf::from(path)))
         };
-        // A slow service gets as many inputs as seconds.
-        let stop = self.start() + (seconds / self.rate().min(1.0)).round() as u64;
-        let waits = self.is_patient && purpose == Purpose::Explore;
-        let mut timing = vec![format!("rate = {}\n", self.rate())];
-        timing.extend(self.starts_late.then(|| format!("start = \"{}s\"\n", self.start())));
-        timing.extend(waits.then(|| format!("stop = \"{stop}s\"\n")));
-        let timing = timing.concat();
-
-        let mut parts = vec![self.head(if waits { stop + PATIENCE } else { stop }, settle, purpose)];
-        parts.extend(self.topics.iter().map(|topic| self.topic_settings.table(topic)));
-        for (topic, number) in self.inputs.iter().zip(1..) {
-            let records = self.records.lines().join("\n");
-            parts.push(format!(
-                "[[producers]]\nname = \"input-{number}\"\ntopic = {}\n{timing}{records}\n",
-                text(topic)
-            ));
+        let mut draft = self.clone();
+        let directory = self.directory.as_deref().map(relative).transpose()?;
+        draft.directory = directory.filter(|directory| !directory.is_empty());
+        if let Records::File { path, .. } = &mut draft.records {
+            *path = relative(path)?;
         }
-        parts.extend(self.share_groups.iter().map(|name| share_group(name)));
-        for program in &self.hosts.programs {
-            let mut table = self.hosts.table(program, self.consumers.get(&program.name).copied());
-            if self.generators.contains(&program.name) {
-                table += "stops_with_load = true\n";
-            }
-            parts.push(table);
+        Ok(draft.text(Purpose::File))
+    }
+
+    pub fn text(&self, purpose: Purpose) -> String {
+        let end = self.start() + self.length(purpose);
+        let stop = (purpose == Purpose::Wait).then_some(end);
+        let mut tables = vec![
+            self.head(if stop.is_some() { end + PATIENCE } else { end }, purpose),
+            cluster::table(&self.hosts, &self.topic_settings, !self.share_groups.is_empty()),
+        ];
+        tables.extend(self.topics.iter().map(|topic| self.topic_settings.table(topic)));
+        for (topic, number) in self.inputs.iter().zip(1..) {
+            let producer = ProducerGroup {
+                name: format!("input-{number}"),
+                topics: vec![topic.clone()],
+                rate: self.rate(),
+                start: self.start(),
+                stop,
+                ..ProducerGroup::blank(&[])
+            };
+            tables.push(self.records.table(producer).concise_item());
+        }
+        tables.extend(self.share_groups.iter().map(|name| share_group(name)));
+        for mut program in self.hosts.programs.iter().cloned() {
+            program.stops_with_load = self.generators.contains(&program.name);
+            tables.push(self.hosts.table(&program, self.consumers.get(&program.name).copied()));
         }
         if let Some(load) = &self.load {
             let mut timing = Request::blank();
             timing.rate = Some(self.rate());
-            timing.start = Duration::from_secs(self.start());
-            timing.stop = waits.then(|| Duration::from_secs(stop));
-            parts.extend(
-                load.tables(&timing, purpose == Purpose::File)
-                    .iter()
-                    .map(Written::concise_item),
-            );
+            timing.start = self.start();
+            timing.stop = stop;
+            let mut requests = load.tables(&timing, purpose == Purpose::File);
+            if purpose == Purpose::Survey && self.pipelines.is_empty() {
+                requests.extend(load.control(end));
+            }
+            tables.extend(requests.iter().map(Written::concise_item));
         }
-        if purpose == Purpose::Explore {
-            parts.extend(self.hosts.databases().map(|(program, _)| listing(&program.name)));
+        tables.extend(self.pipelines.iter().map(Proposal::table));
+        if purpose.is_surveyed() {
+            let listings = self
+                .hosts
+                .databases()
+                .map(|(program, _)| pipelines::listing(&program.name));
+            tables.extend(listings.map(|listing| listing.write().concise_item()));
         }
-        parts.extend(self.pipelines.iter().map(Proposal::table));
-        parts.extend(
-            self.gap
-                .iter()
-                .filter(|_| self.pipelines.is_empty())
-                .map(|gap| self.example(gap)),
-        );
-        parts.join("\n")
+        if let (Some(gap), []) = (&self.caveats.gap, &self.pipelines[..]) {
+            tables.push(commented(gap) + &commented(&pipelines::example(self).concise_item()));
+        }
+        tables.join("\n")
     }
 
-    /// The line that makes failures of the warnings about pipelines.
-    fn forbid(&self) -> Option<String> {
-        self.held().next()?;
-        let is_kept = |check: &Check| !self.repeats_outputs || *check != Check::NeedlessRepeat;
-        let names = list(
-            Check::ADVISORY
-                .into_iter()
-                .filter(is_kept)
-                .map(|check| quoted(check.id())),
-        );
-        let comment = if self.repeats_outputs {
-            "# Some inputs have several outputs without any fault. Unless that is intended, add \"needless-repeat\".\n"
-        } else {
-            ""
-        };
-        Some(format!("{comment}forbid = {names}\n"))
-    }
-
-    fn head(&self, seconds: u64, settle: &str, purpose: Purpose) -> String {
-        let forbid = self.forbid().filter(|_| purpose == Purpose::File).unwrap_or_default();
-        let directory = self
-            .directory
-            .as_ref()
-            .map(|directory| format!("directory = {}\n", text(directory)));
-        let time = if self.is_real_time {
-            "time = \"real\"".to_owned()
-        } else {
+    /// The keys above the first table.
+    fn head(&self, length: Duration, purpose: Purpose) -> String {
+        let mut top = Written::of(&TOP);
+        top.put("duration", duration(length));
+        top.put("settle", quoted(if self.is_full(purpose) { "90s" } else { "30s" }));
+        top.put("time", quoted(if self.is_real_time { "real" } else { "virtual" }));
+        if !self.is_real_time {
+            top.put("wall_clock", self.wall_clock.timestamp_millis());
             let date = self.wall_clock.format("%Y-%m-%d %H:%M UTC");
-            let millis = self.wall_clock.timestamp_millis();
-            format!("time = \"virtual\"\nwall_clock = {millis} # every trial starts on {date}")
-        };
-        format!(
-            "#:schema ./trial.schema.json\n\
-             # It has no faults: `trial hunt --exec` derives them from what the service does.\n\
-             duration = \"{seconds}s\"\nsettle = \"{settle}\"\n{time}\n{forbid}{}\n{}",
-            directory.unwrap_or_default(),
-            crate::cluster::table(&self.hosts, &self.topic_settings, !self.share_groups.is_empty())
-        )
-    }
-
-    /// A pipeline for the user to complete.
-    fn example(&self, gap: &str) -> String {
-        let origin = match self.inputs.first().or(self.written.first()) {
-            _ if self.load.is_some() => format!("source = {{ requests = \"{}\" }}", load::NAME),
-            Some(topic) if !self.consumers.is_empty() => format!("input = {}", quoted(topic)),
-            _ => "source = \"COMMAND THAT PRINTS THE ACCEPTED IDS\"".to_owned(),
-        };
-        let id = format!("json:{}", self.records.ids().pop().unwrap_or("id"));
-        format!(
-            "# {gap}\n# [[pipelines]]\n# {origin}\n\
-             # sink = \"COMMAND THAT PRINTS THE STORED IDS\" # or: outputs = [\"TOPIC\"]\n# match = {}\n",
-            quoted(&id)
-        )
-    }
-}
-
-impl Proposal {
-    fn table(&self) -> String {
-        let title = terminal(&self.title);
-        let table = format!(
-            "[[pipelines]]\n{}\nguarantee = \"{}\"",
-            self.lines.join("\n"),
-            self.guarantee
-        );
-        if self.has_failed {
-            format!(
-                "# {title}\n# This did not hold without faults.\n# {}\n",
-                table.replace('\n', "\n# ")
-            )
-        } else {
-            format!("# {title}\n{table}\n")
+            top.annotate("wall_clock", &format!("every trial starts on {date}"));
         }
+        if purpose == Purpose::File {
+            self.add_requirements(&mut top);
+        }
+        top.put_some("directory", self.directory.as_deref().map(quoted));
+        "#:schema ./trial.schema.json\n\
+         # It has no faults: `trial hunt --exec` derives them from what the service does.\n"
+            .to_owned()
+            + &top.concise()
+    }
+
+    /// Makes failures of what a trial would otherwise allow.
+    fn add_requirements(&self, top: &mut Written) {
+        if self.caveats.lacks_records {
+            top.put("measures", r#"[{ that = "committed", aggregate = "mean", above = 0 }]"#);
+            top.annotate("measures", "a trial without any Kafka record fails");
+        }
+        if self.held().next().is_none() {
+            return;
+        }
+        // With acks=0 or acks=1 Kafka allows a lost write, and that would excuse the missing output.
+        let mut checks = Vec::from_iter([Check::LostWrite].into_iter().chain(Check::ADVISORY));
+        let mut comment = "";
+        if self.caveats.repeats_outputs {
+            checks.retain(|check| *check != Check::NeedlessRepeat);
+            comment = "outputs repeat without any fault; unless that is intended, add \"needless-repeat\"";
+        }
+        top.put("forbid", list(checks.iter().map(|check| quoted(check.id()))));
+        top.annotate("forbid", comment);
     }
 }
 
-/// A pipeline without inputs, whose sink prints all of a database.
-fn listing(server: &str) -> String {
-    format!(
-        "[[pipelines]]\nsource = \"true\"\nsink = {{ database = {} }}\nmatch = \"contains\"\n",
-        quoted(server)
-    )
+/// A share consumer cannot state its group's configs, so they cannot be inferred.
+fn share_group(name: &str) -> String {
+    let group = GroupSettings {
+        name: name.to_owned(),
+        config: vec![("share.auto.offset.reset".to_owned(), "earliest".to_owned())],
+    };
+    "# Use the configs that your group has. Kafka's default is \"latest\", which may skip the first records.\n\
+     # Without `errors.deadletterqueue.topic.name`, a record that uses up its deliveries is lost.\n"
+        .to_owned()
+        + &group.write().concise_item()
 }

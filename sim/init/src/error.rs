@@ -56,6 +56,12 @@ pub enum Error {
          an earlier `--request`"
     )]
     Refused(String, String),
+    #[error(
+        "a step before the load has failed: {0}\n  hint: correct its command, or give it the variables that it needs"
+    )]
+    Job(String),
+    #[error("interrupted, so no scenario was written")]
+    Interrupted,
 }
 
 pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {

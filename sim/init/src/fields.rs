@@ -1,5 +1,7 @@
 //! The parts of records and documents that a pipeline can name.
 
+use std::collections::BTreeMap;
+
 use broker_core::protocol::Record;
 use serde_json::Value;
 use sim_check::id_of;
@@ -28,12 +30,26 @@ pub(super) fn of_json(prefix: &str, bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     let text = str::from_utf8(bytes).unwrap_or_default();
     let json = serde_json::from_str(text).unwrap_or_default();
     let mut leaves = leaves(&json);
-    leaves.sort_by_cached_key(|(path, _)| text.find(&format!("\"{}\"", super::names::leaf(path))));
+    let mut positions = BTreeMap::new();
+    for (position, string) in text.split('"').enumerate() {
+        positions.entry(string).or_insert(position);
+    }
+    leaves.sort_by_cached_key(|(path, _)| positions.get(super::names::leaf(path)));
     let fields = leaves.into_iter().map(|(path, value)| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         (format!("{prefix}{path}"), text.into_bytes())
     });
     fields.collect()
+}
+
+/// The part of a record or a row that a field's name stands for.
+pub(super) fn part(field: &str) -> Match {
+    match field.split_once(':') {
+        Some(("header", name)) => Match::Header(name.to_owned()),
+        Some((_, path)) => Match::Json(path.split('.').map(str::to_owned).collect()),
+        None if field == "key" => Match::Key,
+        None => Match::Value,
+    }
 }
 
 pub(super) fn of_record(record: &Record) -> Vec<(String, Vec<u8>)> {

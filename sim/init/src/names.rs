@@ -63,19 +63,62 @@ pub(super) fn is_dead_letter_queue(place: &str) -> bool {
     has_word(place, "dlq dlt dead deadletter deadletters poison quarantine")
 }
 
-pub(super) fn is_for_dead_letters(place: &str) -> bool {
-    is_dead_letter_queue(place)
-        || has_word(place, "failed")
-        || ends_in(place, "error errors failure failures rejected rejects invalid")
+/// Whether a place or a status may stand for inputs that have failed.
+pub(super) fn is_failure(name: &str) -> bool {
+    is_dead_letter_queue(name)
+        || has_word(name, "failed")
+        || ends_in(name, "error errors failure failures rejected rejects invalid")
 }
 
-/// Whether records only pass through a topic, as in `orders-retry`, `app-counts-changelog` or `repartition__app`.
-pub(super) fn is_relay(topic: &str) -> bool {
-    let is_internal = |word: &&str| topic.ends_with(&format!("-{word}")) || topic.starts_with(&format!("{word}__"));
-    topic.contains("retry") || ["changelog", "repartition"].iter().any(is_internal)
+/// Whether a status is not the one that a customer hopes for, although nothing need have gone wrong.
+pub(super) fn is_unsuccessful(status: &str) -> bool {
+    is_failure(status) || has_word(status, "declined denied cancelled canceled compensated")
+}
+
+/// As in `app-counts-changelog` or `repartition__app`.
+pub(super) fn is_stream_state(topic: &str) -> bool {
+    let is_marked = |word: &&str| topic.ends_with(&format!("-{word}")) || topic.starts_with(&format!("{word}__"));
+    ["changelog", "repartition"].iter().any(is_marked)
+}
+
+/// Whether records may only pass through a topic, as in `orders-retry-5s`, but not in `payment-retry-requests`.
+pub(super) fn is_detour(topic: &str) -> bool {
+    let mut words = words(topic);
+    words.retain(|word| word != "topic" && !word.starts_with(char::is_numeric));
+    let mut edges = words.first().into_iter().chain(words.last());
+    edges.any(|word| word.starts_with("retry") || word == "retries") || is_stream_state(topic)
 }
 
 /// Whether an application may empty a table or delete a key when it likes.
-pub(super) fn is_temporary(store: &str) -> bool {
+pub(super) fn is_auxiliary(store: &str) -> bool {
     has_word(store, "outbox inbox cache lock locks")
+}
+
+pub(super) fn is_for_processed_ids(store: &str) -> bool {
+    let name = store.to_lowercase();
+    has_word(store, "seen handled consumed received")
+        || ["processed", "dedup", "idempoten"]
+            .iter()
+            .any(|stem| name.contains(stem))
+}
+
+/// Whether a table may have a row for each delivery, rather than for each input.
+pub(super) fn is_log(store: &str) -> bool {
+    ends_in(store, "log logs attempts") || store.contains("consumer") && store.ends_with("log")
+}
+
+/// Whether a field describes a delivery, rather than what was delivered.
+pub(super) fn is_metadata(field: &str) -> bool {
+    let words = "key value hash topic partition offset consumer group service handler source processed class v";
+    is_id(field) || is_time(field) || is_kind(field) || has_word(field, words)
+}
+
+/// Whether two names have a subject in common, as `stock.reserved` and `stock.failed` do.
+pub(super) fn share_word(one: &str, other: &str) -> bool {
+    let stems = |name| {
+        words(name)
+            .into_iter()
+            .map(|word| word.trim_end_matches('s').to_owned())
+    };
+    stems(one).any(|stem| !is_listed(&stem, "event topic v1") && stems(other).any(|word| word == stem))
 }

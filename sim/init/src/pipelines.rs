@@ -2,142 +2,216 @@
 
 use std::collections::BTreeSet;
 
+use reports::escape::terminal;
 use sim_databases::contents;
-use sim_scenario::scenario::{self, Guarantee, Listed};
-use sim_scenario::toml_file::writer::{list, quoted};
+use sim_history::verdict::Check;
+use sim_scenario::scenario::{self, Command, DatabaseQuery, Filter, Guarantee, Listed, Match, Pipeline};
+use sim_scenario::toml_file::writer::{Written, commented};
 
-use super::draft::{Draft, Proposal};
-use super::flow::{Carrier, End, Hop, Kind, Place, Selection};
-use super::places::Survey;
+use super::draft::Draft;
+use super::flow::{Carrier, End, Flow, Hop, Kind, Place, Selection};
+use super::load::{self, Load};
 use super::runs::Run;
-use super::{load, names};
+use super::{fields, names};
 
-pub(super) fn propose(draft: &mut Draft, survey: &Survey, run: &Run) {
-    for hop in &survey.flow.hops {
-        let Some(proposal) = proposal(draft, survey, run, hop) else {
-            continue;
-        };
-        let dead_letters = dead_letters(&survey.places[hop.from.place], run, hop);
-        if dead_letters.is_empty() {
-            draft.pipelines.push(proposal);
-            continue;
+#[derive(Clone, PartialEq)]
+pub(super) struct Proposal {
+    pub title: String,
+    pub pipeline: Pipeline,
+    /// The places in which it ends, as they are printed.
+    pub ends: Vec<String>,
+    /// Whether it is written as a comment, because it did not hold without faults.
+    pub has_failed: bool,
+}
+
+impl Proposal {
+    pub fn table(&self) -> String {
+        let mut table = self.pipeline.write();
+        table.annotate("guarantee", "");
+        let mut text = table.concise_item();
+        if self.has_failed {
+            text = commented("This did not hold without faults.") + &commented(&text);
         }
-        let mut lenient = proposal.clone();
-        lenient.lines.push(format!("dead_letters = {}", strings(dead_letters)));
-        // An input may fail after it has had its effect, and its dead letter is then no duplicate.
-        if proposal.outputs.is_empty() && proposal.guarantee == Guarantee::ExactlyOnce {
-            lenient.guarantee = Guarantee::AtLeastOnce;
-            let guarantee = Guarantee::AtMostOnce;
-            draft.pipelines.extend([lenient, Proposal { guarantee, ..proposal }]);
-        } else {
-            draft.pipelines.push(lenient);
-        }
+        commented(&terminal(&self.title)) + &text
     }
 }
 
-fn proposal(draft: &mut Draft, survey: &Survey, run: &Run, hop: &Hop) -> Option<Proposal> {
-    let from = &survey.places[hop.from.place];
-    let is_final = survey.places[hop.to[0].place].kind != Kind::Topic;
-    let topics = hop.to.iter().filter(|_| !is_final);
-    let outputs = Vec::from_iter(topics.map(|end| survey.places[end.place].name.clone()));
-    let (destination, output_match) = if is_final {
-        let (sink, output_match) = sink(survey, hop)?;
-        (format!("sink = {}", sink.to_toml()), output_match)
-    } else {
-        let is_uniform = hop.to.iter().all(|end| end.id == hop.to[0].id);
-        let output_match = if is_uniform {
-            match_of(&hop.to[0].id)
-        } else {
-            "contains".to_owned()
+/// The pipelines of a flow. `load` gets the captures that they need.
+pub(super) fn propose(places: &[Place], flow: &Flow, run: &Run, mut load: Option<&mut Load>) -> Vec<Proposal> {
+    let mut proposals = Vec::new();
+    for hop in &flow.hops {
+        let Some(mut pipeline) = pipeline(places, hop, run, load.as_deref_mut()) else {
+            continue;
         };
-        (format!("outputs = {}", strings(&outputs)), Some(output_match))
-    };
-    let (origin, matches) = match draft.load.as_mut().filter(|_| from.kind == Kind::Load) {
-        Some(load) => {
-            let source = Listed::Requests {
-                name: load::NAME.to_owned(),
-                id: Some(load.source_id(&hop.from.id.field)),
-            };
-            let matches = output_match.clone().unwrap_or_else(|| "value".to_owned());
-            (format!("source = {}", source.to_toml()), matches)
+        let mut duplicates = None;
+        // An input may fail after it has had its effect, and its dead letter is then no duplicate.
+        if !hop.dead_letters.is_empty() && pipeline.sink.is_some() && pipeline.guarantee == Guarantee::ExactlyOnce {
+            duplicates = Some(Pipeline {
+                guarantee: Guarantee::AtMostOnce,
+                ..pipeline.clone()
+            });
+            pipeline.guarantee = Guarantee::AtLeastOnce;
         }
-        None => (format!("input = {}", quoted(&from.name)), match_of(&hop.from.id)),
+        pipeline.dead_letters = hop
+            .dead_letters
+            .iter()
+            .map(|topic| places[*topic].name.clone())
+            .collect();
+        proposals.extend([pipeline].into_iter().chain(duplicates).map(|pipeline| Proposal {
+            title: title(places, hop),
+            pipeline,
+            ends: hop.to.iter().map(|end| places[end.place].to_string()).collect(),
+            has_failed: false,
+        }));
+    }
+    proposals
+}
+
+/// The indices of the proposals that a run has refuted. A crash or a stall refutes none.
+pub(super) fn refuted(proposals: &[Proposal], run: &Run) -> Vec<usize> {
+    let has_found = |check| run.finished.outcome.findings.violations(check) > 0;
+    let mut refuted = Vec::new();
+    let mut outputs = BTreeSet::new();
+    let held = (0..proposals.len()).filter(|index| !proposals[*index].has_failed);
+    for (index, counts) in held.zip(&run.observation.compared) {
+        let pipeline = &proposals[index].pipeline;
+        // An input topic is searched for the ids of the pipeline that writes it.
+        let lacks_ids = pipeline.source.is_none() && pipeline.matches.is_search() && !outputs.contains(&pipeline.input);
+        let has_lost = has_found(Check::MissingOutput) && counts.matched + counts.dead_letters < counts.total;
+        let has_repeated = has_found(Check::DuplicateOutput) && counts.repeated > 0;
+        if lacks_ids
+            || has_lost && pipeline.guarantee != Guarantee::AtMostOnce
+            || has_repeated && pipeline.guarantee != Guarantee::AtLeastOnce
+        {
+            refuted.push(index);
+        } else {
+            outputs.extend(&pipeline.outputs);
+        }
+    }
+    refuted
+}
+
+/// A pipeline without inputs, whose sink prints all of a database.
+pub(super) fn listing(server: &str) -> Pipeline {
+    let query = DatabaseQuery {
+        program: server.to_owned(),
+        name: None,
+        selection: scenario::Selection::Everything,
+        field: None,
     };
-    let mut lines = vec![origin, destination, format!("match = {}", quoted(&matches))];
-    // Without an `output_match`, the single column of a sink would be searched like the input.
-    let output_match = output_match.or_else(|| (!hop.from.id.is_exact).then(|| "value".to_owned()));
-    let output_match = output_match.filter(|output_match| *output_match != matches);
-    lines.extend(output_match.map(|output_match| format!("output_match = {}", quoted(&output_match))));
-    for (key, end) in [("only_inputs", &hop.from), ("only_outputs", &hop.to[0])] {
-        lines.extend(end.only.as_ref().map(|only| format!("{key} = {}", filter(only))));
+    Pipeline {
+        source: Some(shell("true")),
+        sink: Some(Listed::Database(query)),
+        matches: Match::Contains(None),
+        ..Pipeline::blank()
     }
-    if from.kind == Kind::Topic {
-        lines.extend(consumer_lines(from, run, hop));
-        // A request that failed halfway may have left its row, but no record.
-        lines.extend((hop.is_shared || is_final && !hop.is_first).then(|| "shared = true".to_owned()));
-    } else if hop.is_shared {
-        lines.push("shared = true".to_owned());
+}
+
+/// A pipeline for the user to complete.
+pub(super) fn example(draft: &Draft) -> Written {
+    let mut pipeline = Pipeline {
+        sink: Some(shell("COMMAND THAT PRINTS THE STORED IDS")),
+        matches: fields::part(&format!("json:{}", draft.records.ids().pop().unwrap_or("id"))),
+        ..Pipeline::blank()
+    };
+    match draft.inputs.first().or(draft.topics.first()) {
+        _ if draft.load.is_some() => pipeline.source = Some(requests(None)),
+        Some(topic) if !draft.consumers.is_empty() => pipeline.input.clone_from(topic),
+        _ => pipeline.source = Some(shell("COMMAND THAT PRINTS THE ACCEPTED IDS")),
     }
-    let transactional = run.programs(|client| !client.transactional_ids.is_empty());
-    let is_transactional = from.kind == Kind::Topic && !hop.programs.is_disjoint(&transactional);
-    let guarantee = if hop.is_once && (is_final || is_transactional) {
+    let mut table = pipeline.write();
+    table.annotate("sink", "or: outputs = [\"TOPIC\"]");
+    table
+}
+
+fn shell(line: &str) -> Listed {
+    Listed::Command(Command::Shell(line.to_owned()))
+}
+
+fn requests(id: Option<String>) -> Listed {
+    Listed::Requests {
+        name: load::NAME.to_owned(),
+        id,
+    }
+}
+
+fn pipeline(places: &[Place], hop: &Hop, run: &Run, load: Option<&mut Load>) -> Option<Pipeline> {
+    let from = &places[hop.from.place];
+    let first = &hop.to[0];
+    let mut pipeline = Pipeline {
+        guarantee: guarantee(places, hop, run),
+        only_inputs: hop.from.only.as_ref().map(filter),
+        only_outputs: first.only.as_ref().map(filter),
+        ..Pipeline::blank()
+    };
+    if places[first.place].kind == Kind::Topic {
+        let is_uniform = hop.to.iter().all(|end| end.id == first.id);
+        pipeline.outputs = hop.to.iter().map(|end| places[end.place].name.clone()).collect();
+        pipeline.output_match = Some(if is_uniform {
+            match_of(&first.id)
+        } else {
+            Match::Contains(None)
+        });
+    } else {
+        let (sink, output_match) = sink(places, hop)?;
+        pipeline.sink = Some(sink);
+        // Without an `output_match`, the single column of a sink would be searched like the input.
+        pipeline.output_match = output_match.or((!hop.from.id.is_exact).then_some(Match::Value));
+    }
+    if let (Kind::Load, Some(load)) = (&from.kind, load) {
+        pipeline.source = Some(requests(Some(load.source_id(&hop.from.id.field))));
+        pipeline.matches = pipeline.output_match.clone().unwrap_or(Match::Value);
+    } else {
+        pipeline.input.clone_from(&from.name);
+        pipeline.matches = match_of(&hop.from.id);
+        pipeline.group = group(from, hop, run);
+        // The program before it may write a record twice.
+        pipeline.merges = (!hop.is_first).then_some(true);
+    }
+    pipeline
+        .output_match
+        .take_if(|output_match| *output_match == pipeline.matches);
+    // A request that failed halfway may have left its row, but no record.
+    pipeline.shared = (hop.is_shared || pipeline.sink.is_some() && !hop.is_first).then_some(true);
+    Some(pipeline)
+}
+
+fn guarantee(places: &[Place], hop: &Hop, run: &Run) -> Guarantee {
+    let to = &places[hop.to[0].place];
+    let can_deduplicate = if to.kind == Kind::Topic {
+        let transactional = run.programs(|client| !client.transactional_ids.is_empty());
+        places[hop.from.place].kind == Kind::Topic && !hop.programs.is_disjoint(&transactional)
+    } else {
+        !to.counts_retries && !names::is_log(&to.name)
+    };
+    if hop.is_once && can_deduplicate {
         Guarantee::ExactlyOnce
     } else {
         Guarantee::AtLeastOnce
-    };
-    Some(Proposal {
-        title: title(survey, hop),
-        lines,
-        guarantee,
-        searched_input: (!hop.from.id.is_exact).then(|| from.name.clone()),
-        outputs,
-        has_failed: false,
-    })
-}
-
-/// The topics to which the programs of a hop may send the records that they give up on.
-fn dead_letters<'a>(input: &Place, run: &'a Run, hop: &Hop) -> BTreeSet<&'a String> {
-    let mut topics = BTreeSet::new();
-    for (_, client) in run.clients().filter(|(name, _)| hop.programs.contains(*name)) {
-        let written = client.writes.iter().map(|(topic, _)| topic);
-        topics.extend(written.filter(|topic| names::is_for_dead_letters(topic)));
-        // A `payment.failed` that it only knows of is probably another program's event.
-        topics.extend(
-            client
-                .named
-                .union(&client.created)
-                .filter(|topic| names::is_dead_letter_queue(topic)),
-        );
     }
-    topics.retain(|topic| input.kind == Kind::Topic && **topic != input.name);
-    topics
 }
 
-fn consumer_lines(input: &Place, run: &Run, hop: &Hop) -> Vec<String> {
+/// The group of a hop's programs, if others read its input too.
+fn group(input: &Place, hop: &Hop, run: &Run) -> Option<String> {
     let clients = run.clients().filter(|(name, _)| hop.programs.contains(*name));
-    let mut lines = Vec::new();
-    let groups = Vec::from_iter(BTreeSet::from_iter(clients.flat_map(|(_, client)| &client.groups)));
-    if let [group] = groups[..]
-        && input.readers.len() > 1
-        && hop.programs.is_subset(&input.readers)
-    {
-        lines.push(format!("group = {}", quoted(group)));
+    let mut groups = BTreeSet::from_iter(clients.flat_map(|(_, client)| client.groups.clone()));
+    if groups.len() == 1 && input.readers.len() > 1 && hop.programs.is_subset(&input.readers) {
+        groups.pop_first()
+    } else {
+        None
     }
-    // The program before it may write a record twice.
-    lines.extend((!hop.is_first).then(|| "merges = true".to_owned()));
-    lines
 }
 
 /// The sink of some tables or of a stub, and where its rows have the id unless they are nothing else.
-fn sink(survey: &Survey, hop: &Hop) -> Option<(Listed, Option<String>)> {
+fn sink(places: &[Place], hop: &Hop) -> Option<(Listed, Option<Match>)> {
     let ends = &hop.to;
     let first = &ends[0];
-    let place = &survey.places[first.place];
+    let place = &places[first.place];
     let Kind::Table(server) = &place.kind else {
         return Some((Listed::Stub(place.name.clone()), Some(match_of(&first.id))));
     };
     let column = |end: &End| {
-        let mut columns = survey.columns[&end.place].iter();
+        let mut columns = places[end.place].columns.iter();
         columns.find(|column| end.only.is_none() && end.id.field == format!("json:{}", column.column))
     };
     let columns: Option<Vec<_>> = ends.iter().map(column).collect();
@@ -151,29 +225,39 @@ fn sink(survey: &Survey, hop: &Hop) -> Option<(Listed, Option<String>)> {
         {
             *sql = sql.replacen("SELECT", "SELECT DISTINCT", 1);
         }
-        return Some((sink, is_searched.then(|| "contains".to_owned())));
+        return Some((sink, is_searched.then_some(Match::Contains(None))));
     }
-    let table = survey.columns[&first.place][0].table_sink(server);
+    let table = place.columns[0].table_sink(server);
     (ends.len() == 1).then(|| (table, Some(match_of(&first.id))))
 }
 
-fn match_of(id: &Carrier) -> String {
-    format!("{}{}", if id.is_exact { "" } else { "contains:" }, id.field)
+fn match_of(id: &Carrier) -> Match {
+    let part = fields::part(&id.field);
+    if id.is_exact {
+        part
+    } else {
+        Match::Contains(Some(Box::new(part)))
+    }
 }
 
-fn filter(only: &Selection) -> String {
-    let key = if only.is_negated { "drop" } else { "keep" };
-    format!("{{ by = {}, {key} = {} }}", quoted(&only.field), strings(&only.values))
-}
-
-fn strings<'a>(items: impl IntoIterator<Item = &'a String>) -> String {
-    list(items.into_iter().map(|item| quoted(item)))
+fn filter(only: &Selection) -> Filter {
+    let mut filter = Filter {
+        by: fields::part(&only.field),
+        ..Filter::blank()
+    };
+    let values = if only.is_negated {
+        &mut filter.drop
+    } else {
+        &mut filter.keep
+    };
+    values.extend(only.values.iter().cloned());
+    filter
 }
 
 /// `topic orders -> billing -> payments in postgres`.
-fn title(survey: &Survey, hop: &Hop) -> String {
+fn title(places: &[Place], hop: &Hop) -> String {
     let end = |end: &End| {
-        let place = &survey.places[end.place];
+        let place = &places[end.place];
         end.only
             .as_ref()
             .map_or_else(|| place.to_string(), |only| format!("{place} ({only})"))

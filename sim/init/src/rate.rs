@@ -5,14 +5,29 @@ use core::time::Duration;
 use sim_engine::observers::observation::Client;
 use sim_history::history::SimTime;
 
-use super::draft::{DEFAULT_RATE, Draft};
+use super::draft::Draft;
 use super::runs::Run;
 
 /// Records per second into each input.
-const RATES: [f64; 7] = [DEFAULT_RATE, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
+pub(super) const DEFAULT: f64 = 10.0;
+const RATES: [f64; 7] = [DEFAULT, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
 /// The load under which the service is measured. It is high enough that an auto-commit 5 s after its end does not
 /// make a fast service look slow.
 pub(super) const OVERLOAD: f64 = 40.0;
+
+/// Whether Trial sends records, and some reader did not finish the last one at twice the default rate.
+pub(super) fn may_be_slow(draft: &Draft, run: &Run) -> bool {
+    let sends = draft
+        .inputs
+        .iter()
+        .filter_map(|topic| run.observation.senders.get(topic)?.last());
+    let Some(last_input) = sends.map(|(time, _)| *time).max() else {
+        return false;
+    };
+    let is_prompt = |end: SimTime| end >= last_input && end.since(last_input).as_secs_f64() < 0.5 / DEFAULT;
+    let mut readers = run.clients().filter(|(_, client)| !client.reads.is_empty());
+    draft.load.is_none() && readers.any(|(_, client)| !client.last_write.or(client.last_commit).is_some_and(is_prompt))
+}
 
 /// The records per second that the slowest program took from each input, unless none showed progress.
 pub(super) fn throughput(draft: &Draft, run: &Run) -> Option<f64> {
@@ -25,11 +40,12 @@ pub(super) fn throughput(draft: &Draft, run: &Run) -> Option<f64> {
         let reads = |topic: &&String| instances[0].reads.iter().any(|(read, _)| read == *topic);
         let inputs = draft.inputs.iter().filter(reads).count();
         let committed: f64 = instances.iter().map(|client| committed(client, draft)).sum();
-        let outputs = draft
-            .written
+        let outputs = run
+            .observation
+            .records
             .iter()
-            .filter_map(|topic| run.observation.records.get(topic));
-        let written = outputs.map(Vec::len).sum::<usize>() as f64;
+            .filter(|(topic, _)| !draft.inputs.contains(*topic));
+        let written = outputs.map(|(_, records)| records.len()).sum::<usize>() as f64;
         let handled = if committed > 0.0 { committed } else { written };
         let end = instances
             .iter()
@@ -61,12 +77,11 @@ pub(super) fn request_throughput(run: &Run) -> Option<f64> {
 
 /// Counts from the first input.
 fn seconds_until(end: SimTime, run: &Run) -> Option<f64> {
-    let start = Duration::from_nanos(run.observation.healed?.0).saturating_sub(run.duration);
-    Some(Duration::from_nanos(end.0).checked_sub(start)?.as_secs_f64())
+    Some(Duration::from_nanos(end.0).checked_sub(run.start())?.as_secs_f64())
 }
 
 /// The rate, if it is below the default. Half of the throughput stays free for catching up after a fault.
 pub(super) fn sustainable(throughput: f64) -> Option<f64> {
     let rate = RATES.into_iter().find(|rate| rate * 2.0 <= throughput);
-    rate.or(RATES.last().copied()).filter(|rate| *rate < DEFAULT_RATE)
+    rate.or(RATES.last().copied()).filter(|rate| *rate < DEFAULT)
 }

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use reports::escape::terminal;
 use serde_json::Value;
-use sim_scenario::scenario::samples;
-use sim_scenario::toml_file::writer::{inline, quoted};
+use sim_scenario::scenario::{Envelopes, Keys, ProducerGroup, Template, samples};
+use sim_scenario::toml_file::writer::Written;
 
 use super::error::{Error, failed, path_text};
 use super::ids::{Shape, UUID};
@@ -68,15 +68,14 @@ impl Records {
         }
     }
 
-    /// Makes other fields unique. Returns `false` if all have been tried.
-    pub fn try_other_ids(&mut self) -> bool {
-        match self {
-            Records::File { choices, .. } if choices.len() > 1 => {
-                choices.remove(0);
-                true
-            }
-            _ => false,
-        }
+    /// The same records with other fields made unique, unless all have been tried.
+    pub fn with_other_ids(&self) -> Option<Records> {
+        let mut records = self.clone();
+        match &mut records {
+            Records::File { choices, .. } if choices.len() > 1 => choices.remove(0),
+            _ => return None,
+        };
+        Some(records)
     }
 
     /// Adapts guessed records to how programs have failed, and to the fields of outputs that match no input.
@@ -99,9 +98,9 @@ impl Records {
         }
     }
 
-    /// Its keys in `[[producers]]`.
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines = vec!["keys = { distribution = \"uniform\", count = 10 }".to_owned()];
+    /// The table of a producer that sends them.
+    pub fn table(&self, mut producer: ProducerGroup) -> Written {
+        producer.keys = Keys::Uniform { count: 10 }.into();
         match self {
             Records::Guessed { fields, has_uuids } => {
                 let fields = Vec::from_iter(fields.iter().map(|field| {
@@ -111,11 +110,7 @@ impl Records {
                         format!("\"{field}\": ${{id}}")
                     }
                 }));
-                lines.push(
-                    "# A guess. Make it look like your records, or replace it with `values_file` and `id_field`."
-                        .to_owned(),
-                );
-                lines.push(format!("value = '{{{}}}'", fields.join(", ")));
+                producer.value = Some(template(&format!("{{{}}}", fields.join(", "))));
             }
             Records::File {
                 path,
@@ -123,33 +118,40 @@ impl Records {
                 choices,
             } => {
                 if *has_envelopes {
-                    lines = vec!["envelopes = true".to_owned()];
+                    producer.keys = Keys::None.into();
+                    producer.envelopes = Some(Envelopes::InFile);
                 }
-                lines.push(format!("values_file = {}", quoted(path)));
-                lines.extend(choices.first().into_iter().flat_map(|ids| id_lines(ids)));
+                producer.values_file = Some(path.clone());
+                set_ids(&mut producer, choices.first().map_or(&[], Vec::as_slice));
             }
         }
-        lines
+        let mut table = producer.write(&[]);
+        table.omit("tombstones");
+        table.annotate(
+            "value",
+            "a guess: make it look like your records, or use `values_file` and `id_field`",
+        );
+        table
     }
 }
 
-fn id_lines(ids: &[(String, Value)]) -> Vec<String> {
-    let shape = |value: &Value| Shape::of(value.as_str().unwrap_or_default());
-    let [(field, value), others @ ..] = ids else {
-        return Vec::new();
-    };
-    let mut lines = vec![format!("id_field = {}", quoted(field))];
-    let template = shape(value).template();
-    lines.extend((template != "${id}").then(|| format!("id_template = {}", quoted(&template))));
-    let entries = others.iter().zip(1..).map(|((field, value), digit)| {
-        format!(
-            "{} = {}",
-            quoted(field),
-            quoted(&shape(value).distinctive(digit).template())
-        )
-    });
-    lines.extend((!others.is_empty()).then(|| format!("other_ids = {}", inline(entries))));
-    lines
+fn set_ids(producer: &mut ProducerGroup, ids: &[(String, Value)]) {
+    for (index, (field, value)) in ids.iter().enumerate() {
+        let shape = Shape::of(value.as_str().unwrap_or_default());
+        if index == 0 {
+            producer.id_field = Some(field.clone());
+            producer.id_template = (shape.template() != "${id}").then(|| template(&shape.template()));
+        } else {
+            producer
+                .other_ids
+                .push((field.clone(), template(&shape.distinctive(index).template())));
+        }
+    }
+}
+
+fn template(text: &str) -> Template {
+    text.parse()
+        .expect("shapes escape their text, and guessed fields are identifiers")
 }
 
 /// First every id that differs between the samples. One of them may have to exist, so each is then tried alone.

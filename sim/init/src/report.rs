@@ -1,15 +1,18 @@
 //! Tells the user what was found, what was guessed, and what is missing.
 
+use std::collections::BTreeMap;
+
 use reports::escape::terminal;
 use sim_engine::observers::observation::Refused;
 use sim_engine::sweep::story;
 
 use super::draft::Draft;
-use super::flow::{Kind, Omitted, Reason};
-use super::names;
-use super::places::Survey;
+use super::flow::{Kind, Place, Reason};
+use super::knowledge::Knowledge;
 use super::records::Records;
 use super::runs::Run;
+use super::survey::Survey;
+use super::{names, pipelines};
 use crate::Console;
 
 pub(super) fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
@@ -23,18 +26,12 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
     } else {
         "Give it records that it accepts with `--records FILE`, or a request with `--request`."
     };
-    let is_dead = |omitted: &&Omitted| omitted.reason == Reason::DeadLetters;
     let omitted = &survey.flow.omitted;
-    let (dead, written): (Vec<_>, Vec<_>) = survey
-        .written()
-        .partition(|place| names::is_for_dead_letters(&place.name));
+    let (dead, written): (Vec<_>, Vec<_>) = survey.written().partition(|place| names::is_failure(&place.name));
     let has_input = draft.load.is_some() || !draft.consumers.is_empty();
-    let has_listing = |index| !run.sink_output(index).is_empty();
-    if let Some(omitted) = omitted
-        .iter()
-        .filter(is_dead)
-        .find(|omitted| omitted.reached == omitted.inputs)
-    {
+    if !draft.pipelines.is_empty() {
+        "No pipeline held without faults.".to_owned()
+    } else if let Some(omitted) = omitted.iter().find(|omitted| omitted.reason == Reason::AllFailed) {
         let place = joined([&survey.places[omitted.place]]);
         format!(
             "Every input failed: all {} became dead letters ({place}). {better_input}",
@@ -55,7 +52,7 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
         format!("{} failed before any input had a result. {remedy}", terminal(program))
     } else if !has_input {
         "The service read no topic. Give it a sample request with `--request 'curl …'`.".to_owned()
-    } else if !(0..draft.hosts.databases().count()).all(has_listing) {
+    } else if survey.lacks_listing {
         format!("The programs never caught up, so their databases were not read. {better_input}")
     } else if written.is_empty() {
         format!(
@@ -76,41 +73,14 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
     }
 }
 
-/// `run` is the one that was surveyed, and `last` that of the file.
-pub(super) fn report(draft: &Draft, survey: &Survey, run: &Run, last: &Run, console: &mut dyn Console) {
-    let mut flow = Vec::from_iter(draft.held().zip(&last.observation.compared).map(|(pipeline, counts)| {
-        if counts.total == 0 {
-            return format!(
-                "{}: not compared in the last run, {}",
-                pipeline.title, pipeline.guarantee
-            );
-        }
-        format!(
-            "{}: {} of {}, {}",
-            pipeline.title, counts.matched, counts.total, pipeline.guarantee
-        )
-    }));
-    let is_empty = flow.is_empty();
-    flow.extend(
-        survey
-            .flow
-            .omitted
-            .iter()
-            .filter(|omitted| omitted.reason == Reason::Temporary)
-            .map(|omitted| {
-                format!(
-                    "not checked: {}, which looks like a cache or an outbox",
-                    survey.places[omitted.place]
-                )
-            }),
-    );
-    let untraced = survey.untraced().filter(|_| !is_empty);
-    flow.extend(untraced.map(|place| format!("not checked: {place}, which has no id of the inputs")));
-    let unchecked = survey.unchecked_programs(run);
-    if !is_empty && !unchecked.is_empty() {
-        flow.push(format!("not checked: the work of {}", joined(unchecked)));
-    }
-    for (heading, lines) in [("flow:", flow), ("guessed:", guesses(draft))] {
+/// Prints the result of a search whose last run is `run`. Returns the number of warnings that logs may explain.
+pub(super) fn report(knowledge: &Knowledge, run: &Run, console: &mut dyn Console) -> usize {
+    let Knowledge { draft, basis, .. } = knowledge;
+    for (heading, lines) in [
+        ("flow:", flow(draft, basis, run)),
+        ("roles:", roles(draft, basis)),
+        ("guessed:", guesses(draft)),
+    ] {
         if !lines.is_empty() {
             console.say(heading.to_owned());
         }
@@ -119,12 +89,52 @@ pub(super) fn report(draft: &Draft, survey: &Survey, run: &Run, last: &Run, cons
         }
     }
     console.flush();
-    for warning in surroundings(draft, run)
-        .into_iter()
-        .chain(results(draft, survey, run, last))
-    {
-        console.report(format!("warning: {}", draft.redact(&warning)));
+    let results = [silence(draft, basis), shortfalls(basis), verdict(draft, basis, run)].concat();
+    for warning in surroundings(knowledge, run).iter().chain(&results) {
+        console.report(format!("warning: {}", draft.redact(warning)));
     }
+    results.len()
+}
+
+fn flow(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (proposal, counts) in draft.held().zip(&run.observation.compared) {
+        let compared = match counts.total {
+            0 => "not compared in the last run".to_owned(),
+            total => format!("{} of {total}", counts.matched),
+        };
+        lines.push(format!(
+            "{}: {compared}, {}",
+            proposal.title, proposal.pipeline.guarantee
+        ));
+    }
+    if !lines.is_empty() && !survey.unchecked_programs.is_empty() {
+        lines.push(format!(
+            "not checked: the work of {}",
+            joined(&survey.unchecked_programs)
+        ));
+    }
+    lines
+}
+
+/// A line for each reason, with all the places that have it.
+fn roles(draft: &Draft, survey: &Survey) -> Vec<String> {
+    let mut groups: BTreeMap<Reason, Vec<&Place>> = BTreeMap::new();
+    for (place, &reason) in survey.places.iter().zip(&survey.flow.reasons) {
+        let is_promised = matches!(reason, Reason::PassedOn | Reason::Reached | Reason::Divided);
+        let is_checked = draft.held().any(|proposal| proposal.ends.contains(&place.to_string()));
+        let reason = if is_promised && !is_checked {
+            Reason::Refuted
+        } else {
+            reason
+        };
+        groups.entry(reason).or_default().push(place);
+    }
+    let line = |(reason, places): (Reason, Vec<&Place>)| {
+        let (role, why) = reason.meaning();
+        format!("{role}: {} ({why})", joined(places))
+    };
+    groups.into_iter().map(line).collect()
 }
 
 fn guesses(draft: &Draft) -> Vec<String> {
@@ -137,6 +147,11 @@ fn guesses(draft: &Draft) -> Vec<String> {
         }
         Records::File { .. } => guesses.push(format!("each record of {} gets a new {ids}", joined(&draft.inputs))),
     }
+    guesses.extend(
+        draft
+            .rate
+            .map(|rate| format!("the programs are slow, so they get {rate} inputs a second")),
+    );
     for program in &draft.generators {
         guesses.push(format!(
             "{program} makes up the inputs, so it stops when the scenario's duration ends"
@@ -168,7 +183,8 @@ fn guesses(draft: &Draft) -> Vec<String> {
 }
 
 /// Warnings about servers, topics and secrets.
-fn surroundings(draft: &Draft, run: &Run) -> Vec<String> {
+fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
+    let Knowledge { draft, topics, .. } = knowledge;
     let mut warnings = Vec::new();
     for Refused {
         program, host, port, ..
@@ -188,13 +204,19 @@ fn surroundings(draft: &Draft, run: &Run) -> Vec<String> {
             terminal(address)
         ));
     }
+    for script in draft.hosts.unused_scripts() {
+        let path = &script.path;
+        warnings.push(terminal(&format!(
+            "{path} was not run, because there is no SQL database"
+        )));
+    }
     let by_compose = draft
         .topics
         .iter()
         .filter(|topic| draft.topic_settings.is_created(topic));
-    let mut created = &draft.created | &by_compose.cloned().collect();
-    let missing = &(&draft.written - &created) - &draft.provided;
-    created.retain(|topic| !names::is_relay(topic));
+    let mut created = &topics.created | &by_compose.cloned().collect();
+    let missing = &(&topics.written - &created) - &topics.provided;
+    created.retain(|topic| !names::is_detour(topic) && !draft.topic_settings.internal.contains(topic));
     if (!created.is_empty() || draft.topic_settings.forbids_auto_creation) && !missing.is_empty() {
         warnings.push(format!(
             "the deployment creates {}, but writes to {}, which only this scenario creates\n  \
@@ -220,39 +242,61 @@ fn surroundings(draft: &Draft, run: &Run) -> Vec<String> {
     warnings
 }
 
+/// Warnings about records that were never sent.
+fn silence(draft: &Draft, survey: &Survey) -> Vec<String> {
+    let describe = |topic: &Place| {
+        format!(
+            "{} is read by {}, but nothing wrote to it",
+            joined([topic]),
+            joined(&topic.readers)
+        )
+    };
+    let mut warnings = Vec::from_iter(survey.places_with(Reason::Silent).map(describe));
+    if draft.caveats.lacks_records {
+        warnings.push("no record was sent to Kafka, so the scenario fails until one is".to_owned());
+    }
+    if let (Some(first), Some(error)) = (warnings.first_mut(), &survey.repeated_error) {
+        *first = format!("{first}\n  {error}");
+    }
+    warnings
+}
+
 /// Warnings about what became of the inputs.
-fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String> {
+fn shortfalls(survey: &Survey) -> Vec<String> {
     let mut warnings = Vec::new();
-    for Omitted {
-        place,
-        reason,
-        reached,
-        inputs,
-    } in &survey.flow.omitted
-    {
-        let meaning = match reason {
-            Reason::Temporary => continue,
-            Reason::DeadLetters => "as failures",
+    for omitted in &survey.flow.omitted {
+        let meaning = match omitted.reason {
+            Reason::SomeFailed | Reason::AllFailed => "as failures",
             Reason::Partial | Reason::LateStart => "so it has no pipeline. If all should arrive, that is a bug",
             Reason::Unrelated => "but it shares no id with an earlier topic or the request, so it has no pipeline",
+            _ => continue,
         };
+        let place = joined([&survey.places[omitted.place]]);
         warnings.push(format!(
-            "{reached} of {inputs} inputs reached {}, {meaning}",
-            joined([&survey.places[*place]])
+            "{} of {} inputs reached {place}, {meaning}",
+            omitted.reached, omitted.inputs
         ));
     }
     let hops = &survey.flow.hops;
-    for (index, place) in survey.places.iter().enumerate().filter(|_| !hops.is_empty()) {
-        if place.is_fed() && hops.iter().all(|hop| hop.from.place != index) {
+    for (index, place) in survey.places.iter().enumerate() {
+        if place.is_fed() && !hops.is_empty() && hops.iter().all(|hop| hop.from.place != index) {
             warnings.push(format!(
                 "no result of {} was found, so it has no pipeline",
                 joined([place])
             ));
         }
     }
-    for hop in hops.iter().filter(|hop| !hop.is_once) {
+    for hop in hops {
         let place = &survey.places[hop.to[0].place];
-        if place.kind == Kind::Stub {
+        if let Some(failure) = &hop.failure {
+            warnings.push(format!(
+                "every result in {} is `{}`, so the successful outcome is not checked\n  \
+                 hint: give a sample that succeeds, or the seed data that it needs",
+                joined([place]),
+                terminal(failure)
+            ));
+        }
+        if place.kind == Kind::Stub && !hop.is_once {
             warnings.push(format!(
                 "without faults, {} received several calls or mails for one input, so duplicates are not checked\n  \
                  hint: if it should receive one, that is a bug; set `guarantee = \"exactly-once\"` to see it",
@@ -260,7 +304,13 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
             ));
         }
     }
-    let (accepted, others) = last.load_results();
+    warnings
+}
+
+/// Warnings about the last run, and about a file that checks no output.
+fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let (accepted, others) = run.load_results();
     if let Some(other) = others.last() {
         let total = accepted.len() + others.len();
         let body = terminal(&draft.redact(other.body.trim()));
@@ -269,8 +319,16 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
             accepted.len()
         ));
     }
-    let outcome = &last.finished.outcome;
-    if !outcome.judgement.word.is_as_expected() {
+    let outcome = &run.finished.outcome;
+    // A listing has no inputs, and so is inconclusive. It is the last pipeline, and hides the verdict of no other.
+    let listing = format!("the pipeline from {}", pipelines::listing("").origin());
+    let blames_listing = outcome
+        .judgement
+        .signature
+        .iter()
+        .any(|signature| signature.contains(&listing));
+    let is_listed = run.listings(draft).all(|contents| !contents.is_empty());
+    if !(outcome.judgement.word.is_as_expected() || blames_listing && is_listed) {
         // An inconclusive trial has its reason in the signature.
         let reason = match &outcome.judgement.signature {
             Some(signature) if outcome.judgement.evidence.is_empty() => terminal(signature),
@@ -278,10 +336,10 @@ fn results(draft: &Draft, survey: &Survey, run: &Run, last: &Run) -> Vec<String>
         };
         let word = outcome.judgement.word;
         warnings.push(format!("without faults, the verdict is `{word}`: {reason}"));
-    } else if let Some(failure) = last.failure() {
+    } else if let Some(failure) = run.failure() {
         warnings.push(format!("without faults, {failure}"));
     }
-    if let Some(gap) = &draft.gap {
+    if let Some(gap) = &draft.caveats.gap {
         let mut warning = format!("the pipeline is left as a comment, so no output will be checked. {gap}");
         if let Some(result) = accepted.last() {
             warning = format!("{warning}\n  {result}: {}", terminal(&draft.redact(result.body.trim())));

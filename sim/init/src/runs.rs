@@ -1,7 +1,9 @@
 //! Short runs of a draft.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{env, fs};
 
 use reports::escape::{file_name, terminal};
@@ -14,17 +16,21 @@ use sim_programs::LoadError;
 use sim_programs::programs;
 use sim_programs::real_time::RealTime;
 use sim_programs::virtual_time::VirtualTime;
-use sim_scenario::scenario::{Request, Time};
+use sim_scenario::scenario::{Request, Scenario, Time};
 use tempfile::TempDir;
 
 use super::draft::{Draft, Purpose};
 use super::error::{Error, failed};
+use super::journal::Journal;
+use super::load;
 use crate::Console;
 
 pub(super) struct Runner<'a> {
     pub console: &'a mut dyn Console,
+    pub journal: &'a Journal,
+    pub runs: usize,
+    interrupted: Arc<AtomicBool>,
     folder: TempDir,
-    runs: usize,
 }
 
 pub(super) struct Run {
@@ -35,50 +41,80 @@ pub(super) struct Run {
 }
 
 impl<'a> Runner<'a> {
-    pub fn new(console: &'a mut dyn Console) -> Result<Runner<'a>, Error> {
+    pub fn new(
+        journal: &'a Journal,
+        interrupted: Arc<AtomicBool>,
+        console: &'a mut dyn Console,
+    ) -> Result<Runner<'a>, Error> {
         let folder = tempfile::tempdir().map_err(failed("create a folder in", &env::temp_dir()))?;
         Ok(Runner {
             console,
-            folder,
+            journal,
             runs: 0,
+            interrupted,
+            folder,
         })
     }
 
-    /// `summary` is printed.
+    /// Prints `summary`, and runs a draft. The journal gets the draft before the run, and the logs after it.
     pub fn run(&mut self, draft: &Draft, purpose: Purpose, summary: &str) -> Result<Run, Error> {
+        if purpose != Purpose::Measure {
+            self.journal.keep_draft(draft)?;
+        }
         self.runs += 1;
         self.console.remark(format!("run {}: {}", self.runs, terminal(summary)));
         self.console.flush();
+        let scenario = self.load(draft, purpose)?;
+        let interrupted = Arc::clone(&self.interrupted);
+        let finished = if draft.is_real_time {
+            let store = Store::at(&self.folder.path().join(self.runs.to_string()));
+            RealTime {
+                interrupted,
+                ..RealTime::quiet(&store)
+            }
+            .execute(&scenario, 0, Wanted::default())
+        } else {
+            let mut executor = VirtualTime::new()?.warm();
+            executor.interrupted = interrupted;
+            executor.is_exploring = !draft.is_full(purpose) || purpose == Purpose::Wait;
+            executor.execute(&scenario, 0, Wanted::default())
+        };
+        let mut finished = finished.map_err(LoadError::Host)?;
+        let mut run = Run {
+            observation: *finished.outcome.observation.take().unwrap_or_default(),
+            finished,
+            duration: scenario.duration.saturating_sub(draft.start()),
+        };
+        // A job may fail until its tables exist. Inputs are sent only after it has succeeded.
+        let has_inputs = !run.observation.requests.is_empty() || !run.observation.records.is_empty();
+        for (name, client) in &mut run.observation.clients {
+            if has_inputs && draft.is_job(program_of(name)) {
+                client.last_failure = None;
+                client.early_exit = Some(None);
+            }
+        }
+        self.journal.keep_logs(self.runs, draft, &run)?;
+        if self.interrupted.load(Ordering::Relaxed) {
+            return Err(Error::Interrupted);
+        }
+        Ok(run)
+    }
+
+    fn load(&self, draft: &Draft, purpose: Purpose) -> Result<Scenario, Error> {
         let file = self.folder.path().join("draft.toml");
         fs::write(&file, draft.text(purpose)).map_err(failed("write", &file))?;
         let time = if draft.is_real_time { Time::Real } else { Time::Virtual };
         let mut scenario = programs::load_in(time, &file, &[], &[])?.scenario;
+        // The text has the samples' secrets, which a kill must not leave behind.
+        fs::remove_file(&file).map_err(failed("remove", &file))?;
         // The first failure of a single service ends the run. Several may rely on restarts to get going.
-        if draft.hosts.has_one_command() && (purpose != Purpose::Check || draft.gap.is_some()) {
+        if draft.hosts.has_one_command() && draft.pipelines.is_empty() {
             scenario.programs[0].restart = None;
         }
-        for program in scenario
-            .programs
-            .iter_mut()
-            .filter(|program| program.database.is_some())
-        {
-            program.capture = purpose == Purpose::Explore && !draft.is_real_time;
+        for program in &mut scenario.programs {
+            program.capture = program.database.is_some() && purpose.is_surveyed() && !draft.is_real_time;
         }
-        let finished = if draft.is_real_time {
-            let store = Store::at(&self.folder.path().join(self.runs.to_string()));
-            RealTime::quiet(&store).execute(&scenario, 0, Wanted::default())
-        } else {
-            let mut executor = VirtualTime::new()?;
-            executor.is_exploring = purpose != Purpose::Check;
-            executor.execute(&scenario, 0, Wanted::default())
-        };
-        let mut finished = finished.map_err(LoadError::Host)?;
-        let observation = *finished.outcome.observation.take().unwrap_or_default();
-        Ok(Run {
-            finished,
-            observation,
-            duration: scenario.duration.saturating_sub(Duration::from_secs(draft.start())),
-        })
+        Ok(scenario)
     }
 }
 
@@ -105,8 +141,16 @@ impl Run {
         self.programs(|client| client.calls.keys().any(|call| program_of(&call.server) == server))
     }
 
-    pub fn has_reached_cluster(&self) -> bool {
-        self.clients().any(|(_, client)| !client.steps.is_empty())
+    pub fn has_reached_cluster(&self, instance: &str) -> bool {
+        self.observation
+            .clients
+            .get(instance)
+            .is_some_and(|client| !client.steps.is_empty())
+    }
+
+    /// When the first input was due.
+    pub fn start(&self) -> Duration {
+        Duration::from_nanos(self.observation.healed.map_or(0, |time| time.0)).saturating_sub(self.duration)
     }
 
     /// The addresses at which the user's programs were refused.
@@ -117,7 +161,11 @@ impl Run {
 
     /// How one of the user's programs has failed, fit for a terminal.
     pub fn failure(&self) -> Option<String> {
-        let mut programs = self.clients().filter(|(name, _)| *name != Request::HOST);
+        self.failure_of(|program| program != Request::HOST)
+    }
+
+    pub fn failure_of(&self, is_chosen: impl Fn(&str) -> bool) -> Option<String> {
+        let mut programs = self.clients().filter(|(name, _)| is_chosen(name));
         let (name, (_, failure)) = programs.find_map(|(name, client)| Some((name, client.last_failure.as_ref()?)))?;
         let mut lines = failure.lines();
         let how = lines.next().unwrap_or_default();
@@ -133,8 +181,41 @@ impl Run {
             .observation
             .requests
             .iter()
-            .filter(|result| result.name == super::load::NAME);
+            .filter(|result| result.name == load::NAME);
         results.partition(|result| result.outcome == RequestOutcome::Accepted)
+    }
+
+    /// The last request that was not accepted. The unchanged sample is preferred, since the user wrote it.
+    pub fn last_refusal(&self) -> Option<&RequestResult> {
+        let refusals = self
+            .observation
+            .requests
+            .iter()
+            .filter(|result| result.outcome != RequestOutcome::Accepted);
+        refusals.max_by_key(|result| result.name == load::CONTROL)
+    }
+
+    /// The error that a program has printed most often, if more than `least` times. It is fit for a terminal.
+    pub fn repeated_error(&self, least: usize) -> Option<String> {
+        let mut errors = BTreeMap::new();
+        for (program, name) in self.log_names() {
+            for line in self.log(&name).lines().map(sim_check::log_message) {
+                if super::names::has_word(&line, "error exception failed cannot unable could") {
+                    // Times and ids differ from line to line.
+                    let pattern = line.replace(|letter: char| letter.is_ascii_hexdigit() || letter == ' ', "");
+                    let (count, _) = errors.entry((program, pattern)).or_insert((0, line.trim().to_owned()));
+                    *count += 1;
+                }
+            }
+        }
+        let ((program, _), (count, line)) = errors.into_iter().max_by_key(|(_, (count, _))| *count)?;
+        (count > least.max(1)).then(|| terminal(&format!("{program} printed {count} times: {line}")))
+    }
+
+    /// The program and the log file of each instance.
+    pub fn log_names(&self) -> impl Iterator<Item = (&str, String)> {
+        let instances = self.observation.clients.keys().filter_map(|name| name.rsplit_once('/'));
+        instances.map(|(program, number)| (program, format!("{}-{number}.log", file_name(program))))
     }
 
     /// What a program printed.
@@ -150,11 +231,13 @@ impl Run {
         self.log(&format!("state/stubs/{stub}.jsonl"))
     }
 
-    pub fn sink_output(&self, pipeline: usize) -> String {
-        self.log(&format!("sink.{}.log", pipeline + 1))
+    /// The contents of each of the draft's databases. Their sinks follow its pipelines.
+    pub fn listings(&self, draft: &Draft) -> impl Iterator<Item = String> {
+        let numbers = (draft.held().count() + 1..).take(draft.hosts.databases().count());
+        numbers.map(|number| self.log(&format!("sink.{number}.log")))
     }
 
-    fn log(&self, name: &str) -> String {
+    pub fn log(&self, name: &str) -> String {
         let bytes = self
             .finished
             .scratch

@@ -79,7 +79,6 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
         hosts,
         topics,
         topic_settings: deployment.topic_settings,
-        provided: args.topic.iter().cloned().collect(),
         load,
         // A certificate that was made a moment ago is then valid.
         wall_clock: next_minute(),

@@ -1,4 +1,4 @@
-//! Which program writes which table, going by the words that it has sent to the database. No verdict depends on it.
+//! Which program writes which table, going by the words that it has sent to the database.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +12,12 @@ pub(super) struct Writes {
     pub updaters: BTreeSet<String>,
     /// The words of the updates' assignments, in lower case. The changed columns are among them.
     pub assigned: BTreeSet<String>,
+}
+
+/// The part of a `capture` log from this second on.
+pub(super) fn since(log: &str, second: f64) -> &str {
+    let is_earlier = |line: &&str| line.split('s').next().and_then(|time| time.parse().ok()) < Some(second);
+    &log[log.split_inclusive('\n').take_while(is_earlier).map(str::len).sum()..]
 }
 
 /// The requests in a server's `capture` log: the program that sent each, and its words.
@@ -72,13 +78,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_log_is_cut_at_a_time() {
+        assert_eq!(since("2.765489s #0 a\n10.000001s #0 b\n", 3.0), "10.000001s #0 b\n");
+    }
+
+    #[test]
     fn writers_are_told_from_readers() {
-        let log = r#"1.5 s #1 api/1 -> db/1 Q\x00\x00\x00AINSERT INTO public.\"orders\" VALUES (1)\x00
-                     1.6 s #2 worker/2 -> db/1 Q\x00\x00\x00AUPDATE orders\nSET status=$1 WHERE id=$2\x00
-                     1.7 s #3 viewer/1 -> db/1 SELECT * FROM orders FOR UPDATE
-                     1.8 s #3 viewer/1 <- db/1 INSERT INTO orders
-                     1.9 s #4 reader/1 -> db/1 \x02insert\x00\t\x00\x00\x00products\x00
-                     2.0 s #5 etl/1 -> db/1 *3\r\n$3\r\nSET\r\n$7\r\ncart:17\r\n"#;
+        let log = r#"1.5s #1 api/1 -> db/1 Q\x00\x00\x00AINSERT INTO public.\"orders\" VALUES (1)\x00
+                     1.6s #2 worker/2 -> db/1 Q\x00\x00\x00AUPDATE orders\nSET status=$1 WHERE id=$2\x00
+                     1.7s #3 viewer/1 -> db/1 SELECT * FROM orders FOR UPDATE
+                     1.8s #3 viewer/1 <- db/1 INSERT INTO orders
+                     1.9s #4 reader/1 -> db/1 \x02insert\x00\t\x00\x00\x00products\x00
+                     2.0s #5 etl/1 -> db/1 *3\r\n$3\r\nSET\r\n$7\r\ncart:17\r\n"#;
         for (kind, table, expected) in [
             (DatabaseKind::Postgresql, "orders", ["api", "worker", "1 status"]),
             (DatabaseKind::Postgresql, "order", ["", "", ""]),

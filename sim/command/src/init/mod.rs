@@ -76,7 +76,7 @@ pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
         program: args.program.clone(),
         service: args.service.clone(),
     };
-    let exit = match infer(&file, &inputs, command, &mut voice) {
+    let exit = match infer(&file, &inputs, command, super::signals::interruption(), &mut voice) {
         Ok(text) => write(&args.path, &text, ["hunt", " --exec --for 2m"], &mut voice),
         Err(Error::Load(error)) => {
             let error = PlanError::from(error);
@@ -85,7 +85,11 @@ pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
         }
         Err(error) => {
             voice.report(format!("error: {error}"));
-            Exit::Usage
+            if matches!(error, Error::Interrupted) {
+                Exit::Inconclusive
+            } else {
+                Exit::Usage
+            }
         }
     };
     voice.end(exit)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::trace::{Stage, Trace};
-use super::{Carrier, End, Flow, Hop, Kind, Omitted, Place, Reason};
+use super::{Carrier, End, Flow, Hop, Kind, Omitted, Place, Reason, roles};
 use crate::names;
 
 struct Connector<'a> {
@@ -39,19 +39,21 @@ pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, flow: &mut Flow) {
     }
 }
 
-fn unfit(place: &Place) -> Option<Reason> {
-    if names::is_for_dead_letters(&place.name) {
-        Some(Reason::DeadLetters)
-    } else {
-        place.is_temporary.then_some(Reason::Temporary)
-    }
+/// Where the inputs of a hop end.
+struct Outcomes {
+    /// The indices of the stages that have their results.
+    stages: Vec<usize>,
+    /// The indices of the topics that have the others.
+    dead_letters: BTreeSet<usize>,
 }
 
-/// Whether every row has a status such as `failed`.
-fn has_failed(stage: &Stage<'_>) -> bool {
-    let fields = stage.fields().filter(|field| names::is_state(field));
-    let mut states = fields.filter_map(|field| stage.categories(field));
-    states.any(|states| states.iter().all(|(state, _)| names::is_for_dead_letters(state)))
+impl Outcomes {
+    fn single(stage: usize) -> Outcomes {
+        Outcomes {
+            stages: vec![stage],
+            dead_letters: BTreeSet::new(),
+        }
+    }
 }
 
 impl<'a> Connector<'a> {
@@ -61,11 +63,8 @@ impl<'a> Connector<'a> {
 
     fn hop_to(&mut self, index: usize) -> Result<Hop, Reason> {
         let stage = &self.trace.stages[index];
-        if let Some(reason) = unfit(self.place(stage)) {
+        if let Some(reason) = roles::exemption(self.trace, stage) {
             return Err(reason);
-        }
-        if has_failed(stage) {
-            return Err(Reason::DeadLetters);
         }
         let reached = stage.inputs();
         let is_topic = self.place(stage).kind == Kind::Topic;
@@ -77,10 +76,10 @@ impl<'a> Connector<'a> {
                 Some(to) => Some((from.clone(), to)),
                 None => selection(from, &reached)
                     .filter(is_earlier)
-                    .map(|from| (from, vec![index])),
+                    .map(|from| (from, Outcomes::single(index))),
             };
             if let Some((from, to)) = attempt {
-                match self.hop(&from, &to) {
+                match self.hop(&from, to) {
                     Some(hop) => return Ok(hop),
                     None => reason = Reason::Unrelated,
                 }
@@ -88,7 +87,8 @@ impl<'a> Connector<'a> {
                 reason = Reason::LateStart;
             }
         }
-        Err(reason)
+        let is_untouched = self.place(stage).is_preloaded && self.place(stage).updated.is_empty();
+        Err(if is_untouched { Reason::Preloaded } else { reason })
     }
 
     /// The stages that one may follow from, the likeliest first: what its writer has read last, and then the origin.
@@ -114,8 +114,8 @@ impl<'a> Connector<'a> {
         read
     }
 
-    /// A stage, and those that have the other inputs of `from`. Dead letters count, but are not among them.
-    fn alternatives(&self, from: &Stage<'_>, index: usize) -> Option<Vec<usize>> {
+    /// A stage, and those that have the other inputs of `from`.
+    fn alternatives(&self, from: &Stage<'_>, index: usize) -> Option<Outcomes> {
         let stages = &self.trace.stages;
         let stage = &stages[index];
         let reached = stage.inputs();
@@ -124,28 +124,34 @@ impl<'a> Connector<'a> {
             // Such a program writes before its readers have started, and after they have stopped.
             missing.retain(|input| (reached.first()..reached.last()).contains(&Some(input)));
         }
-        let mut chosen = vec![index];
+        let mut outcomes = Outcomes::single(index);
         for (other_index, other) in stages.iter().enumerate() {
             let place = self.place(other);
             let inputs = other.inputs();
-            if other.writers != stage.writers || !inputs.is_subset(&missing) {
+            if other.writers != stage.writers && other.writers.is_disjoint(&stage.writers)
+                || !inputs.is_subset(&missing)
+            {
                 continue;
             }
             let is_alike = place.kind == self.place(stage).kind && place.kind != Kind::Stub && other.only == stage.only;
-            match unfit(place) {
-                Some(Reason::DeadLetters) if place.kind == Kind::Topic => {}
-                None if is_alike => chosen.push(other_index),
+            // A failure that is stored, or that a program reacts to, is a part of the business.
+            let is_handled =
+                (place.kind != Kind::Topic || !place.readers.is_empty()) && !names::is_dead_letter_queue(&place.name);
+            match roles::exemption(self.trace, other) {
+                None if is_alike => outcomes.stages.push(other_index),
+                Some(Reason::SomeFailed) if is_alike && is_handled => outcomes.stages.push(other_index),
+                Some(Reason::SomeFailed) if place.kind == Kind::Topic => outcomes.dead_letters.extend([other.place]),
                 _ => continue,
             }
             missing = &missing - &inputs;
         }
-        missing.is_empty().then_some(chosen)
+        missing.is_empty().then_some(outcomes)
     }
 
-    fn hop(&mut self, from: &Stage<'_>, indices: &[usize]) -> Option<Hop> {
-        let to = Vec::from_iter(indices.iter().map(|index| &self.trace.stages[*index]));
+    fn hop(&mut self, from: &Stage<'_>, outcomes: Outcomes) -> Option<Hop> {
+        let to = Vec::from_iter(outcomes.stages.iter().map(|index| &self.trace.stages[*index]));
         let (tracer, input, outputs) = self.shared_id(from, &to)?;
-        self.connected.extend(indices);
+        self.connected.extend(outcomes.stages);
         for stage in &to {
             self.tracer_into.entry(stage.place).or_insert(tracer);
         }
@@ -167,7 +173,14 @@ impl<'a> Connector<'a> {
             programs,
             is_once: to.iter().all(is_once),
             is_first: from.place == self.trace.stages[0].place,
-            is_shared: to.iter().any(|stage| stage.rows.len() < self.place(stage).rows.len()),
+            is_shared: to.iter().any(|stage| self.trace.is_shared(stage)),
+            dead_letters: outcomes.dead_letters,
+            failure: match to[..] {
+                [stage] if !roles::suggests_failure(self.trace, from) && from.failure(names::is_kind).is_none() => {
+                    stage.failure(names::is_kind)
+                }
+                _ => None,
+            },
         })
     }
 

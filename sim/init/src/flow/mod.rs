@@ -1,17 +1,21 @@
 //! Follows inputs through a deployment. [`follow`] is a pure function of what a run has left in each place.
 //!
 //! A *tracer* is a value that is unique to an input. [`trace`] finds the rows that hold one, and [`hops`] connects each
-//! place that they reach to the one from which its writer got them.
+//! place that they reach to the one from which its writer got them. [`roles`] says what each place is for.
 
 mod hops;
+mod roles;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod trace;
 
 use core::fmt;
 use std::collections::BTreeSet;
 
+use sim_databases::contents;
+
 use super::names;
+pub(super) use roles::Reason;
 use trace::Trace;
 
 /// The load, a topic, a table, a collection, a pattern of Redis keys, or what a stub has received.
@@ -30,8 +34,18 @@ pub(super) struct Place {
     /// The fields that were changed in existing rows, and the programs that did so.
     pub updated: BTreeSet<String>,
     pub updaters: BTreeSet<String>,
-    /// Whether it is going to lose its rows, as a cache does.
-    pub is_temporary: bool,
+    /// Whether its Redis keys have a time to live.
+    pub expires: bool,
+    /// Whether no program was seen to add a row during the load.
+    pub is_preloaded: bool,
+    /// Whether a framework keeps its state there.
+    pub is_internal: bool,
+    /// Whether a stub takes calls that it cannot tell from their retries.
+    pub counts_retries: bool,
+    /// How many unchanged samples were accepted beside a load's rows. They leave rows without a tracer.
+    pub controls: usize,
+    /// Those of a table.
+    pub columns: Vec<contents::Place>,
 }
 
 impl Place {
@@ -85,6 +99,8 @@ pub(super) struct Flow {
     pub hops: Vec<Hop>,
     /// The places that inputs have reached, but that promise nothing.
     pub omitted: Vec<Omitted>,
+    /// One for each place.
+    pub reasons: Vec<Reason>,
 }
 
 /// Every input at `from` has reached one of `to`.
@@ -99,6 +115,16 @@ pub(super) struct Hop {
     pub is_first: bool,
     /// Whether `to` also has rows of no input.
     pub is_shared: bool,
+    /// The indices of the topics that may get an input instead.
+    pub dead_letters: BTreeSet<usize>,
+    /// A status such as `declined`, if no input had a better one.
+    pub failure: Option<String>,
+}
+
+impl Hop {
+    pub fn ends_in(&self, place: usize) -> bool {
+        self.to.iter().any(|end| end.place == place)
+    }
 }
 
 #[derive(Clone)]
@@ -144,24 +170,12 @@ pub(super) struct Omitted {
     pub inputs: usize,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Reason {
-    DeadLetters,
-    Temporary,
-    /// Only some inputs arrived, and nothing tells them from the others.
-    Partial,
-    /// All but the first inputs arrived.
-    LateStart,
-    /// It shares no id with a place that a pipeline can start from.
-    Unrelated,
-}
-
 /// The hops of Trial's inputs. Unless those are records, also the hops of the records that the programs make
 /// up themselves.
 pub(super) fn follow(places: &[Place]) -> Flow {
     let has_records = places.iter().any(|place| place.ids.is_some());
     let is_self_fed = |place: &Place| {
-        let is_byway = names::is_relay(&place.name) || names::is_for_dead_letters(&place.name);
+        let is_byway = place.is_internal || place.is_preloaded || names::is_dead_letter_queue(&place.name);
         !has_records && place.kind == Kind::Topic && !place.readers.is_empty() && !is_byway
     };
     let mut origins = Vec::from_iter(0..places.len());
@@ -174,8 +188,16 @@ pub(super) fn follow(places: &[Place]) -> Flow {
         if !reached.contains(&origin) {
             let trace = Trace::new(places, origin);
             reached.extend(trace.stages.iter().map(|stage| stage.place));
+            reached.extend(&trace.detours);
             hops::connect(&trace, !places[origin].is_fed(), &mut flow);
         }
+    }
+    let reason = |(index, place)| roles::reason(place, index, &flow);
+    flow.reasons = places.iter().enumerate().map(reason).collect();
+    flow.omitted
+        .retain(|omitted| flow.reasons[omitted.place] != Reason::Divided);
+    for hop in &mut flow.hops {
+        hop.dead_letters.extend(roles::dead_letters(places, &flow.reasons, hop));
     }
     flow
 }

@@ -5,7 +5,7 @@ const INPUTS: usize = 8;
 /// Builds places from lines of `KIND NAME WRITER>READER INPUTS FIELD=VALUE…`, each of which adds a row for each input.
 ///
 /// In a value, `#` is the input's number. A field is marked with `+` if it is generated, and `!` if it was updated.
-fn places(text: &str) -> Vec<Place> {
+pub(crate) fn places(text: &str) -> Vec<Place> {
     let mut places: Vec<Place> = Vec::new();
     for (line, time) in text.lines().zip(0..) {
         let [kind, name, programs, inputs, ref cells @ ..] = Vec::from_iter(line.split_whitespace())[..] else {
@@ -36,7 +36,9 @@ fn places(text: &str) -> Vec<Place> {
                 generated: marked('+').collect(),
                 updated: marked('!').collect(),
                 updaters: set("worker"),
-                is_temporary: kind == "cache",
+                expires: kind == "cache",
+                is_preloaded: kind == "seeded",
+                ..Place::default()
             });
         }
         let numbers = (1..=INPUTS).map(|number| number.to_string());
@@ -130,13 +132,13 @@ fn only_a_place_that_keeps_every_input_is_an_output() {
         ),
         (
             "topic paid w> 1357 id=#\ntopic in.dlq w> 2468 id=#",
-            "in.id > paid.id, in.dlq DeadLetters",
+            "in.id > paid.id, in.dlq SomeFailed",
         ),
         ("topic paid w> 1234 id=#", "in.id[kind is a] > paid.id"),
         ("topic paid w> 345678 id=#", "paid LateStart"),
-        ("table dead_letters w> all id=#", "dead_letters DeadLetters"),
-        ("table jobs w> all id=# status=FAILED", "jobs DeadLetters"),
-        ("cache seen w> all key=seen:#", "seen Temporary"),
+        ("table dead_letters w> all id=#", "dead_letters AllFailed"),
+        ("table jobs w> all id=# status=FAILED", "jobs AllFailed"),
+        ("cache seen w> all key=seen:#", "seen Expires"),
         ("topic in-retry w>w all id=#", ""),
     ] {
         check(&[(
@@ -234,4 +236,70 @@ fn a_reply_is_not_taken_for_the_cause_of_its_request() {
          topic orders api>billing 345678 id=# status=done",
         "post.id >> orders.id, paid LateStart",
     )]);
+}
+
+#[test]
+fn a_name_only_breaks_ties_between_roles() {
+    use Reason::*;
+    let invoices = "topic invoices w> all id=#";
+    for (beside, place, expected) in [
+        (invoices, "topic billing.retry-schedule w> all id=#", Reached),
+        (invoices, "topic billing.retry w> all id=#", Reached),
+        (invoices, "topic billing.retry w>w 12 id=#", Detour),
+        (invoices, "topic stats.failed-logins w> all id=#", Reached),
+        (invoices, "topic stats.failed-logins w> 14 id=#", Partial),
+        (invoices, "topic quarantine w> all id=#", Reached),
+        ("table paid w> all id=#", "topic in.dlq w> all id=#", AllFailed),
+        ("topic held w>x 123 id=#", "topic failed w>x 45678 id=#", Divided),
+        ("topic held w>x 123 id=#", "topic failed w> 45678 id=#", SomeFailed),
+        (invoices, "table processed_events w> all id=# at=noon", ProcessedIds),
+        (invoices, "table processed_orders w> all id=# amount=5", Reached),
+        (invoices, "table processed_orders x> all id=#", Reached),
+        (invoices, "table inbox w> all id=#", Auxiliary),
+        (invoices, "table inbox x> all id=#", Reached),
+        (invoices, "seeded countries w> 123 id=#", Preloaded),
+        (invoices, "table countries w> 123 id=#", Partial),
+        (invoices, "seeded by_trigger w> all order_id=#", Reached),
+        (invoices, "topic refunds >x none", Silent),
+    ] {
+        let flow = follow(&places(&format!("fed in >w all id=#\n{beside}\n{place}")));
+        assert_eq!(flow.reasons[2], expected, "{place}");
+    }
+}
+
+#[test]
+fn an_empty_topic_for_failures_belongs_to_the_hops_that_may_write_it() {
+    for (topic, expected) in [
+        ("dead-letter-events > none", [true, true]),
+        ("orders.dlq > none", [true, false]),
+        ("stock.failed >shipping none", [true, false]),
+        ("logins.failed > none", [false, false]),
+        ("orders.failed stock> all id=#", [false, false]),
+    ] {
+        let flow = follow(&places(&format!(
+            "fed orders >stock all id=#
+             topic stock.held stock>shipping all id=#
+             topic shipped shipping> all id=#
+             topic {topic}"
+        )));
+        assert_eq!(
+            [0, 1].map(|hop| flow.hops[hop].dead_letters.contains(&3)),
+            expected,
+            "{topic}"
+        );
+    }
+}
+
+#[test]
+fn both_outcomes_are_checked_when_stock_runs_out() {
+    check(&[(
+        "fed in >stock all id=order-#
+         topic held stock>worker 12 id=order-#
+         topic failed stock>worker 345678 id=order-#
+         table t stock> 12 id=order-# status!=confirmed
+         table t stock> 345678 id=order-# status!=closed",
+        "in.id > held.id|failed.id, in.id > t.id, in.id >> t.id[status is closed or confirmed]",
+    )]);
+    let flow = follow(&places("fed in >w all id=#\ntopic payments w> all id=# type=declined"));
+    assert_eq!(flow.hops[0].failure.as_deref(), Some("declined"));
 }

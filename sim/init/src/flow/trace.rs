@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim_check::IdSet;
 
-use super::{Carrier, Kind, Place, Row, Selection};
+use super::{Carrier, Kind, Place, Row, Selection, roles};
 use crate::names;
 
 const MOST_TRACERS: usize = 32;
@@ -19,6 +19,8 @@ pub(super) struct Trace<'a> {
     pub tracers: Vec<Tracer<'a>>,
     /// The origin, the topics in the order of arrival, and then the stores.
     pub stages: Vec<Stage<'a>>,
+    /// The indices of the topics that inputs pass through within one hop.
+    pub detours: BTreeSet<usize>,
 }
 
 /// A value that differs from input to input.
@@ -48,25 +50,52 @@ impl<'a> Trace<'a> {
             places,
             tracers: Vec::new(),
             stages: vec![first],
+            detours: BTreeSet::new(),
         };
-        let is_output = |index: &usize| {
-            let place = &places[*index];
-            let is_relay = place.kind == Kind::Topic && names::is_relay(&place.name);
-            *index != origin && !place.is_fed() && !is_relay
-        };
+        let is_output = |index: &usize| *index != origin && !places[*index].is_fed() && !places[*index].is_internal;
         while trace.add_tracers() {
             trace.stages.truncate(1);
             for index in (0..places.len()).filter(is_output) {
-                let rows = trace.rows_of_inputs(&places[index]);
-                if !rows.is_empty() {
-                    trace
-                        .stages
-                        .extend(Stage::new(index, rows, None).split(&places[index], &trace.tracers));
+                let stage = Stage::new(index, trace.rows_of_inputs(&places[index]), None);
+                if stage.rows.is_empty() {
+                    continue;
+                }
+                if roles::is_detour(&trace, &stage) {
+                    trace.detours.insert(index);
+                } else {
+                    trace.stages.extend(stage.split(&trace));
                 }
             }
             trace.stages[1..].sort_by_key(|stage| (places[stage.place].kind != Kind::Topic, stage.rows[0].1.time));
         }
         trace
+    }
+
+    pub fn is_topic(&self, stage: &Stage<'_>) -> bool {
+        self.places[stage.place].kind == Kind::Topic
+    }
+
+    pub fn has_every_input(&self, stage: &Stage<'_>) -> bool {
+        stage.inputs().len() == self.stages[0].rows.len()
+    }
+
+    /// Whether the place of a stage has rows of neither an input nor an unchanged sample.
+    pub fn is_shared(&self, stage: &Stage<'_>) -> bool {
+        let rows_per_input = stage.rows.len() / stage.inputs().len();
+        self.places[stage.place].rows.len() > stage.rows.len() + self.controls() * rows_per_input
+    }
+
+    fn controls(&self) -> usize {
+        self.places[self.stages[0].place].controls
+    }
+
+    /// Whether just these inputs have a topic or a kind of event to themselves, as those do for which stock lasted.
+    fn is_outcome(&self, inputs: &BTreeSet<usize>) -> bool {
+        self.stages.iter().any(|stage| {
+            let kinds = stage.fields().filter(|field| names::is_kind(field));
+            let mut categories = kinds.filter_map(|field| stage.categories(field)).flatten();
+            stage.inputs() == *inputs || categories.any(|(_, members)| members == *inputs)
+        })
     }
 
     /// Where a row holds a tracer and another id, that is a tracer too. Returns whether there are new ones.
@@ -93,7 +122,7 @@ impl<'a> Trace<'a> {
     }
 
     /// Whether the program that takes the requests writes this place, whose row numbers may then be their ids.
-    fn is_entry(&self, place: &Place) -> bool {
+    pub fn is_entry(&self, place: &Place) -> bool {
         let origin = &self.places[self.stages[0].place];
         let mut rows = place.rows.iter();
         origin.kind == Kind::Load && rows.any(|row| !row.writers.is_disjoint(&origin.readers))
@@ -146,6 +175,10 @@ impl<'a> Trace<'a> {
         let reached = BTreeSet::from_iter(rows.iter().map(|(input, _)| input)).len();
         let is_named = names::is_id(field) || names::leaf(field) == names::leaf(tracer.field);
         let is_complete = reached == tracer.inputs.len();
+        if place.is_preloaded && !place.updated.contains(field) {
+            // A trigger inserts unseen, but then the table has the inputs and nothing else.
+            return (is_complete && strays <= self.controls() && !place.generated.contains(field)).then_some(rows);
+        }
         let is_constant = reached == 1 && rows.len() > 1;
         (strays * 2 < rows.len() && !is_constant && (is_named || is_complete)).then_some(rows)
     }
@@ -260,6 +293,14 @@ impl<'a> Stage<'a> {
         (categories.len() * 2 <= self.rows.len()).then_some(categories)
     }
 
+    /// A value such as `declined`, if every row has such a value in one of the chosen fields.
+    pub fn failure(&self, is_chosen: fn(&str) -> bool) -> Option<String> {
+        let fields = self.fields().filter(|field| is_chosen(field));
+        let mut categories = fields.filter_map(|field| self.categories(field));
+        let mut failures = categories.find(|values| values.iter().all(|(value, _)| names::is_unsuccessful(value)))?;
+        failures.pop().map(|(value, _)| value)
+    }
+
     pub fn select(&self, field: &str, values: BTreeSet<String>, is_negated: bool) -> Stage<'a> {
         let is_among = |row: &Row| values.iter().any(|value| row.get(field) == Some(value.as_bytes()));
         let rows = Vec::from_iter(self.rows.iter().copied().filter(|(_, row)| is_among(row) != is_negated));
@@ -272,14 +313,17 @@ impl<'a> Stage<'a> {
     }
 
     /// Tells the writes of an input to one place apart, since the first would hide the loss of a later one.
-    fn split(self, place: &Place, tracers: &[Tracer<'_>]) -> Vec<Stage<'a>> {
+    fn split(self, trace: &Trace<'_>) -> Vec<Stage<'a>> {
+        let place = &trace.places[self.place];
         let mut fields = Vec::from_iter(self.fields().filter(|field| names::is_kind(field)));
         fields.sort_by_key(|field| !names::is_state(field));
         match fields.into_iter().find_map(|field| self.steps(field)) {
             Some(mut steps) if matches!(place.kind, Kind::Table(_)) => Vec::from_iter(steps.pop()),
             Some(steps) => steps,
             None => {
-                let update = self.late_update(place).or_else(|| self.update(place, tracers));
+                let update = self
+                    .late_update(place, trace)
+                    .or_else(|| self.update(place, &trace.tracers));
                 [self].into_iter().chain(update).collect()
             }
         }
@@ -301,7 +345,7 @@ impl<'a> Stage<'a> {
     }
 
     /// The updated rows, if an update has missed only the first few inputs. The value of those is no final state.
-    fn late_update(&self, place: &Place) -> Option<Stage<'a>> {
+    fn late_update(&self, place: &Place, trace: &Trace<'_>) -> Option<Stage<'a>> {
         let fields = place.updated.iter();
         fields
             .filter(|field| !names::is_time(field) && !is_bookkeeping(field))
@@ -312,7 +356,7 @@ impl<'a> Stage<'a> {
                     return None;
                 };
                 let is_late = missed.last() < updated.first() && missed.len() * 3 <= updated.len();
-                is_late.then(|| Stage {
+                (is_late && !names::is_unsuccessful(value) && !trace.is_outcome(missed)).then(|| Stage {
                     writers: place.updaters.clone(),
                     ..self.select(field, BTreeSet::from([value.clone()]), false)
                 })

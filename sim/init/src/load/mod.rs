@@ -5,7 +5,7 @@ mod responses;
 mod sample;
 mod tables;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +23,8 @@ use sample::{Sample, Slot, Syntax};
 pub(super) const RATE: f64 = 2.0;
 /// The name of the last request.
 pub(super) const NAME: &str = "load";
+/// The name of the unchanged sample, which shows whether Trial's changes are the cause of a refusal.
+pub(super) const CONTROL: &str = "load-control";
 /// A digit tells the values of one request apart.
 const MOST_VARIED: usize = 9;
 
@@ -155,24 +157,45 @@ impl Load {
         self.varied().into_iter().zip(1..).map(shape).collect()
     }
 
-    /// Makes more values unique. Returns `false` if there are none.
-    pub fn widen(&mut self) -> bool {
-        let before = (self.varied(), self.first_step());
-        [Risk::Reference, Risk::High].into_iter().any(|risk| {
-            self.risk = self.risk.max(risk);
-            (self.varied(), self.first_step()) != before
-        })
+    /// The load with more unique values, if it has any more.
+    pub fn widened(&self) -> Option<Load> {
+        let risks = [Risk::Reference, Risk::High]
+            .into_iter()
+            .filter(|risk| *risk > self.risk);
+        let mut loads = risks.map(|risk| Load { risk, ..self.clone() });
+        loads.find(|load| load.varied() != self.varied() || load.first_step() != self.first_step())
     }
 
-    /// Sends the sample as it is. Returns `false` if it already does.
-    pub fn fix_all(&mut self) -> bool {
-        let varied = self.varied();
-        self.fixed.extend(&varied);
-        !varied.is_empty()
+    /// The load that sends the sample as it is, unless this one does.
+    pub fn unchanged(&self) -> Option<Load> {
+        self.keeping(self.varied())
     }
 
-    /// Makes a value unique that is in every row of a place. Returns `false` if there is none.
-    pub fn trace(&mut self, place: &Place) -> bool {
+    /// The load that keeps the ids which a place had from the start, if this one changes any.
+    pub fn keeping_references_to(&self, place: &Place) -> Option<Load> {
+        let mut slots = self.varied();
+        slots.retain(|index| {
+            let slot = &self.slots()[*index];
+            // A short id is in most tables by chance.
+            let is_meant =
+                |field: &str| slot.value.len() >= 6 || names::is_id_of(&slot.name, &place.name) && names::is_id(field);
+            let mut cells = place.rows.iter().flat_map(|row| &row.fields);
+            names::is_id(&slot.name)
+                && cells.any(|(field, value)| {
+                    *value == slot.value.as_bytes() && is_meant(field) && !place.updated.contains(field)
+                })
+        });
+        self.keeping(slots)
+    }
+
+    fn keeping(&self, slots: Vec<usize>) -> Option<Load> {
+        let mut load = self.clone();
+        load.fixed.extend(slots);
+        (load.fixed != self.fixed).then_some(load)
+    }
+
+    /// The load with one more unique value, if there is one that is in every row of a place.
+    pub fn tracing(&self, place: &Place) -> Option<Load> {
         let varied = self.varied();
         let mut search = IdSet::default();
         for slot in self.slots() {
@@ -187,7 +210,9 @@ impl Load {
         let safest = candidates
             .filter_map(|(index, slot)| Some((self.risk_of(slot)?, index)))
             .min();
-        safest.is_some_and(|(_, index)| self.needed.insert(index))
+        let (_, index) = safest?;
+        let mut load = self.clone();
+        load.needed.insert(index).then_some(load)
     }
 
     /// The first sample that is sent for each request of the load, because that uses up what it creates.
@@ -238,7 +263,7 @@ impl Load {
         let mut guesses = Vec::from_iter((!varied.is_empty()).then(|| format!("each request gets a new {varied}")));
         for slot in &self.fixed {
             guesses.push(format!(
-                "{} stays as it is, because a new value was refused",
+                "{} stays as it is, because a new value did not work",
                 name(slot)
             ));
         }

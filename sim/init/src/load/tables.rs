@@ -45,6 +45,25 @@ impl Load {
         requests.iter().map(table).collect()
     }
 
+    /// The tables that send the unchanged sample once, shortly before `end`. A load without changes needs none.
+    pub fn control(&self, end: Duration) -> Vec<Written> {
+        if self.varied().is_empty() {
+            return Vec::new();
+        }
+        let control = |sample| {
+            let mut request = self.request(sample, &[], &BTreeMap::new());
+            request.name += "-control";
+            request.before_each = sample < self.last();
+            if !request.before_each {
+                request.rate = Some(10.0);
+                request.start = end.saturating_sub(Duration::from_millis(200));
+                request.stop = Some(request.start + Duration::from_millis(100));
+            }
+            table(&request)
+        };
+        (self.first_step()..self.len()).map(control).collect()
+    }
+
     /// A sample with placeholders for what is captured, secret, or one of the load's `varied` slots.
     fn request(&self, sample: usize, varied: &[usize], secrets: &BTreeMap<&str, String>) -> Request {
         let mut shapes = self.shapes();

@@ -4,7 +4,7 @@ use sim_scenario::toml_file::writer::Written;
 
 use super::*;
 
-fn load(commands: &[&str]) -> Load {
+pub(crate) fn load(commands: &[&str]) -> Load {
     let parse = |command: &&str| crate::request::requests(command, &|path| std::fs::read(path)).unwrap();
     Load::new(commands.iter().flat_map(parse).collect()).unwrap()
 }
@@ -68,9 +68,9 @@ fn a_request_that_shares_a_unique_value_is_repeated() {
         "curl -X POST api/cart/user_001/checkout",
     ]);
     assert_has(&load, &["user_001/items", "user_001/checkout"]);
-    assert!(load.widen());
+    load = load.widened().unwrap();
     assert_has(&load, &["user_${id:3}/items", "before_each", "user_${id:3}/checkout"]);
-    assert!(!load.widen());
+    assert!(load.widened().is_none());
 }
 
 #[test]

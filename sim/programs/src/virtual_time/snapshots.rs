@@ -16,9 +16,13 @@ pub(super) fn shared() -> Arc<Snapshots> {
     Arc::clone(&SNAPSHOTS)
 }
 
-/// Says which programs have started cold, and why. Each is named once.
-pub(super) fn print_notes() {
-    for note in SNAPSHOTS.take_notes() {
+/// Says which programs have started cold, and why, unless it `is_quiet`. Each is named at most once.
+pub(super) fn print_notes(is_quiet: bool) {
+    let notes = SNAPSHOTS.take_notes();
+    if is_quiet {
+        return;
+    }
+    for note in notes {
         // The trial counts even if nobody reads this.
         let _ = io::stderr().write_all(format!("note: {}\n", terminal(&note)).as_bytes());
     }

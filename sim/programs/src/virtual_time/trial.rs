@@ -305,7 +305,7 @@ fn run_on(
         }
         Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
     })?;
-    snapshots::print_notes();
+    snapshots::print_notes(executor.is_exploring);
     let finished = Finished {
         scratch: Some(scratch),
         ..Finished::new(outcome, stopwatch.elapsed())
