@@ -35,13 +35,14 @@ def facts_of_compose(files: list[Path]) -> dict[str, Table]:
         for network in service.get("networks", {}).values():
             aliases.update((network or {}).get("aliases", []))
         ports = [port for port in service.get("ports", []) if "published" in port and port["protocol"] == "tcp"]
+        ports.sort(key=lambda port: int(port["published"]))
         policy = service.get("restart", "on-failure")
         facts[name] = {
             "count": service.get("deploy", {}).get("replicas", service.get("scale", 1)),
             "restart": POLICIES.get(policy, policy),
             "env": {key: value for key, value in service.get("environment", {}).items() if value is not None},
             "aliases": sorted(aliases - {name, None}),
-            "ports": sorted(f"{port['published']}:{port['target']}" for port in ports),
+            "ports": [f"{port['published']}:{port['target']}" for port in ports],
             "depends_on": sorted(service.get("depends_on", [])),
         }
     return {name: service for name, service in facts.items() if service["count"] > 0}
@@ -172,9 +173,9 @@ def test_seed_data_is_inserted_once_into_tables_that_appear_late(server: str, cl
         "--migrate=$SQL 'CREATE TABLE early (id int)'",
         "--program=app=sleep 0.5; $SQL 'CREATE TABLE late AS SELECT * FROM early'; sleep 600",
         "--seed-sql=db/shop=seed.sql",
-        "--seed-command=$SQL 'SELECT * FROM early, late' > rows",
+        "--seed-command=$SQL 'SELECT early.id + late.id FROM early, late' > rows",
     )
-    assert (tmp_path / "rows").read_text().split() == ["1", "2"]
+    assert (tmp_path / "rows").read_text().split() == ["3"]
 
 
 def test_a_job_calls_its_service_from_the_host(tmp_path: Path) -> None:

@@ -21,9 +21,23 @@ impl Project<'_> {
         if node.text().is_none() {
             return node.items().iter().map(|item| self.script(item)).collect();
         }
-        // Compose splits a string as a shell does, but knows no comments. No argument can contain a NUL.
-        let words = words(&self.script(node).replace('#', "\0"));
-        words.iter().map(|word| word.replace('\0', "#")).collect()
+        words_with_hashes(&self.script(node))
+    }
+
+    /// The arguments that Compose keeps of a string with an unquoted operator such as `&&`, at which it stops.
+    pub fn arguments_before_operator(&self, node: &Node) -> Option<Vec<String>> {
+        let line = self.script(node);
+        let mut quote = None;
+        let mut characters = line.char_indices();
+        while let Some((index, character)) = characters.next() {
+            match (character, quote) {
+                ('\\', None | Some('"')) => _ = characters.next(),
+                ('"' | '\'', None) => quote = Some(character),
+                (';' | '&' | '|' | '<' | '>', None) => return Some(words_with_hashes(&line[..index])),
+                _ => quote = quote.filter(|quote| *quote != character),
+            }
+        }
+        None
     }
 
     /// Replaces placeholders line by line, since a whole script may exceed the limits of one value.
@@ -33,6 +47,12 @@ impl Project<'_> {
             .map(|line| resolve_parts(line, |part| self.interpolate(node, part)))
             .collect()
     }
+}
+
+/// Compose splits a string as a shell does, but knows no comments. No argument can contain a NUL.
+fn words_with_hashes(line: &str) -> Vec<String> {
+    let words = words(&line.replace('#', "\0"));
+    words.iter().map(|word| word.replace('\0', "#")).collect()
 }
 
 /// A placeholder without a value spoils only its own part of a text.

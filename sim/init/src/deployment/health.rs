@@ -32,7 +32,7 @@ pub(super) fn set_readiness(programs: &mut [Program], members: &[&Member], proje
         } else if is_awaited {
             let is_port_shared = ports.iter().filter(|other| *other == port).count() > 1;
             match check.and_then(|check| check.on_host(group, is_port_shared)) {
-                None => drop(program.left_out.insert("healthcheck".to_owned())),
+                None => _ = program.left_out.insert("healthcheck".to_owned()),
                 Some(Ready::Command(_)) if !is_installed("curl") => {
                     program.left_out.insert("healthcheck, which needs curl".to_owned());
                 }

@@ -17,7 +17,6 @@ pub(super) fn read(
     found: &mut Found,
 ) -> Result<(), Message> {
     let text = |key: &str| project.text(service.get(key)?).filter(|text| !text.is_empty());
-    let arguments = |key: &str| Some(project.arguments(service.get(key)?));
     let group = &mut program.group;
     let built = |separator: char| format!("{}{separator}{}", project.name(), group.name.to_lowercase());
     let name = match text("image") {
@@ -30,6 +29,15 @@ pub(super) fn read(
     };
     let invalid = |problem| Message::new(service.title(&group.name), problem, "check `image`, and its variables");
     group.image = Some(ImageName::parse(&name).map_err(invalid)?);
+    let mut arguments = |key: &str| {
+        let node = service.get(key)?;
+        let Some(kept) = project.arguments_before_operator(node) else {
+            return Some(project.arguments(node));
+        };
+        let why = "Compose also stops at an operator such as `&&`; put the line in `sh -c '…'`";
+        found.leave_out(&node.location(), &format!("the end of `{key}`"), why);
+        Some(kept)
+    };
     group.entrypoint = arguments("entrypoint");
     if let Some(argv) = arguments("command").filter(|argv| !argv.is_empty()) {
         group.command = Command::Argv(argv);

@@ -80,6 +80,7 @@ impl Program {
         }
         let ports = member.ports.iter();
         group.ports = ports.filter_map(|port| Some((port.published?, port.target))).collect();
+        group.ports.sort_unstable();
         let policy = text("deploy.restart_policy.condition").or_else(|| text("restart"));
         group.restart = policy.as_deref().map(restart);
         let command = member.argv.join(" ");

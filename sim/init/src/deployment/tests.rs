@@ -350,6 +350,13 @@ fn values_keep_their_form() {
 }
 
 #[test]
+fn a_command_ends_where_compose_ends_it() {
+    let deployment = with_images("services: { a: { image: app, command: run 'a && b' && c } }", &[]);
+    assert_eq!(deployment.programs[0].group.argv(), ["run", "a && b"]);
+    assert_eq!(warnings(&deployment), "left out the end of `command`");
+}
+
+#[test]
 fn a_job_runs_on_the_host_only_if_it_just_calls_clients() {
     let command = |script: &str| {
         let text = format!(
