@@ -30,13 +30,14 @@ def manifest(tag: str) -> Any:
     return json.loads((LAYOUT / blob(tagged)).read_text())
 
 
-def save(tag: str, file: str) -> None:
+def save(tag: str, file: str, config: Path | None = None) -> None:
     """Writes an archive in the format of `docker save`."""
-    config = blob(manifest(tag)["config"])
+    config = config or LAYOUT / blob(manifest(tag)["config"])
     layers = [blob(layer) for layer in manifest(tag)["layers"]]
-    Path("manifest.json").write_text(json.dumps([{"Config": config, "RepoTags": None, "Layers": layers}]))
+    Path("manifest.json").write_text(json.dumps([{"Config": config.name, "RepoTags": None, "Layers": layers}]))
     with tarfile.open(file, "w") as archive:
-        for name in [config, *layers]:
+        archive.add(config, config.name)
+        for name in layers:
             archive.add(LAYOUT / name, name)
         archive.add("manifest.json")
 
@@ -299,3 +300,23 @@ def test_a_disk_fault_names_the_folders_that_it_cannot_reach(fault: str) -> None
     """
     warning = "did not reach what app/1 wrote in `/bound`, `/etc`, so that was not checked"
     assert (warning in run(program("musl", keys))) == (fault != "kill")
+
+
+def test_the_secrets_of_an_image_and_of_a_stub_are_in_no_file() -> None:
+    config = json.loads((LAYOUT / blob(manifest("musl")["config"])).read_text())
+    config["config"]["Env"].append("API_TOKEN=made-up-image")
+    Path("config.json").write_text(json.dumps(config))
+    save("musl", "app.tar", Path("config.json"))
+    scenario = """
+        [[programs]]
+        name = "app"
+        image = "docker-archive:app.tar"
+        entrypoint = ["sh", "-c", "echo $API_TOKEN"]
+        [[programs]]
+        name = "auth"
+        stub = { kind = "http", responses = [{ body = '{"access_token": "made-up-stub"}' }] }
+    """
+    assert "made-up" not in run(scenario)
+    assert log("app-1") == "[redacted]\n"
+    written = b"".join(path.read_bytes() for path in Path("out").rglob("*") if path.is_file())
+    assert b"${secret:ACCESS_TOKEN}" in written and b"made-up" not in written
