@@ -57,6 +57,11 @@ pub enum Error {
     )]
     Refused(String, String),
     #[error(
+        "{0} is redirected to {1}\n  hint: Trial follows no redirect; use that address, or log in first if it \
+         is a login page"
+    )]
+    Redirected(String, String),
+    #[error(
         "a step before the load has failed: {0}\n  hint: correct its command, or give it the variables that it needs"
     )]
     Job(String),

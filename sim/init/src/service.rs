@@ -111,7 +111,7 @@ fn refusal(load: &Load, run: &Run) -> Error {
         None => format!("no response: {}", result.error.as_deref().unwrap_or_default()),
     };
     if let (Some(300..400), Some(location)) = (result.status, &result.location) {
-        lines.push(terminal(&format!("Trial does not follow the redirect to {location}")));
+        return Error::Redirected(terminal(&load.title(&result.name)), terminal(&load.redact(location)));
     }
     lines.insert(0, terminal(&load.redact(&answer)));
     Error::Refused(terminal(&load.title(&result.name)), load.redact(&lines.join("\n  ")))
