@@ -138,6 +138,7 @@ impl Draft {
         if let Records::File { path, .. } = &mut draft.records {
             *path = relative(path)?;
         }
+        (draft.hosts.programs, _) = crate::command_secrets::conceal(&self.hosts.programs);
         Ok(draft.text(Purpose::File))
     }
 

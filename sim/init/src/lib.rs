@@ -5,6 +5,7 @@
 #![expect(missing_docs, reason = "its items are public only for `sim-command`")]
 
 mod cluster;
+mod command_secrets;
 mod deployment;
 mod draft;
 mod error;

@@ -229,10 +229,12 @@ fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
             joined(missing)
         ));
     }
-    let variables = joined(draft.load.iter().flat_map(super::load::Load::variables));
+    let (_, mut variables) = crate::command_secrets::conceal(&draft.hosts.programs);
+    variables.extend(draft.load.iter().flat_map(super::load::Load::variables));
     if !variables.is_empty() {
         warnings.push(format!(
-            "the requests' secrets are not in the file\n  hint: export {variables} before you run it"
+            "the secrets are not in the file\n  hint: export {} before you run it",
+            joined(variables)
         ));
     }
     if matches!(draft.records, Records::File { .. }) && draft.inputs.is_empty() {

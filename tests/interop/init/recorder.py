@@ -1,4 +1,4 @@
-"""Accepts every request, and appends it to a file. Arguments: the port and the file."""
+"""Appends every request to a file, and redirects /moved. Arguments: the port and the file."""
 
 import http.server
 import json
@@ -19,7 +19,11 @@ class Recorder(http.server.BaseHTTPRequestHandler):
             line = line.replace(boundary, "BOUNDARY")
         with open(sys.argv[2], "a") as file:
             print(line, file=file)
-        self.send_response(204)
+        if self.path.startswith("/moved"):
+            self.send_response(307)
+            self.send_header("Location", self.path.replace("/moved", "/new"))
+        else:
+            self.send_response(204)
         self.end_headers()
 
     do_GET = do_PATCH = do_POST = do_PUT = record

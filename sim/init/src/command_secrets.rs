@@ -1,0 +1,52 @@
+//! The secrets in the commands that the user gives to `init`. Its runs have them, and its files have placeholders.
+
+use sim_import::named;
+use sim_programs::portable::Values;
+use sim_scenario::scenario::{ProgramGroup, Role, Scenario};
+
+/// The programs as they are written, and the variables that their placeholders stand for.
+pub(super) fn conceal(programs: &[ProgramGroup]) -> (Vec<ProgramGroup>, Vec<String>) {
+    let mut scenario = Scenario::blank();
+    let mut found = Values::default();
+    // The secrets that are left in these texts are the public ones of a Compose file.
+    let mut imported = Vec::new();
+    for program in programs {
+        scenario.programs = vec![program.clone()];
+        for (role, text) in scenario.program_texts() {
+            if program.database.is_some() || matches!(role, Role::Variable(_)) {
+                imported.push(text);
+            } else {
+                found.collect(&[(role, text)]);
+            }
+        }
+    }
+    let mut secrets = Values::default();
+    for (name, value) in found.0 {
+        let is_public = named::is_ordinary_word(&value) || imported.iter().any(|text| text.contains(&value));
+        if !is_public && !value.starts_with(['$', '`']) {
+            // Without the prefix, an entry of `env` with the same name would supply the value.
+            secrets.add(&format!("COMMAND_{name}"), &value);
+        }
+    }
+    scenario.programs = programs.to_vec();
+    scenario.rewrite_program_texts(|role, text| secrets.conceal(role, text));
+    (scenario.programs, secrets.0.into_keys().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use sim_scenario::scenario::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_secret_becomes_a_placeholder_unless_it_is_public() {
+        let command = |token| Command::Shell(format!("app --token {token} --pass shop --pass of-compose"));
+        let mut program = ProgramGroup::blank();
+        program.command = command("made-up-1");
+        program.env = vec![("PASSWORD".to_owned(), "of-compose".to_owned())];
+        let (programs, variables) = conceal(&[program]);
+        assert_eq!(programs[0].command, command("${secret:COMMAND_TOKEN}"));
+        assert_eq!(variables, ["COMMAND_TOKEN"]);
+    }
+}
