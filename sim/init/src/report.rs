@@ -311,7 +311,7 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
 
 /// Warnings about the last run, and about a file that checks no output.
 fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(run.warnings.iter().map(|warning| terminal(warning)));
     let (accepted, others) = run.load_results();
     if let Some(other) = others.last() {
         let total = accepted.len() + others.len();
@@ -356,7 +356,7 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
                         which it needs; name it with `--topic NAME`";
         }
         if draft.hosts.databases().next().is_some() {
-            warning += "\n  hint: a database gets its tables from `--sql FILE`, and its users from `env` or \
+            warning += "\n  hint: a database gets its tables from `--sql` or `--migrate`, and its users from `env` or \
                         `--from compose.yml`";
         }
         warnings.push(warning);

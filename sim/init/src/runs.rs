@@ -38,6 +38,8 @@ pub(super) struct Run {
     pub observation: Observation,
     /// From the first input to the end of the scenario's duration.
     pub duration: Duration,
+    /// The executor's warnings that have not been printed, since the next run may remove their cause.
+    pub warnings: BTreeSet<String>,
 }
 
 impl<'a> Runner<'a> {
@@ -66,6 +68,7 @@ impl<'a> Runner<'a> {
         self.console.flush();
         let scenario = self.load(draft, purpose)?;
         let interrupted = Arc::clone(&self.interrupted);
+        let withheld = Arc::default();
         let finished = if draft.is_real_time {
             let store = Store::at(&self.folder.path().join(self.runs.to_string()));
             RealTime {
@@ -76,6 +79,7 @@ impl<'a> Runner<'a> {
         } else {
             let mut executor = VirtualTime::new()?.warm();
             executor.interrupted = interrupted;
+            executor.withheld = Arc::clone(&withheld);
             executor.is_exploring = !draft.is_full(purpose) || purpose == Purpose::Wait;
             executor.execute(&scenario, 0, Wanted::default())
         };
@@ -84,11 +88,16 @@ impl<'a> Runner<'a> {
             observation: *finished.outcome.observation.take().unwrap_or_default(),
             finished,
             duration: scenario.duration.saturating_sub(draft.start()),
+            warnings: withheld.lock().expect("no holder panics").drain(..).collect(),
         };
-        // A job may fail until its tables exist. Inputs are sent only after it has succeeded.
-        let has_inputs = !run.observation.requests.is_empty() || !run.observation.records.is_empty();
+        // A job that is restarted may fail until its tables exist. The load begins only after it has succeeded.
         for (name, client) in &mut run.observation.clients {
-            if has_inputs && draft.is_job(program_of(name)) {
+            let name = program_of(name);
+            let is_retried = scenario
+                .programs
+                .iter()
+                .any(|program| program.name == name && program.restarts());
+            if draft.is_job(name) && is_retried && run.observation.healed.is_some() {
                 client.last_failure = None;
                 client.early_exit = Some(None);
             }

@@ -94,8 +94,16 @@ pub(super) fn execute(
     let Run {
         mut finished, account, ..
     } = first;
-    for warning in account.warnings.iter().filter(|_| !executor.is_exploring) {
-        warn_once(executor, warning);
+    for warning in &account.warnings {
+        if executor.is_exploring {
+            executor
+                .withheld
+                .lock()
+                .expect("no holder panics")
+                .push(warning.clone());
+        } else {
+            warn_once(executor, warning);
+        }
     }
     let is_repeatable = finished.difference().is_none();
     let outcome = &mut finished.outcome;
