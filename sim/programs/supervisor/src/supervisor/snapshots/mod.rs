@@ -95,6 +95,10 @@ impl Supervisor {
         // A rehearsal ends before it connects, so its snapshot also serves a trial with more brokers.
         let mut topology = self.network.hosts.topology().clone();
         topology.redirected.clear();
+        // Nor does it ask the name server, or see the unnamed hosts of sources and sinks.
+        topology.resolves_any_name = false;
+        let last_named = topology.hosts.iter().rposition(|host| host.name != "localhost");
+        topology.hosts.truncate(last_named.unwrap_or(0).max(launch.host.0) + 1);
         for host in &mut topology.hosts {
             host.forwards_to.clear();
         }
