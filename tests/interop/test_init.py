@@ -3,6 +3,7 @@
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
 import tomllib
@@ -165,7 +166,7 @@ def test_a_request_is_followed_to_a_charge_a_mail_and_an_update(tmp_path: Path) 
         "POST /orders -> api -> topic orders: 40 of 40",
         "POST /orders -> api -> orders in db: 40 of 40, exactly-once",
         "topic orders -> worker -> orders in db (status is paid): 40 of 40",
-        "topic orders -> worker -> bank-example: 40 of 40, exactly-once",
+        "topic orders -> worker -> bank-example: 40 of 40, at-least-once",
         "topic orders -> worker -> mail: 40 of 40, exactly-once",
         "`name` stays as it is",
         "a refused connection was meant for postgresql at db:5432",
@@ -196,3 +197,38 @@ def test_a_request_that_is_always_refused_stops_init(tmp_path: Path) -> None:
     assert done.returncode == 64
     assert 'status 401: {"error": "Bearer [redacted] has expired"}' in done.stderr
     assert not (tmp_path / "scenario.toml").exists()
+    assert "to find out why" not in done.stderr
+    kept = {path.name: path.read_text() for path in (tmp_path / "scenario.init").rglob("*.*")}
+    assert kept["draft.toml"].startswith("# UNCHECKED")
+    assert "api-1.log" in kept
+    assert "stale-token" not in "".join(kept.values())
+
+
+@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGKILL])
+def test_an_interrupted_init_leaves_its_draft_and_logs(stop: signal.Signals, tmp_path: Path) -> None:
+    (tmp_path / "scenario.init").write_text("the user's")
+    command = [str(word) for word in [TRIAL, "init", "--exec", "--topic=orders", "--topic=invoices", "--", *SERVICE]]
+    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout
+        assert any("to check the result" in line for line in process.stdout)
+        process.send_signal(stop)
+        process.communicate()
+    assert process.returncode != 0
+    assert not (tmp_path / "scenario.toml").exists()
+    assert (tmp_path / "scenario.init").read_text() == "the user's"
+    assert tomllib.loads((tmp_path / "scenario.init-2/draft.toml").read_text())["pipelines"] == [PIPELINE]
+    assert (tmp_path / "scenario.init-2/run-2/service-1.log").exists()
+
+
+def test_a_deployment_that_sends_no_record_does_not_pass(tmp_path: Path) -> None:
+    api = f"--program=api={sys.executable} -m http.server 8000 -b 127.0.0.1 -d $TRIAL_STATE"
+    flags = [api, "--topic=orders", "--topic=invoices", "--request=curl localhost:8000/"]
+    init(tmp_path, flags, "", "topic orders is read by service, but nothing wrote to it", "no record was sent")
+    command = [str(TRIAL), "run", "scenario.toml", "--exec", "--seed=0", "--no-plots"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert "missed" in done.stdout
+    with (tmp_path / "scenario.toml").open("a") as scenario:
+        scenario.write("""[[producers]]\nname = "shop"\ntopic = "orders"\nrate = 1\nvalue = '{"id": ${id}}'\n""")
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr

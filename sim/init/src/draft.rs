@@ -222,7 +222,11 @@ impl Draft {
     /// Makes failures of what a trial would otherwise allow.
     fn add_requirements(&self, top: &mut Written) {
         if self.caveats.lacks_records {
-            top.put("measures", r#"[{ that = "committed", aggregate = "mean", above = 0 }]"#);
+            // By default a measure ends at `duration`, which may be before the programs have started.
+            top.put(
+                "measures",
+                r#"[{ that = "committed().max", above = 0, until = "90s" }]"#,
+            );
             top.annotate("measures", "a trial without any Kafka record fails");
         }
         if self.held().next().is_none() {

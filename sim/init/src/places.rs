@@ -57,13 +57,16 @@ fn topic(draft: &Draft, run: &Run, name: &str) -> Place {
         time: time.0,
     }));
     let ids = draft.records.ids().into_iter().map(|path| format!("json:{path}"));
+    let readers = run.programs(|client| client.reads.iter().any(|(topic, _)| topic == name));
     let is_early = |row: &Row| u128::from(row.time) < run.start().as_nanos();
     Place {
         name: name.to_owned(),
         // Without a load, records from the start-up may be the only inputs.
         is_preloaded: draft.load.is_some() && rows.last().is_some_and(is_early),
         rows,
-        readers: run.programs(|client| client.reads.iter().any(|(topic, _)| topic == name)),
+        has_unready_reader: draft.pipelines.is_empty()
+            && readers.iter().any(|name| !draft.consumers.contains_key(name)),
+        readers,
         ids: draft.inputs.contains(name).then(|| ids.collect()),
         ..Place::default()
     }

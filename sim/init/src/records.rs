@@ -8,7 +8,7 @@ use std::path::Path;
 use reports::escape::terminal;
 use serde_json::Value;
 use sim_scenario::scenario::{Envelopes, Keys, ProducerGroup, Template, samples};
-use sim_scenario::toml_file::writer::Written;
+use sim_scenario::toml_file::writer::{self, Written};
 
 use super::error::{Error, failed, path_text};
 use super::ids::{Shape, UUID};
@@ -127,6 +127,9 @@ impl Records {
         }
         let mut table = producer.write(&[]);
         table.omit("tombstones");
+        // JSON is easier to edit without escaped quotes.
+        table.omit("value");
+        table.put_some("value", producer.value.map(|value| writer::text(&value.to_string())));
         table.annotate(
             "value",
             "a guess: make it look like your records, or use `values_file` and `id_field`",

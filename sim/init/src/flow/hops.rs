@@ -145,6 +145,10 @@ impl<'a> Connector<'a> {
             }
             missing = &missing - &inputs;
         }
+        if self.place(from).has_unready_reader && missing.len() < reached.len() {
+            // The run that checks the hop waits for that reader, and requires the first inputs too.
+            missing.retain(|input| Some(input) > reached.first());
+        }
         missing.is_empty().then_some(outcomes)
     }
 

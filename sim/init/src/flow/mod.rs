@@ -34,6 +34,8 @@ pub(super) struct Place {
     /// The fields that were changed in existing rows, and the programs that did so.
     pub updated: BTreeSet<String>,
     pub updaters: BTreeSet<String>,
+    /// Whether the inputs did not wait for one of its readers, as they will in the file.
+    pub has_unready_reader: bool,
     /// Whether its Redis keys have a time to live.
     pub expires: bool,
     /// Whether no program was seen to add a row during the load.

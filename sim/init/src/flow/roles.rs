@@ -86,7 +86,7 @@ impl Reason {
             Reason::Untraced => (Role::Unchecked, "no id of the inputs"),
             Reason::Preloaded => (Role::Unchecked, "filled before the load"),
             Reason::Silent => (Role::Unchecked, "read, but never written"),
-            Reason::Unused => (Role::Unchecked, "neither read nor written"),
+            Reason::Unused => (Role::Unchecked, "nothing was written there"),
         }
     }
 }

@@ -303,3 +303,12 @@ fn both_outcomes_are_checked_when_stock_runs_out() {
     let flow = follow(&places("fed in >w all id=#\ntopic payments w> all id=# type=declined"));
     assert_eq!(flow.hops[0].failure.as_deref(), Some("declined"));
 }
+
+#[test]
+fn a_reader_that_was_not_ready_may_miss_only_the_first_inputs() {
+    for (inputs, expected) in [("345678", Reason::Reached), ("134567", Reason::Partial)] {
+        let mut places = places(&format!("fed in >w all id=#\ntopic paid w> {inputs} id=#"));
+        places[0].has_unready_reader = true;
+        assert_eq!(follow(&places).reasons[1], expected);
+    }
+}

@@ -66,8 +66,13 @@ fn surroundings(knowledge: &Knowledge, survey: &Survey) -> Option<Experiment> {
         return None;
     }
     let lacked_topics = !(&draft.topics - &ran.topics).is_subset(&survey.used_topics);
-    // If every send fails, the flow will probably stay as it is, so the check can be the run with the topics.
-    if lacked_topics && (survey.flow.hops.is_empty() || !has_failed_sends(survey) || !draft.pipelines.is_empty())
+    // If a consumer works already, or every send fails, the new topics can wait for the run that checks the flow.
+    let is_flow_known = survey
+        .flow
+        .hops
+        .iter()
+        .any(|hop| !hop.is_first || has_failed_sends(survey));
+    if lacked_topics && !(is_flow_known && draft.pipelines.is_empty())
         || draft.inputs != ran.inputs
         || draft.records != ran.records
         || draft.share_groups != ran.share_groups

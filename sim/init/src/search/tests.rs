@@ -107,6 +107,13 @@ fn a_run_is_repeated_only_for_what_it_lacked() {
 }
 
 #[test]
+fn a_missing_topic_does_not_delay_the_check_of_a_working_consumer() {
+    let (mut knowledge, survey) = first_run(&[PUBLISHED, "table paid worker> all id=order-#"]);
+    knowledge.draft.topics.insert("refunds".to_owned());
+    assert_eq!(choice(&knowledge, &survey), "check");
+}
+
+#[test]
 fn an_invalid_sample_ends_the_search() {
     for (is_invalid, blames_changes, expected) in
         [(true, false, "stop"), (true, true, "probe"), (false, false, "repeat")]
