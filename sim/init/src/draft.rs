@@ -195,14 +195,7 @@ impl Draft {
     fn head(&self, length: Duration, purpose: Purpose) -> String {
         let mut top = Written::of(&TOP);
         top.put("duration", duration(length));
-        // The programs must be ready within `settle`, and jobs start one after another.
-        let jobs = self
-            .hosts
-            .programs
-            .iter()
-            .filter(|program| program.is_job() && self.hosts.runs(program));
-        let settle = 30 * jobs.count() + if self.is_full(purpose) { 90 } else { 30 };
-        top.put("settle", quoted(&format!("{settle}s")));
+        top.put("settle", quoted(if self.is_full(purpose) { "90s" } else { "30s" }));
         top.put("time", quoted(if self.is_real_time { "real" } else { "virtual" }));
         if !self.is_real_time {
             top.put("wall_clock", self.wall_clock.timestamp_millis());
