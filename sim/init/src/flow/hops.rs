@@ -221,7 +221,8 @@ impl<'a> Connector<'a> {
 
 /// The part of a stage that has just these inputs, if the values of one field describe it.
 fn selection<'a>(stage: &Stage<'a>, inputs: &BTreeSet<usize>) -> Option<Stage<'a>> {
-    let mut fields = Vec::from_iter(stage.fields().filter(|field| field.starts_with("json:")));
+    let may_select = |field: &&str| field.starts_with("json:") || names::is_kind(field);
+    let mut fields = Vec::from_iter(stage.fields().filter(may_select));
     fields.sort_by_key(|field| !names::is_kind(field));
     fields.into_iter().find_map(|field| {
         let categories = stage.categories(field)?.into_iter();

@@ -312,3 +312,13 @@ fn a_reader_that_was_not_ready_may_miss_only_the_first_inputs() {
         assert_eq!(follow(&places).reasons[1], expected);
     }
 }
+
+#[test]
+fn a_header_can_select_the_inputs_of_a_hop() {
+    let mut places = places("fed in >w 1357 id=# a=held\nfed in >w 2468 id=# a=gone\ntopic paid w> 1357 id=#");
+    for row in &mut places[0].rows {
+        row.fields[1].0 = "header:event_type".to_owned();
+    }
+    let only = follow(&places).hops.remove(0).from.only.unwrap();
+    assert_eq!(only.to_string(), "event_type is held");
+}
