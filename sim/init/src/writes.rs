@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use sim_scenario::scenario::DatabaseKind;
 
-const REDIS_WRITES: &str = "set setex setnx psetex mset hset hmset hsetnx sadd zadd lpush rpush xadd eval evalsha";
+const REDIS_WRITES: &str = "set setex setnx psetex mset hset hmset hsetnx sadd zadd lpush rpush xadd eval evalsha \
+                            incr incrby incrbyfloat decr decrby hincrby hincrbyfloat zincrby append getset";
 
 #[derive(Default, PartialEq, Eq, Debug)]
 pub(super) struct Writes {
