@@ -4,11 +4,15 @@
 #![forbid(unsafe_code)]
 
 pub mod clocks;
+#[doc(hidden)]
+pub mod curve;
 pub mod disks;
 pub mod history;
 pub mod mark;
 pub mod requests;
 pub mod sparse;
+#[doc(hidden)]
+pub mod steps;
 pub mod units;
 pub mod verdict;
 pub mod words;

@@ -24,6 +24,7 @@ pub(crate) fn is_corrupt(batch: &RecordBatch) -> bool {
     batch.crc() != content(batch.bytes())
 }
 
+#[inline]
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("a batch has a whole header")
 }

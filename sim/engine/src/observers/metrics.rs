@@ -15,6 +15,7 @@ use broker_core::types::{GroupId, NodeId, TopicPartition};
 use reports::record::{
     DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, Operations, StableSeries, Throughput,
 };
+use sim_history::{curve, steps};
 
 use crate::history::{SimTime, Uid};
 use crate::scenario::measures::{Measure, Quantity};
@@ -22,7 +23,6 @@ use crate::scenario::measures::{Measure, Quantity};
 mod bands;
 mod buckets;
 mod conditions;
-mod curve;
 mod events;
 mod exact;
 mod figures;
@@ -42,7 +42,6 @@ mod send_times;
 mod sends;
 mod share;
 mod start_up;
-mod steps;
 mod times;
 mod transactions;
 mod wall_clock;

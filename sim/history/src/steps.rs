@@ -5,17 +5,17 @@
 
 use crate::history::SimTime;
 
-pub(super) const MILLISECOND: u64 = 1_000_000;
-pub(super) const SECOND: u64 = 1_000 * MILLISECOND;
+pub const MILLISECOND: u64 = 1_000_000;
+pub const SECOND: u64 = 1_000 * MILLISECOND;
 /// Reading can start about every so many bytes.
 const CHECKPOINT_BYTES: usize = 128;
 
 /// A time, and the value from then on.
-pub(super) type Change = (SimTime, i64);
+pub type Change = (SimTime, i64);
 
 /// A level or a running total, which starts at 0. Of several changes at one instant, only the last counts.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Steps {
+pub struct Steps {
     /// Every change but the latest, as varints of its differences from the previous one. The first is at time 0.
     packed: Vec<u8>,
     /// Some of the packed changes, each with the index of the byte after it.
@@ -148,7 +148,7 @@ impl FromIterator<Change> for Steps {
 }
 
 /// Reads [`Steps`] forwards. As an iterator, it yields the changes that are still ahead.
-pub(super) struct Cursor<'a> {
+pub struct Cursor<'a> {
     packed: &'a [u8],
     latest: Option<Change>,
     next: Option<Change>,
@@ -169,7 +169,6 @@ impl Cursor<'_> {
 impl Iterator for Cursor<'_> {
     type Item = Change;
 
-    #[inline]
     fn next(&mut self) -> Option<Change> {
         let (time, value) = self.next?;
         self.value = value;
@@ -186,11 +185,11 @@ impl Iterator for Cursor<'_> {
 }
 
 /// Time 0 belongs to the first millisecond, so that every total is 0 when the trial starts.
-pub(super) fn end_of_millisecond(time: SimTime) -> SimTime {
+pub fn end_of_millisecond(time: SimTime) -> SimTime {
     SimTime(time.0.max(1).next_multiple_of(MILLISECOND))
 }
 
-pub(super) fn from_seconds(seconds: f64) -> SimTime {
+pub fn from_seconds(seconds: f64) -> SimTime {
     SimTime((seconds * 1e9).round() as u64)
 }
 
@@ -208,8 +207,8 @@ fn read_varint(bytes: &mut &[u8]) -> u64 {
     let mut number = 0;
     let mut shift = 0;
     loop {
-        let byte = bytes[0];
-        *bytes = &bytes[1..];
+        let (&byte, rest) = bytes.split_first().expect("a varint ends with a byte below 0x80");
+        *bytes = rest;
         number |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
             return number;

@@ -5,19 +5,19 @@ use crate::history::SimTime;
 
 /// How the values of [`Steps`] are read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Shape {
+pub enum Shape {
     Level,
     /// Each value is a time from [`waiting_since`], or 0 while nothing waits. The curve is the nanoseconds since then.
     Age,
 }
 
 /// The value of an age that counts from `time`.
-pub(super) fn waiting_since(time: SimTime) -> i64 {
+pub fn waiting_since(time: SimTime) -> i64 {
     time.0.max(1) as i64
 }
 
 /// The older of two values of ages.
-pub(super) fn oldest(one: i64, other: i64) -> i64 {
+pub fn oldest(one: i64, other: i64) -> i64 {
     if one == 0 || other == 0 {
         one.max(other)
     } else {
@@ -27,14 +27,14 @@ pub(super) fn oldest(one: i64, other: i64) -> i64 {
 
 /// A side of a threshold, which includes the threshold.
 #[derive(Clone, Copy)]
-pub(super) enum Side {
+pub enum Side {
     AtLeast(i64),
     AtMost(i64),
 }
 
 /// A level or an age between two times, both included.
 #[derive(Clone, Copy)]
-pub(super) struct Curve<'a> {
+pub struct Curve<'a> {
     steps: &'a Steps,
     shape: Shape,
     from: SimTime,
