@@ -11,6 +11,9 @@ use sim_scenario::scenario::Failure;
 
 use super::exit::Exit;
 
+/// Bounds the replacement of seeds, since a fix may have removed the target of a fault.
+const ATTEMPTS_PER_SEED: u64 = 4;
+
 /// The seeds by their results.
 #[derive(Default, Serialize)]
 pub struct Nearby {
@@ -37,25 +40,41 @@ impl Nearby {
         outcome.judgement.word != Word::Error && failure.digest != format!("{:016x}", outcome.digest)
     }
 
+    /// Tries `count` seeds. A short fault can miss its target, so another seed replaces each one that tested nothing.
     pub fn run(failure: &Failure, count: u16, threads: usize, trial: impl Fn(&u64) -> Outcome + Sync) -> Nearby {
         let mut nearby = Nearby::default();
-        let seeds = (1..=count).map(|offset| failure.seed.wrapping_add(offset.into()));
-        in_order(threads, seeds, trial, |seed, outcome| {
-            nearby.has_same_project |=
-                outcome.programs.as_ref().map(|files| &files.project) == failure.project.as_ref();
-            match Exit::of(outcome.judgement.word) {
-                exit if outcome.judgement.signature.as_ref() == Some(&failure.signature) => {
-                    nearby.reproduced.push(seed);
-                    nearby.exit = Some(exit);
-                }
-                Exit::Violation => nearby.failed_differently.push(seed),
-                Exit::AsExpected if outcome.plan.is_empty() || outcome.faults_fired() > 0 => nearby.passed.push(seed),
-                _ => nearby.inconclusive.push(seed),
-            }
-            ControlFlow::Continue(())
-        });
+        let limit = u64::from(count) * ATTEMPTS_PER_SEED;
+        let mut seeds = (1..=limit).map(|offset| failure.seed.wrapping_add(offset));
+        let mut missing = usize::from(count);
+        while missing > 0 {
+            let round = Vec::from_iter(seeds.by_ref().take(missing));
+            missing = 0;
+            in_order(threads, round.into_iter(), &trial, |seed, outcome| {
+                missing += usize::from(is_untested(&outcome));
+                nearby.add(failure, seed, &outcome);
+                ControlFlow::Continue(())
+            });
+        }
         nearby
     }
+
+    fn add(&mut self, failure: &Failure, seed: u64, outcome: &Outcome) {
+        self.has_same_project |= outcome.programs.as_ref().map(|files| &files.project) == failure.project.as_ref();
+        match Exit::of(outcome.judgement.word) {
+            exit if outcome.judgement.signature.as_ref() == Some(&failure.signature) => {
+                self.reproduced.push(seed);
+                self.exit = Some(exit);
+            }
+            Exit::Violation => self.failed_differently.push(seed),
+            Exit::AsExpected if !is_untested(outcome) => self.passed.push(seed),
+            _ => self.inconclusive.push(seed),
+        }
+    }
+}
+
+/// Whether the trial passed, but none of its faults took effect.
+fn is_untested(outcome: &Outcome) -> bool {
+    outcome.judgement.word.is_as_expected() && !outcome.plan.is_empty() && outcome.faults_fired() == 0
 }
 
 impl fmt::Display for Nearby {
@@ -75,5 +94,31 @@ impl fmt::Display for Nearby {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim_engine::runner::{self, Wanted, on_fresh_thread};
+    use sim_scenario::scenario::parse::parse;
+
+    use super::*;
+
+    #[test]
+    fn a_seed_whose_fault_missed_is_replaced() {
+        let text = "duration = '2s'\nfaults = [{ at = '1s', for = '100ms', pause = 'broker 1' }]";
+        let scenario = parse("paused", "paused.toml", text).unwrap().scenario;
+        let run = |hits: fn(u64) -> bool| {
+            let nearby = Nearby::run(&Failure::blank(), 2, 1, |seed| {
+                let mut outcome = on_fresh_thread(|| runner::run(&scenario, *seed, Wanted::default()));
+                if !hits(*seed) {
+                    outcome.idle_faults.push("pause".to_owned());
+                }
+                outcome
+            });
+            (nearby.passed, nearby.inconclusive)
+        };
+        assert_eq!(run(|seed| seed % 2 == 0), (vec![2, 4], vec![1, 3]));
+        assert_eq!(run(|_| false), (vec![], Vec::from_iter(1..=8)));
     }
 }
