@@ -90,6 +90,7 @@ fn running_the_command_and_testing_one_package_use_the_features_of_the_workspace
         "-pbroker-core",
         "-psim-check",
         "-psim-engine",
+        "-psim-init",
         "-psim-command",
         "-psim",
         "-ptests",

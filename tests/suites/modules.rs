@@ -24,6 +24,32 @@ fn modules_import_each_other_in_one_direction() {
 }
 
 #[test]
+fn the_simulator_depends_on_no_crate_for_real_programs() {
+    let manifest: toml::Table = include_str!("../../Cargo.toml").parse().expect("a manifest");
+    let workspace = &manifest["workspace"];
+    let runs_programs = |path: &str| path.starts_with("sim/programs") || path == "sim/init";
+    let mut dependents = BTreeSet::new();
+    for member in workspace["members"].as_array().expect("a list of crates") {
+        let folder = member.as_str().expect("a path");
+        if runs_programs(folder) || folder.starts_with("tests") {
+            continue;
+        }
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{folder}/Cargo.toml"));
+        let package: toml::Table = fs::read_to_string(file).expect("a file").parse().expect("a manifest");
+        let dependencies = package.get("dependencies").and_then(toml::Value::as_table);
+        for (name, _) in dependencies.into_iter().flatten() {
+            let path = workspace["dependencies"]
+                .get(name)
+                .and_then(|entry| entry.get("path")?.as_str());
+            if path.is_some_and(runs_programs) {
+                dependents.insert(folder);
+            }
+        }
+    }
+    assert_eq!(dependents, BTreeSet::from(["sim/command"]));
+}
+
+#[test]
 fn circles_are_found_however_they_come_about() {
     for (files, expected) in [
         (
