@@ -23,7 +23,7 @@ pub(super) fn ends_in(name: &str, listed: &str) -> bool {
     words(name).last().is_some_and(|word| is_listed(word, listed))
 }
 
-fn is_listed(word: &str, listed: &str) -> bool {
+pub(super) fn is_listed(word: &str, listed: &str) -> bool {
     listed.split(' ').any(|entry| entry == word)
 }
 

@@ -10,9 +10,23 @@ use sim_scenario::scenario::Command;
 
 use super::environment::{escape, is_always_set};
 use super::{is_in_host_name, is_installed};
+use crate::names::is_listed;
 
 const TOOLS: &str = "cat curl grep jq mariadb mongosh mysql nc pg_isready psql redis-cli seq sleep";
 const BUILT_IN: &str = ": [ [[ } break done echo exit fi printf set test true";
+/// For each tool that can write a file, the letters and the names of the options that do.
+const OUTPUT_OPTIONS: [(&str, &str, &str); 4] = [
+    (
+        "curl",
+        "cDKoO",
+        "alt-svc config cookie-jar dump-header etag-save hsts libcurl output remote-name stderr trace",
+    ),
+    ("psql", "Lo", "log-file output"),
+    ("nc", "o", "hex-dump output"),
+    ("mariadb mysql redis-cli", "", "functions-rdb rdb tee"),
+];
+/// In `-XPOST`, the letters after one of these are its value.
+const LETTERS_WITH_VALUE: [char; 6] = ['d', 'h', 'H', 'u', 'U', 'X'];
 const SHELLS: &str = "sh bash";
 
 /// The job's command, with the host's paths for its mounts. `None` if it needs its container.
@@ -31,7 +45,7 @@ pub(super) fn on_host(member: &Member, project: &Project<'_>) -> Option<Command>
     {
         argv.insert(0, "bash".to_owned());
     }
-    let is_shell = is_among(SHELLS, file_name(&argv[0]));
+    let is_shell = is_listed(file_name(&argv[0]), SHELLS);
     if member.is_built()
         || member.service.get("working_dir").is_some()
         || !is_installed(&argv[0])
@@ -69,27 +83,50 @@ pub(super) fn on_host(member: &Member, project: &Project<'_>) -> Option<Command>
     Some(Command::Argv(argv))
 }
 
-fn is_among(names: &str, name: &str) -> bool {
-    names.split(' ').any(|other| other == name)
-}
-
 /// Whether a simple command, and each that it substitutes, only calls a known tool and writes no file.
 fn is_harmless(command: &[String]) -> bool {
     let line = command.join(" ").replace("$((", "").replace("> ", ">");
-    let writes = [">", " -o ", " --output ", " -O"].iter().any(|mark| {
-        let mut targets = line.split(mark).skip(1);
-        targets.any(|target| !target.starts_with('&') && !target.starts_with("/dev/null"))
-    });
+    let mut targets = line.split('>').skip(1);
+    let writes =
+        targets.any(|target| !target.starts_with('&') && !target.starts_with("/dev/null")) || has_output_option(&line);
     let is_known = |text: &str| {
         let tool = text
             .split([' ', ')'])
-            .find(|word| !is_among(" until while !", word) && !word.contains('='));
-        tool.is_none_or(|tool| is_among(BUILT_IN, tool) || is_among(TOOLS, tool) && is_installed(tool))
+            .find(|word| !is_listed(word, " until while !") && !word.contains('='));
+        tool.is_none_or(|tool| is_listed(tool, BUILT_IN) || is_listed(tool, TOOLS) && is_installed(tool))
     };
     let chains = line
         .split_once("$(")
         .is_some_and(|(_, rest)| rest.contains([';', '|', '\n']) || rest.contains("&&"));
     !writes && !chains && !line.contains('`') && line.split("$(").all(is_known)
+}
+
+fn has_output_option(line: &str) -> bool {
+    let words = Vec::from_iter(line.split([' ', '(', ')', '=']));
+    let Some((_, letters, names)) = OUTPUT_OPTIONS
+        .iter()
+        .find(|(tools, ..)| words.iter().any(|word| is_listed(word, tools)))
+    else {
+        return false;
+    };
+    let takes_value =
+        |letter: &char| LETTERS_WITH_VALUE.contains(letter) && (*letter != 'X' || words.contains(&"curl"));
+    for (index, word) in words.iter().enumerate() {
+        let is_output = if let Some(option) = word.strip_prefix("--") {
+            names.split(' ').any(|name| option.starts_with(name))
+        } else if let Some(options) = word.strip_prefix('-') {
+            options
+                .chars()
+                .take_while(|letter| !takes_value(letter))
+                .any(|letter| letters.contains(letter))
+        } else {
+            false
+        };
+        if is_output && words.get(index + 1) != Some(&"/dev/null") {
+            return true;
+        }
+    }
+    false
 }
 
 fn is_in_path(letter: char) -> bool {
@@ -105,4 +142,31 @@ fn parts(text: &str) -> impl Iterator<Item = &str> {
 fn path_in(part: &str) -> Option<&str> {
     let path = part.split(|letter| !is_in_path(letter)).next()?;
     (path.starts_with('/') && path != "/dev/null").then_some(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::has_output_option;
+
+    #[test]
+    fn options_that_write_a_file_are_found_in_any_spelling() {
+        for line in [
+            "curl -sSo notes.txt a",
+            "curl -LO a",
+            "curl -c jar a",
+            "curl --trace-ascii=b a",
+            "A=$(curl -D b a)",
+            "psql -Xo b",
+        ] {
+            assert!(has_output_option(line), "{line}");
+        }
+        for line in [
+            "curl -so /dev/null a",
+            "curl -sL -XPOST -d@config.json a",
+            "psql -Upostgres -c SELECT",
+            "grep -o a",
+        ] {
+            assert!(!has_output_option(line), "{line}");
+        }
+    }
 }
