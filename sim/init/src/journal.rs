@@ -3,6 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use sim_import::named;
+use sim_scenario::scenario::Role;
+use sim_security::Redactor;
+
 use super::draft::Draft;
 use super::error::{Error, failed};
 use super::runs::Run;
@@ -45,7 +49,9 @@ impl Journal {
         fs::create_dir(&folder).map_err(failed("create", &folder))?;
         for (_, name) in run.log_names() {
             let file = folder.join(&name);
-            fs::write(&file, draft.redact(&run.log(&name))).map_err(failed("write", &file))?;
+            let responses = run.observation.requests.iter().map(|result| result.body.as_str());
+            let log = without_issued_secrets(&draft.redact(&run.log(&name)), responses);
+            fs::write(&file, log).map_err(failed("write", &file))?;
         }
         Ok(())
     }
@@ -58,5 +64,33 @@ impl Journal {
         } else {
             fs::remove_dir_all(&self.folder)
         };
+    }
+}
+
+/// Redacts the tokens and cookies that programs made up during a run, wherever a response or the log names them.
+fn without_issued_secrets<'a>(log: &'a str, responses: impl Iterator<Item = &'a str>) -> String {
+    /// Shorter values are more often the words of a message, as in "token: expired".
+    const SHORTEST: usize = 12;
+    let issued = |text: &'a str| {
+        let secrets = named::find(&Role::Script, text).into_iter();
+        secrets
+            .map(|secret| &text[secret.range])
+            .filter(|secret| secret.len() >= SHORTEST)
+    };
+    let redactor = Redactor::default().with(responses.flat_map(issued));
+    let log_lines = log.split_inclusive('\n');
+    let lines = log_lines.map(|line| Redactor::default().with(issued(line)).redact(line));
+    redactor.redact(&String::from_iter(lines))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_issued_secrets;
+
+    #[test]
+    fn tokens_and_cookies_of_a_login_stay_out_of_kept_logs() {
+        let log = "got Zq9xw-made-up-1\nCookie: session=made-up-2\ntoken: expired\n";
+        let kept = without_issued_secrets(log, [r#"{"token": "Zq9xw-made-up-1"}"#].into_iter());
+        assert_eq!(kept, "got [redacted]\nCookie: [redacted]\ntoken: expired\n");
     }
 }
