@@ -127,7 +127,9 @@ fn in_kafka_image(member: &Member) -> Role {
         [first, ..] if first == "start" => true,
         words => words.join(" ").contains("redpanda start"),
     });
-    if member.commands.is_empty() || runs_start || member.mentions(&["docker/run", "run.sh", "--override"]) {
+    // An application that is built on the image may have a script of that name too.
+    let script = if member.is_built() { "kafka/run.sh" } else { "run.sh" };
+    if member.commands.is_empty() || runs_start || member.mentions(&["docker/run", script, "--override"]) {
         Role::Broker
     } else if member.mentions(&["connect-distributed", "connect-standalone", "/connectors"]) {
         Role::Application

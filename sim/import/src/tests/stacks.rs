@@ -72,6 +72,18 @@ fn an_unknown_image_is_a_broker_only_by_a_nodes_own_settings() {
 }
 
 #[test]
+fn an_application_on_a_kafka_image_may_have_its_own_run_script() {
+    for (script, expected) in [
+        ("/app/run.sh", Role::Application),
+        ("/opt/bitnami/scripts/kafka/run.sh", Role::Broker),
+    ] {
+        let text =
+            format!("services: {{ a: {{ build: {{ dockerfile_inline: FROM bitnami/kafka }}, command: {script} }} }}");
+        assert_eq!(stack(&text, &[]).members[0].role, expected, "{script}");
+    }
+}
+
+#[test]
 fn both_modes_take_the_same_settings_and_topics() {
     let text = "services:
       kafka: { image: bitnami/kafka, environment: [KAFKA_MESSAGE_MAX_BYTES=5000000, KAFKA_NUM_PARTITIONS=2] }
