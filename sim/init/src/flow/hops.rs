@@ -87,7 +87,11 @@ impl<'a> Connector<'a> {
                 reason = Reason::LateStart;
             }
         }
-        let is_untouched = self.place(stage).is_preloaded && self.place(stage).updated.is_empty();
+        // A stored procedure inserts unseen, but only the load can have supplied a distinctive tracer.
+        let mut distinctive = self.trace.tracers.iter().filter(|tracer| tracer.is_distinctive);
+        let is_traced =
+            distinctive.any(|tracer| !tracer.place.is_preloaded && !self.trace.carriers(stage, tracer).is_empty());
+        let is_untouched = self.place(stage).is_preloaded && self.place(stage).updated.is_empty() && !is_traced;
         Err(if is_untouched { Reason::Preloaded } else { reason })
     }
 

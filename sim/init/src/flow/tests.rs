@@ -322,3 +322,13 @@ fn a_header_can_select_the_inputs_of_a_hop() {
     let only = follow(&places).hops.remove(0).from.only.unwrap();
     assert_eq!(only.to_string(), "event_type is held");
 }
+
+#[test]
+fn rows_with_a_distinctive_tracer_were_not_there_before_the_load() {
+    for (id, expected) in [("order-#", Reason::Partial), ("other-#", Reason::Preloaded)] {
+        let flow = follow(&places(&format!(
+            "fed in >w all id=order-#\nseeded paid w> 1357 id={id}"
+        )));
+        assert_eq!(flow.reasons[1], expected);
+    }
+}
