@@ -109,8 +109,12 @@ pub(super) fn is_log(store: &str) -> bool {
 
 /// Whether a field describes a delivery, rather than what was delivered.
 pub(super) fn is_metadata(field: &str) -> bool {
-    let words = "key value hash topic partition offset consumer group service handler source processed class v";
-    is_id(field) || is_time(field) || is_kind(field) || has_word(field, words)
+    let owners = "event message msg record request payload aggregate kafka idempotency dedup dedupe processing is";
+    let properties = "key value hash topic partition offset consumer group service handler source processed class v \
+                      type kind status state";
+    let mut words = words(leaf(field));
+    words.retain(|word| !is_listed(word, owners) && word != "name");
+    is_id(field) || is_time(field) || !words.is_empty() && words.iter().all(|word| is_listed(word, properties))
 }
 
 /// Whether two names have a subject in common, as `stock.reserved` and `stock.failed` do.

@@ -271,6 +271,7 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
             Reason::SomeFailed | Reason::AllFailed => "as failures",
             Reason::Partial | Reason::LateStart => "so it has no pipeline. If all should arrive, that is a bug",
             Reason::Unrelated => "but it shares no id with an earlier topic or the request, so it has no pipeline",
+            Reason::NamedAuxiliary => "but its name suggests bookkeeping. If it is a result, add a pipeline",
             _ => continue,
         };
         let place = joined([&survey.places[omitted.place]]);

@@ -46,6 +46,7 @@ pub(crate) enum Reason {
     Internal,
     Expires,
     Auxiliary,
+    NamedAuxiliary,
     ProcessedIds,
     Partial,
     LateStart,
@@ -78,6 +79,7 @@ impl Reason {
                 Role::Bookkeeping,
                 "a cache, lock, inbox or outbox beside another result",
             ),
+            Reason::NamedAuxiliary => (Role::Bookkeeping, "has data, but is named like a cache, lock or inbox"),
             Reason::ProcessedIds => (Role::Bookkeeping, "only processed ids, beside another result"),
             Reason::Partial => (Role::Unchecked, "only some inputs arrive"),
             Reason::LateStart => (Role::Unchecked, "the first inputs do not arrive"),
@@ -200,13 +202,14 @@ pub(super) fn suggests_failure(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
 
 fn likely_bookkeeping(place: &Place) -> Option<Reason> {
     let mut fields = place.rows.iter().take(1).flat_map(|row| &row.fields);
+    let has_data = fields.any(|(field, _)| !names::is_metadata(field));
     match place.kind {
         Kind::Load | Kind::Topic | Kind::Stub => None,
         _ if place.expires => Some(Reason::Expires),
+        _ if names::has_word(&place.name, "outbox") => Some(Reason::Auxiliary),
+        _ if names::is_auxiliary(&place.name) && has_data => Some(Reason::NamedAuxiliary),
         _ if names::is_auxiliary(&place.name) => Some(Reason::Auxiliary),
-        _ if names::is_for_processed_ids(&place.name) && fields.all(|(field, _)| names::is_metadata(field)) => {
-            Some(Reason::ProcessedIds)
-        }
+        _ if names::is_for_processed_ids(&place.name) && !has_data => Some(Reason::ProcessedIds),
         Kind::Table(_) => None,
     }
 }

@@ -260,6 +260,19 @@ fn a_name_only_breaks_ties_between_roles() {
         (invoices, "seeded countries w> 123 id=#", Preloaded),
         (invoices, "table countries w> 123 id=#", Partial),
         (invoices, "seeded by_trigger w> all order_id=#", Reached),
+        (
+            invoices,
+            "table processed_orders w> all id=# status=paid total_value=5",
+            Reached,
+        ),
+        (
+            invoices,
+            "table processed w> all id=# event_type=a group_name=b",
+            ProcessedIds,
+        ),
+        (invoices, "table inbox w> all id=# subject=hello", NamedAuxiliary),
+        (invoices, "table price_cache w> all id=# price=5", NamedAuxiliary),
+        (invoices, "table outbox w> all id=# price=5", Auxiliary),
         (invoices, "topic refunds >x none", Silent),
     ] {
         let flow = follow(&places(&format!("fed in >w all id=#\n{beside}\n{place}")));
