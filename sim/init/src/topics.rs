@@ -64,13 +64,17 @@ pub(super) fn internal(client: &Client) -> BTreeSet<String> {
     let mut topics = &used(client) | &client.named;
     topics
         .retain(|topic| names::has_word(topic, "connect") && names::ends_in(topic, "offsets configs status statuses"));
-    topics.extend(
-        client
-            .created
-            .iter()
-            .filter(|topic| names::is_stream_state(topic))
-            .cloned(),
-    );
+    for topic in client.created.iter().filter(|topic| names::is_stream_state(topic)) {
+        // Frameworks put the group's id beside the name of a store, so `price-changelog` is no state of `price`.
+        let name = topic.trim_end_matches("changelog").trim_end_matches("repartition");
+        let has_group = |group: &String| {
+            let store = name.strip_prefix(&format!("{group}-"));
+            store.is_some_and(|store| !store.is_empty()) || topic.contains(&format!("__{group}--"))
+        };
+        if own.contains(topic) || client.groups.iter().any(has_group) {
+            topics.insert(topic.clone());
+        }
+    }
     topics
 }
 
@@ -144,6 +148,25 @@ mod tests {
             let mut draft = Draft::default();
             TopicUse::default().learn(&[&client], true, &mut draft);
             assert_eq!([joined(draft.inputs), joined(draft.topics)], [fed, declared], "{read}");
+        }
+    }
+
+    #[test]
+    fn a_changelog_is_internal_if_it_is_read_back_or_named_after_the_group() {
+        for (topic, read, expected) in [
+            ("price-changelog", "in", false),
+            ("app-changelog", "in", false),
+            ("price-changelog", "price-changelog", true),
+            ("app-price-changelog", "in", true),
+            ("changelog__app--in--price", "in", true),
+        ] {
+            let client = Client {
+                groups: ["app".to_owned()].into(),
+                reads: [(read.to_owned(), 0)].into(),
+                created: [topic.to_owned()].into(),
+                ..Client::default()
+            };
+            assert_eq!(internal(&client).contains(topic), expected, "{topic}");
         }
     }
 }
