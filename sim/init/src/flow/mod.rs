@@ -55,6 +55,10 @@ impl Place {
     pub fn is_fed(&self) -> bool {
         self.kind == Kind::Load || self.ids.is_some()
     }
+
+    fn is_written_by(&self, programs: &BTreeSet<String>) -> bool {
+        self.rows.iter().any(|row| !row.writers.is_disjoint(programs))
+    }
 }
 
 impl fmt::Display for Place {

@@ -129,12 +129,19 @@ fn untraced(place: &Place) -> Reason {
     }
 }
 
-/// Whether a stage is a part of its writer's hop: the writer has an earlier input, and this topic only holds some of
-/// those records back, or returns them to the writer.
+/// Whether a stage is a part of its writer's hop: the writer has an earlier input, and this topic returns those
+/// records to the writer, or holds some of them back on their way to the writer's outputs.
 pub(super) fn is_detour(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
     let place = &trace.places[stage.place];
     let is_returned = !place.readers.is_disjoint(&stage.writers);
-    let is_passage = !place.readers.is_empty() && (is_returned || !trace.has_every_input(stage));
+    let rejoins = |other: &Place| {
+        let is_writers = other.is_written_by(&stage.writers) || !other.readers.is_disjoint(&stage.writers);
+        is_writers
+            && other.is_written_by(&place.readers)
+            && other.name != place.name
+            && likely_bookkeeping(other).is_none()
+    };
+    let is_passage = is_returned || !trace.has_every_input(stage) && trace.places.iter().any(rejoins);
     is_passage && is_written_by_consumer(trace, stage) && names::is_detour(&place.name)
 }
 
@@ -219,7 +226,7 @@ pub(super) fn dead_letters(places: &[Place], reasons: &[Reason], hop: &Hop) -> V
     let input = &places[hop.from.place];
     let is_for_hop = |topic: &Place| {
         if !topic.rows.is_empty() {
-            return topic.rows.iter().any(|row| !row.writers.is_disjoint(&hop.programs));
+            return topic.is_written_by(&hop.programs);
         }
         if names::is_dead_letter_queue(&topic.name) {
             // `paid.dlq` is for the readers of `paid`.
@@ -229,7 +236,7 @@ pub(super) fn dead_letters(places: &[Place], reasons: &[Reason], hop: &Hop) -> V
             return is_owner(input) || !places.iter().any(is_owner);
         }
         // The writer of `stock.reserved` may also write `stock.failed`, unless that is among its inputs.
-        let is_written = |place: &&Place| place.rows.iter().any(|row| !row.writers.is_disjoint(&hop.programs));
+        let is_written = |place: &&Place| place.is_written_by(&hop.programs);
         let mut neighbours = places.iter().filter(is_written).chain([input]);
         topic.readers.is_disjoint(&hop.programs) && neighbours.any(|place| names::share_word(&place.name, &topic.name))
     };

@@ -345,3 +345,12 @@ fn rows_with_a_distinctive_tracer_were_not_there_before_the_load() {
         assert_eq!(flow.reasons[1], expected);
     }
 }
+
+#[test]
+fn a_retry_topic_is_a_detour_only_if_its_records_come_back() {
+    let start = "fed in >a all id=#\ntopic retry a>b 1357 id=#\ntopic charges b> 1357 id=#";
+    check(&[
+        (start, "retry.id > charges.id, retry Partial"),
+        (&format!("{start}\ntopic charges a> 2468 id=#"), "in.id > charges.id"),
+    ]);
+}

@@ -124,8 +124,7 @@ impl<'a> Trace<'a> {
     /// Whether the program that takes the requests writes this place, whose row numbers may then be their ids.
     pub fn is_entry(&self, place: &Place) -> bool {
         let origin = &self.places[self.stages[0].place];
-        let mut rows = place.rows.iter();
-        origin.kind == Kind::Load && rows.any(|row| !row.writers.is_disjoint(&origin.readers))
+        origin.kind == Kind::Load && place.is_written_by(&origin.readers)
     }
 
     fn may_carry(&self, place: &Place, field: &str, tracer: &Tracer<'_>) -> bool {
