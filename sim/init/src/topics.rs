@@ -32,11 +32,12 @@ impl TopicUse {
         let settings = &draft.topic_settings;
         if needs_records {
             for client in clients {
-                draft
-                    .inputs
-                    .extend(inputs(&(&of_partitions(&client.reads) - &settings.internal)));
+                draft.inputs.extend(inputs(
+                    &(&of_partitions(&client.reads) - &settings.internal),
+                    &draft.topics,
+                ));
             }
-            draft.inputs = inputs(&draft.inputs);
+            draft.inputs = inputs(&draft.inputs, &draft.topics);
         }
         draft.inputs = &(&draft.inputs - &self.written) - &settings.internal;
         // A program may need other settings for the topics that it creates, but a producer's topic has to be declared.
@@ -79,11 +80,15 @@ pub(super) fn internal(client: &Client) -> BTreeSet<String> {
 }
 
 /// Without failures, a topic for retries or dead letters is as empty as an input. Names decide if there is a choice.
-fn inputs(read: &BTreeSet<String>) -> BTreeSet<String> {
+fn inputs(read: &BTreeSet<String>, known: &BTreeSet<String>) -> BTreeSet<String> {
     let is_primary = |topic: &&String| {
         let is_derived = read.iter().any(|other| other != *topic && topic.contains(other));
         let is_retry = is_derived && topic.contains("retry");
-        !is_retry && !names::is_detour(topic) && !names::is_failure(topic)
+        let has_sibling = known
+            .iter()
+            .any(|other| other != *topic && names::share_word(topic, other));
+        let is_for_failures = names::is_dead_letter_queue(topic) || names::is_failure(topic) && has_sibling;
+        !is_retry && !names::is_detour(topic) && !is_for_failures
     };
     let primary = BTreeSet::from_iter(read.iter().filter(is_primary).cloned());
     if primary.is_empty() { read.clone() } else { primary }
@@ -128,6 +133,8 @@ mod tests {
             ),
             ("in-retry", "", "", "in-retry", "in-retry"),
             ("in in-retry-5s in.dlq", "", "", "in", "in, in-retry-5s, in.dlq"),
+            ("in pay.failed", "", "", "in, pay.failed", "in, pay.failed"),
+            ("in pay.failed", "pay.done", "", "in", "in, pay.done, pay.failed"),
             ("in loop", "loop", "in", "in", "in, loop"),
             ("in a b c", "c", "a b c", "in", "in"),
             ("connect-offsets", "", "", "", ""),

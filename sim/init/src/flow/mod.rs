@@ -202,8 +202,6 @@ pub(super) fn follow(places: &[Place]) -> Flow {
     flow.reasons = places.iter().enumerate().map(reason).collect();
     flow.omitted
         .retain(|omitted| flow.reasons[omitted.place] != Reason::Divided);
-    for hop in &mut flow.hops {
-        hop.dead_letters.extend(roles::dead_letters(places, &flow.reasons, hop));
-    }
+    roles::assign_dead_letters(places, &mut flow);
     flow
 }

@@ -221,8 +221,26 @@ fn likely_bookkeeping(place: &Place) -> Option<Reason> {
     }
 }
 
+/// Gives each hop its dead letters, and decides on the empty topics for failures that no hop claims.
+pub(super) fn assign_dead_letters(places: &[Place], flow: &mut Flow) {
+    for hop in &mut flow.hops {
+        hop.dead_letters.extend(dead_letters(places, &flow.reasons, hop));
+    }
+    for (index, place) in places.iter().enumerate() {
+        let is_empty_topic = place.kind == Kind::Topic && place.rows.is_empty();
+        let is_claimed =
+            names::is_dead_letter_queue(&place.name) || flow.hops.iter().any(|hop| hop.dead_letters.contains(&index));
+        if flow.reasons[index] != Reason::NoneFailed || !is_empty_topic || is_claimed {
+            continue;
+        }
+        if !place.readers.is_empty() {
+            flow.reasons[index] = Reason::Silent;
+        }
+    }
+}
+
 /// The indices of the topics to which the programs of a hop may send the records that they give up on.
-pub(super) fn dead_letters(places: &[Place], reasons: &[Reason], hop: &Hop) -> Vec<usize> {
+fn dead_letters(places: &[Place], reasons: &[Reason], hop: &Hop) -> Vec<usize> {
     let input = &places[hop.from.place];
     let is_for_hop = |topic: &Place| {
         if !topic.rows.is_empty() {

@@ -273,6 +273,8 @@ fn a_name_only_breaks_ties_between_roles() {
         (invoices, "table inbox w> all id=# subject=hello", NamedAuxiliary),
         (invoices, "table price_cache w> all id=# price=5", NamedAuxiliary),
         (invoices, "table outbox w> all id=# price=5", Auxiliary),
+        (invoices, "topic payments.failed >w none", Silent),
+        (invoices, "topic invoices.failed >x none", NoneFailed),
         (invoices, "topic refunds >x none", Silent),
     ] {
         let flow = follow(&places(&format!("fed in >w all id=#\n{beside}\n{place}")));
