@@ -233,7 +233,15 @@ pub(super) fn assign_dead_letters(places: &[Place], flow: &mut Flow) {
         if flow.reasons[index] != Reason::NoneFailed || !is_empty_topic || is_claimed {
             continue;
         }
-        if !place.readers.is_empty() {
+        if place.readers.is_empty() {
+            for hop in flow
+                .hops
+                .iter_mut()
+                .filter(|hop| places[hop.from.place].kind == Kind::Topic)
+            {
+                hop.dead_letters.insert(index);
+            }
+        } else {
             flow.reasons[index] = Reason::Silent;
         }
     }

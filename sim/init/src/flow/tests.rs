@@ -288,7 +288,8 @@ fn an_empty_topic_for_failures_belongs_to_the_hops_that_may_write_it() {
         ("dead-letter-events > none", [true, true]),
         ("orders.dlq > none", [true, false]),
         ("stock.failed >shipping none", [true, false]),
-        ("logins.failed > none", [false, false]),
+        ("payment-failed > none", [true, true]),
+        ("logins.failed >audit none", [false, false]),
         ("orders.failed stock> all id=#", [false, false]),
     ] {
         let flow = follow(&places(&format!(
