@@ -299,6 +299,17 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
                 terminal(failure)
             ));
         }
+        let siblings = hops
+            .iter()
+            .filter(|other| other.from.place == hop.from.place && other.programs == hop.programs);
+        let mut results = siblings.flat_map(|other| &other.to);
+        if hop.failure.is_none() && results.all(|end| names::is_failure(&survey.places[end.place].name)) {
+            warnings.push(format!(
+                "{} is checked as a result, although its name suggests failures\n  \
+                 hint: if it holds dead letters, give a sample that succeeds",
+                joined([place])
+            ));
+        }
         if place.kind == Kind::Stub && !hop.is_once {
             warnings.push(format!(
                 "without faults, {} received several calls or mails for one input, so duplicates are not checked\n  \

@@ -169,7 +169,7 @@ pub(super) fn exemption(trace: &Trace<'_>, stage: &Stage<'_>) -> Option<Reason> 
     }
     match (failed.is_empty(), has_every_input) {
         (true, _) => None,
-        (false, true) => Some(Reason::AllFailed),
+        (false, true) => confirms_failure(trace, stage).then_some(Reason::AllFailed),
         (false, false) => Some(Reason::SomeFailed),
     }
 }
@@ -199,12 +199,34 @@ fn is_written_by_consumer(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
 }
 
 pub(super) fn suggests_failure(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
+    names::is_failure(&trace.places[stage.place].name) || has_failed_status(trace, stage)
+}
+
+/// Whether there is more evidence of failure than a name such as `stats.failed-logins`.
+fn confirms_failure(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
+    let name = &trace.places[stage.place].name;
+    // `orders.failed` is named after an input, and an empty `stock.held` is the success of `stock.failed`.
+    let is_counterpart = |other: &Place| {
+        if other.rows.is_empty() {
+            names::share_word(name, &other.name)
+        } else {
+            !other.readers.is_empty() && name.starts_with(&other.name)
+        }
+    };
+    let mut others = trace.places.iter().filter(|other| !names::is_failure(&other.name));
+    names::is_dead_letter_queue(name)
+        || has_failed_status(trace, stage)
+        || others.any(is_counterpart)
+        || stage.fields().any(|field| names::has_word(field, "error exception"))
+}
+
+fn has_failed_status(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
     let has_failed = |stage: &Stage<'_>| {
         stage
             .failure(names::is_state)
             .is_some_and(|status| names::is_failure(&status))
     };
-    names::is_failure(&trace.places[stage.place].name) || has_failed(stage) && !has_failed(&trace.stages[0])
+    has_failed(stage) && !has_failed(&trace.stages[0])
 }
 
 fn likely_bookkeeping(place: &Place) -> Option<Reason> {

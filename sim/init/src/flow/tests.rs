@@ -138,6 +138,16 @@ fn only_a_place_that_keeps_every_input_is_an_output() {
         ("topic paid w> 345678 id=#", "paid LateStart"),
         ("table dead_letters w> all id=#", "dead_letters AllFailed"),
         ("table jobs w> all id=# status=FAILED", "jobs AllFailed"),
+        (
+            "topic stats.failed-logins w> all id=#",
+            "in.id > stats.failed-logins.id",
+        ),
+        ("topic failed w> all id=# error=bad", "failed AllFailed"),
+        ("topic in.failed w> all id=#", "in.failed AllFailed"),
+        (
+            "topic pay.failed w> all id=#\ntopic pay.done > none",
+            "pay.failed AllFailed",
+        ),
         ("cache seen w> all key=seen:#", "seen Expires"),
         ("topic in-retry w>w all id=#", ""),
     ] {
