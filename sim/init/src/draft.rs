@@ -58,6 +58,8 @@ pub(super) struct Caveats {
     pub repeats_outputs: bool,
     /// No record was sent, so the file requires one.
     pub lacks_records: bool,
+    /// No record reached a consumer, so the file requires that one does.
+    pub starves_consumers: bool,
     /// Why no output is checked, if none is.
     pub gap: Option<String>,
 }
@@ -214,13 +216,18 @@ impl Draft {
 
     /// Makes failures of what a trial would otherwise allow.
     fn add_requirements(&self, top: &mut Written) {
-        if self.caveats.lacks_records {
+        if self.caveats.lacks_records || self.caveats.starves_consumers {
+            let metric = if self.caveats.starves_consumers {
+                "consumed"
+            } else {
+                "committed"
+            };
             // By default a measure ends at `duration`, which may be before the programs have started.
             top.put(
                 "measures",
-                r#"[{ that = "committed().max", above = 0, until = "90s" }]"#,
+                format!(r#"[{{ that = "{metric}().max", above = 0, until = "90s" }}]"#),
             );
-            top.annotate("measures", "a trial without any Kafka record fails");
+            top.annotate("measures", &format!("a trial fails if no record is {metric}"));
         }
         if self.held().next().is_none() {
             return;

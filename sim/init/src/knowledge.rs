@@ -63,6 +63,7 @@ impl Knowledge {
         learn_programs(draft, run, &survey);
         learn_inputs(draft, run, &survey);
         draft.caveats.lacks_records = !survey.has_records();
+        draft.caveats.starves_consumers = survey.starves_consumers();
         let ends = survey.proposals.iter().map(|proposal| &proposal.ends);
         let agrees = ends.eq(draft.pipelines.iter().map(|proposal| &proposal.ends)) && !self.basis.is_partial();
         if draft.pipelines.is_empty() || agrees {

@@ -256,6 +256,8 @@ fn silence(draft: &Draft, survey: &Survey) -> Vec<String> {
     let mut warnings = Vec::from_iter(survey.places_with(Reason::Silent).map(describe));
     if draft.caveats.lacks_records {
         warnings.push("no record was sent to Kafka, so the scenario fails until one is".to_owned());
+    } else if draft.caveats.starves_consumers {
+        warnings.push("no record reached a consumer, so the scenario fails until one does".to_owned());
     }
     if let (Some(first), Some(error)) = (warnings.first_mut(), &survey.repeated_error) {
         *first = format!("{first}\n  {error}");

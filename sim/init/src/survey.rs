@@ -129,6 +129,13 @@ impl Survey {
         !self.flow.hops.is_empty() && !self.is_partial() && self.unchecked_programs.is_empty()
     }
 
+    /// Whether programs read topics, and all of those are empty.
+    pub fn starves_consumers(&self) -> bool {
+        let topics = self.places.iter().filter(|place| place.kind == flow::Kind::Topic);
+        let mut read = topics.filter(|topic| !topic.readers.is_empty() && !topic.is_internal);
+        self.places_with(Reason::Silent).next().is_some() && read.all(|topic| topic.rows.is_empty())
+    }
+
     /// Whether any topic has a record, other than a framework's state.
     pub fn has_records(&self) -> bool {
         let mut topics = self.places.iter().filter(|place| place.kind == flow::Kind::Topic);

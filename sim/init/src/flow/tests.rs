@@ -1,4 +1,5 @@
 use super::*;
+use crate::survey::Survey;
 
 const INPUTS: usize = 8;
 
@@ -366,4 +367,21 @@ fn a_retry_topic_is_a_detour_only_if_its_records_come_back() {
         (start, "retry.id > charges.id, retry Partial"),
         (&format!("{start}\ntopic charges a> 2468 id=#"), "in.id > charges.id"),
     ]);
+}
+
+#[test]
+fn consumers_starve_if_no_record_reaches_any_of_them() {
+    for (topics, expected) in [
+        ("topic order api> all id=#\ntopic orders >w none", true),
+        ("topic orders api>w all id=#\ntopic refunds >x none", false),
+        ("topic orders api> all id=#", false),
+    ] {
+        let places = places(&format!("load post >api all id=#\n{topics}"));
+        let survey = Survey {
+            flow: follow(&places),
+            places,
+            ..Survey::default()
+        };
+        assert_eq!(survey.starves_consumers(), expected, "{topics}");
+    }
 }
