@@ -27,6 +27,7 @@ pub(super) fn all(draft: &Draft, run: &Run) -> Vec<Place> {
     }));
     for ((program, database), listing) in draft.hosts.databases().zip(run.listings(draft)) {
         places.extend(tables(run, &program.name, database.kind, &listing));
+        places.extend(empty_tables(&program.name, &listing));
     }
     for program in &draft.hosts.programs {
         places.extend(program.stub.iter().map(|settings| stub(run, &program.name, settings)));
@@ -112,6 +113,21 @@ fn tables(run: &Run, server: &str, kind: DatabaseKind, listing: &str) -> Vec<Pla
     places
 }
 
+/// The tables that [`contents::places`] leaves out, since they have no value.
+fn empty_tables(server: &str, listing: &str) -> Vec<Place> {
+    let tables: Option<Vec<contents::Table>> = listing.lines().rev().find_map(|line| serde_json::from_str(line).ok());
+    let place = |contents::Table { address, .. }| {
+        let prefix = address.database.map(|database| database + ".").unwrap_or_default();
+        Place {
+            name: prefix + &address.name.replace(['"', '`'], ""),
+            kind: Kind::Table(server.to_owned()),
+            ..Place::default()
+        }
+    };
+    let is_empty = |table: &contents::Table| table.rows.is_empty() && !table.is_cut;
+    tables.into_iter().flatten().filter(is_empty).map(place).collect()
+}
+
 fn table(run: &Run, server: &str, columns: &[contents::Place], writes: &Writes) -> Place {
     let first_known = |candidates: [&BTreeSet<String>; 2]| {
         let known = candidates.into_iter().find(|programs| !programs.is_empty());
@@ -154,5 +170,19 @@ fn stub(run: &Run, name: &str, settings: &Stub) -> Place {
         rows: run.received(name).lines().map(row).collect(),
         counts_retries: settings.kind == StubKind::Http && settings.idempotency_header.is_none(),
         ..Place::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_table_is_a_place() {
+        let address = r#"{"dialect": "Mysql", "database": "shop", "name": "`order`", "columns": {}}"#;
+        for (rows, expected) in [("", "shop.order in db"), (r#"{"id": 1}"#, "")] {
+            let listing = format!(r#"[{{"address": {address}, "rows": [{rows}], "is_cut": false}}]"#);
+            assert_eq!(crate::report::joined(empty_tables("db", &listing)), expected);
+        }
     }
 }
