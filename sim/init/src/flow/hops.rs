@@ -104,7 +104,7 @@ impl<'a> Connector<'a> {
             let place = self.place(from);
             from.place != stage.place && !place.readers.is_empty() && from.inputs().is_superset(&reached)
         };
-        let (mut read, others): (Vec<_>, Vec<_>) = stages[..index]
+        let (mut read, mut others): (Vec<_>, Vec<_>) = stages[..index]
             .iter()
             .filter(is_input)
             .partition(|from| !self.place(from).readers.is_disjoint(&stage.writers));
@@ -112,6 +112,9 @@ impl<'a> Connector<'a> {
         if self.place(stage).kind == Kind::Topic || stage.only.is_some() {
             read.reverse();
         }
+        // Another program's choice among the writer's inputs may agree with the writer's only without faults.
+        let fewest = read.iter().map(|from| from.inputs().len()).min().unwrap_or(0);
+        others.retain(|from| from.inputs().len() >= fewest || !from.writers.is_disjoint(&stage.writers));
         read.extend(others);
         read.sort_by_key(|from| from.inputs().len());
         read.push(&stages[0]);

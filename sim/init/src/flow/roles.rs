@@ -63,7 +63,7 @@ impl Reason {
         match self {
             Reason::Fed => (Role::Input, "sent by Trial"),
             Reason::SelfFed => (Role::Input, "made up by a program"),
-            Reason::PassedOn => (Role::Relay, "written by one hop and read by the next"),
+            Reason::PassedOn => (Role::Relay, "written by a hop and read by a program"),
             Reason::Detour => (Role::Relay, "read within a hop, and named for retries or stream state"),
             Reason::Reached => (Role::Effect, "reached by every input of a hop"),
             Reason::Divided => (Role::Alternative, "each input of a hop reaches one of several"),
@@ -101,8 +101,8 @@ pub(super) fn reason(place: &Place, index: usize, flow: &Flow) -> Reason {
     match (hop_in, hop_out, omitted) {
         _ if place.is_fed() => Reason::Fed,
         (Some(hop), ..) if hop.to.len() > 1 => Reason::Divided,
-        (Some(_), Some(_), _) => Reason::PassedOn,
-        (Some(_), None, _) => Reason::Reached,
+        (Some(_), ..) if !place.readers.is_empty() => Reason::PassedOn,
+        (Some(_), ..) => Reason::Reached,
         (None, _, Some(omitted)) => omitted.reason,
         (None, Some(_), None) => Reason::SelfFed,
         (None, None, None) => untraced(place),

@@ -385,3 +385,16 @@ fn consumers_starve_if_no_record_reaches_any_of_them() {
         assert_eq!(survey.starves_consumers(), expected, "{topics}");
     }
 }
+
+#[test]
+fn a_row_is_not_owed_for_a_topic_that_its_writer_neither_reads_nor_writes() {
+    for (writer, expected) in [("saga", Reason::Partial), ("stock", Reason::Reached)] {
+        let flow = follow(&places(&format!(
+            "fed in >stock all id=#
+             topic replies stock>saga all id=#
+             topic charge {writer}>payment 123 id=#
+             table reservations stock> 123 id=#"
+        )));
+        assert_eq!([flow.reasons[1], flow.reasons[3]], [Reason::PassedOn, expected]);
+    }
+}
