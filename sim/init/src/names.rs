@@ -124,5 +124,6 @@ pub(super) fn share_word(one: &str, other: &str) -> bool {
             .into_iter()
             .map(|word| word.trim_end_matches('s').to_owned())
     };
-    stems(one).any(|stem| !is_listed(&stem, "event topic v1") && stems(other).any(|word| word == stem))
+    stems(one)
+        .any(|stem| !is_listed(&stem, "event topic v1") && !is_failure(&stem) && stems(other).any(|word| word == stem))
 }

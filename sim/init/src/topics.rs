@@ -135,6 +135,7 @@ mod tests {
             ("in in-retry-5s in.dlq", "", "", "in", "in, in-retry-5s, in.dlq"),
             ("in pay.failed", "", "", "in, pay.failed", "in, pay.failed"),
             ("in pay.failed", "pay.done", "", "in", "in, pay.done, pay.failed"),
+            ("in a.failed", "b.failed", "", "a.failed, in", "a.failed, b.failed, in"),
             ("in loop", "loop", "in", "in", "in, loop"),
             ("in a b c", "c", "a b c", "in", "in"),
             ("connect-offsets", "", "", "", ""),
