@@ -149,13 +149,19 @@ impl Plan {
             Dialect::Redis => redis::tables(self),
         }?;
         addresses.retain(|address| self.query.name.is_none() || address.database == self.query.name);
-        let share = MOST_BYTES / addresses.len().max(1);
+        // Reading a table costs a process.
+        let may_have_rows = |address: &Address| self.dialect != Dialect::Postgresql || !address.columns.is_empty();
+        let share = MOST_BYTES / addresses.iter().filter(|address| may_have_rows(address)).count().max(1);
         let tables = addresses.into_iter().map(|mut address| {
             let mut selection = address.selection();
             if let Selection::Sql(sql) = &mut selection {
                 let _ = write!(sql, " LIMIT {}", MOST_ROWS + 1);
             }
-            let mut rows = self.select(address.database.as_deref(), &selection, MOST_ROWS + 1)?;
+            let mut rows = if may_have_rows(&address) {
+                self.select(address.database.as_deref(), &selection, MOST_ROWS + 1)?
+            } else {
+                Vec::new()
+            };
             let mut bytes = 0;
             let fitting = rows.iter().take(MOST_ROWS).take_while(|row| {
                 bytes += row.to_string().len();
@@ -182,7 +188,7 @@ impl Plan {
         }
     }
 
-    /// The tables in a catalog that has a row for each column.
+    /// The tables in a catalog that has a row for each column. One that never had a row gets no columns.
     fn sql_tables(&self, catalog: &[Value]) -> Vec<Address> {
         let mut tables = BTreeMap::new();
         for row in catalog {
@@ -195,7 +201,9 @@ impl Plan {
             let address = tables
                 .entry((database, table))
                 .or_insert_with(|| self.address(database, table));
-            address.columns.insert(name.to_owned(), column);
+            if row["unused"] != true {
+                address.columns.insert(name.to_owned(), column);
+            }
         }
         tables.into_values().collect()
     }

@@ -10,13 +10,13 @@ use crate::binary::text_of;
 use crate::contents::Address;
 
 const DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1";
-/// Tables that never had a row are left out, since each costs a process.
 const COLUMNS: &str = "\
     SELECT current_database() AS db, c.oid::regclass::text AS tab, attname AS col, quote_ident(attname) AS quoted, \
-           (pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL)::int::text AS counts \
+           (pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL)::int::text AS counts, \
+           relkind = 'r' AND NOT relhassubclass AND pg_relation_size(c.oid) = 0 AS unused \
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid \
     WHERE nspname !~ '^(pg_|information_schema$)' AND attnum > 0 AND NOT attisdropped AND NOT relispartition \
-    AND (relkind = 'p' OR relkind = 'r' AND (relhassubclass OR pg_relation_size(c.oid) > 0))";
+    AND relkind IN ('p', 'r')";
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     let mut tables = Vec::new();
