@@ -79,6 +79,7 @@ impl<'a> Runner<'a> {
         } else {
             let mut executor = VirtualTime::new()?.warm();
             executor.interrupted = interrupted;
+            executor.fingerprints_findings = false;
             executor.withheld = Arc::clone(&withheld);
             executor.is_exploring = !draft.is_full(purpose) || purpose == Purpose::Wait;
             executor.execute(&scenario, 0, Wanted::default())

@@ -70,6 +70,8 @@ pub struct VirtualTime {
     /// Whether the scenario is still incomplete. Every host name then resolves, so that a refusal tells the port, and
     /// no warnings are printed.
     pub is_exploring: bool,
+    /// Whether a trial with a finding hashes the programs' files, which only a kept failure needs.
+    pub fingerprints_findings: bool,
     /// The warnings that exploring trials have not printed.
     pub withheld: Arc<Mutex<Vec<String>>>,
     /// By scenario, the databases that a warm trial starts only if it turns out to need them.
@@ -99,6 +101,7 @@ impl VirtualTime {
             rerun: Rerun::None,
             is_warm: false,
             is_exploring: false,
+            fingerprints_findings: true,
             withheld: Arc::default(),
             unused: BTreeMap::new(),
             interrupted: Arc::default(),

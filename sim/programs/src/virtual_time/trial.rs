@@ -122,7 +122,8 @@ pub(super) fn execute(
         }
     }
     outcome.untested.extend_from_slice(&account.warnings);
-    if outcome.judgement.signature.is_some() || scenario.failure.is_some() || wanted.fingerprint {
+    let has_finding = outcome.judgement.signature.is_some();
+    if has_finding && executor.fingerprints_findings || scenario.failure.is_some() || wanted.fingerprint {
         // A template differs each time that it is built, so its scripts stand for it.
         let mut inputs = account.inputs.clone();
         for (_, server) in databases::prepare(scenario, Path::new("."))? {
