@@ -155,16 +155,15 @@ impl Load {
         [Vec::new(), Vec::new()].into_iter().chain(pairs).collect()
     }
 
-    /// Leaves alone the values that a probe's results blame. Fails with the unchanged sample's result if they
-    /// blame none.
-    pub fn fix_refused<'a>(&mut self, results: &'a [RequestResult]) -> Result<(), Option<&'a RequestResult>> {
+    /// Leaves alone the values that a probe's results blame. Returns whether they blame any.
+    pub fn fix_refused(&mut self, results: &[RequestResult]) -> bool {
         let result = |variant: usize| results.iter().find(|result| result.name == format!("{NAME}-{variant}"));
         let was_accepted = |variant: usize| result(variant).is_some_and(is_accepted);
         let answer = |variant: usize| result(variant).map(|result| (result.status, &result.body));
         let varied = Vec::from_iter(self.varied().into_iter().zip((2..).step_by(2)));
         if let Some((slot, _)) = varied.iter().find(|(_, alone)| was_accepted(alone + 1)) {
             self.fixed.insert(*slot);
-            return Ok(());
+            return true;
         }
         // An API that refuses a repeated id also does so when something else has changed.
         let is_blamed = |alone: usize| was_accepted(0) && !was_accepted(alone) && answer(alone) != answer(1);
@@ -174,10 +173,7 @@ impl Load {
                 .filter(|(_, alone)| is_blamed(*alone))
                 .map(|(slot, _)| *slot),
         );
-        if blamed.is_empty() {
-            return Err(result(0).filter(|result| !is_accepted(result)));
-        }
-        self.fixed.extend(blamed);
-        Ok(())
+        self.fixed.extend(&blamed);
+        !blamed.is_empty()
     }
 }

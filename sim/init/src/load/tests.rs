@@ -141,11 +141,7 @@ fn secrets_are_found_within_values_and_in_any_body() {
 
 #[test]
 fn a_probe_blames_only_the_values_that_the_api_checks() {
-    for (checked, expected) in [
-        (&[1][..], Ok(vec![0, 2])),
-        (&[1, 2], Ok(vec![0])),
-        (&[], Err(Some(401))),
-    ] {
+    for (checked, expected) in [(&[1][..], Some(vec![0, 2])), (&[1, 2], Some(vec![0])), (&[], None)] {
         let mut load = load(&["curl api/orders -d 'id=1&name=Ada&title=Dr'"]);
         let results = Vec::from_iter(load.variants().iter().enumerate().map(|(index, varied)| {
             let status = match index {
@@ -156,10 +152,7 @@ fn a_probe_blames_only_the_values_that_the_api_checks() {
             };
             result(&format!("load-{index}"), status, "")
         }));
-        let fixed = load
-            .fix_refused(&results)
-            .map_err(|unchanged| unchanged.unwrap().status);
-        assert_eq!(fixed.map(|()| load.varied()), expected);
+        assert_eq!(load.fix_refused(&results).then(|| load.varied()), expected);
     }
 }
 

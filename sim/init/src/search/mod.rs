@@ -53,6 +53,10 @@ impl<'a> Search<'a> {
             }
             search.perform(experiment)?;
         }
+        // A search that was cut short must not leave a refuted pipeline active.
+        while search.runner.runs >= MOST_RUNS && !search.survey.refuted.is_empty() {
+            search.perform(Experiment::Withdraw)?;
+        }
         search.runner.journal.keep_draft(&search.knowledge.draft)?;
         Ok(search)
     }
@@ -132,7 +136,7 @@ impl<'a> Search<'a> {
             .load
             .as_mut()
             .expect("a probe is made from the load");
-        self.knowledge.tried.probe = load.fix_refused(&run.observation.requests).is_err();
+        self.knowledge.tried.probe = !load.fix_refused(&run.observation.requests);
         Ok(())
     }
 
