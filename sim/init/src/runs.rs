@@ -21,6 +21,7 @@ use tempfile::TempDir;
 
 use super::draft::{Draft, Purpose};
 use super::error::{Error, failed};
+use super::group::GroupExt;
 use super::journal::Journal;
 use super::load;
 use crate::Console;
@@ -38,6 +39,8 @@ pub(super) struct Run {
     pub observation: Observation,
     /// From the first input to the end of the scenario's duration.
     pub duration: Duration,
+    /// The programs whose restart policy was suspended.
+    pub unrestarted: BTreeSet<String>,
     /// The executor's warnings that have not been printed, since the next run may remove their cause.
     pub warnings: BTreeSet<String>,
 }
@@ -66,7 +69,17 @@ impl<'a> Runner<'a> {
         self.runs += 1;
         self.console.remark(format!("run {}: {}", self.runs, terminal(summary)));
         self.console.flush();
-        let scenario = self.load(draft, purpose)?;
+        let mut scenario = self.load(draft, purpose)?;
+        // On an empty cluster a program may crash once for each missing topic, and each life costs a cold start.
+        let mut unrestarted = BTreeSet::new();
+        if self.runs == 1 && draft.topics.is_empty() {
+            for program in &mut scenario.programs {
+                if program.restarts() && !program.is_server() && !draft.is_job(&program.name) {
+                    program.restart = None;
+                    unrestarted.insert(program.name.clone());
+                }
+            }
+        }
         let interrupted = Arc::clone(&self.interrupted);
         let withheld = Arc::default();
         let finished = if draft.is_real_time {
@@ -88,6 +101,7 @@ impl<'a> Runner<'a> {
         let mut run = Run {
             observation: *finished.outcome.observation.take().unwrap_or_default(),
             finished,
+            unrestarted,
             duration: scenario.duration.saturating_sub(draft.start()),
             warnings: withheld.lock().expect("no holder panics").drain(..).collect(),
         };

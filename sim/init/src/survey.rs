@@ -26,6 +26,8 @@ pub(super) struct Survey {
     pub reception: Reception,
     /// Whether a program has failed.
     pub has_failure: bool,
+    /// Whether a program has exited that a later run would restart.
+    pub lacked_restart: bool,
     /// An error that a program has printed for most inputs, fit for a terminal.
     pub repeated_error: Option<String>,
     /// Whether the programs may be too slow for the default rate of records.
@@ -81,6 +83,9 @@ impl Survey {
                 Reception::Accepted
             },
             has_failure: run.failure().is_some(),
+            lacked_restart: !run
+                .programs(|client| client.early_exit.is_some())
+                .is_disjoint(&run.unrestarted),
             repeated_error: run.repeated_error(accepted.len() / 2),
             may_be_slow: rate::may_be_slow(draft, run),
             lacks_listing: run.listings(draft).any(|listing| listing.is_empty()),

@@ -15,7 +15,7 @@ const MOST_ADDRESSES: usize = 3;
 const MOST_PROPOSALS: usize = 3;
 
 pub(super) enum Experiment {
-    /// Run again, with the servers, topics and inputs that the last run lacked.
+    /// Run again, with the servers, topics, inputs and restarts that the last run lacked.
     Repeat,
     /// Put a broker at this address.
     Broker(Refused),
@@ -59,7 +59,7 @@ pub(super) fn next(knowledge: &Knowledge, survey: &Survey) -> Option<Experiment>
 /// Gives the programs what they need to start.
 fn surroundings(knowledge: &Knowledge, survey: &Survey) -> Option<Experiment> {
     let (draft, ran) = (&knowledge.draft, &survey.draft);
-    if draft.hosts != ran.hosts || draft.load != ran.load {
+    if draft.hosts != ran.hosts || draft.load != ran.load || survey.lacked_restart {
         return Some(Experiment::Repeat);
     }
     if matches!(survey.reception, Reception::Refused { is_invalid: true, .. }) {

@@ -96,6 +96,8 @@ fn a_run_is_repeated_only_for_what_it_lacked() {
         &[
             (|known, _| known.draft.topics.extend(["orders".to_owned()]), "repeat"),
             (|_, run| run.used_topics.extend(["orders".to_owned()]), "check"),
+            (|_, run| run.lacked_restart = true, "repeat"),
+            (|_, run| run.lacked_restart = false, "check"),
             (|_, run| run.may_be_slow = true, "overload"),
             (|known, _| known.tried.overload = true, "check"),
             (|_, run| run.refusals.push(Refused::new("api/1", "bus", 7)), "check"),
