@@ -156,7 +156,10 @@ fn learn_inputs(draft: &mut Draft, run: &Run, survey: &Survey) {
     }
     if draft.load.is_some() && draft.rate.is_none() && !survey.flow.hops.is_empty() {
         // An auto-commit comes up to 5 s late, so only a clear backlog counts.
-        let throughput = rate::request_throughput(run).filter(|throughput| throughput * 2.0 < load::RATE);
+        let mut throughput = rate::request_throughput(run).filter(|throughput| throughput * 2.0 < load::RATE);
+        if survey.is_partial() {
+            throughput = throughput.or_else(|| rate::relay_throughput(run));
+        }
         draft.rate = throughput.and_then(rate::sustainable);
     }
     if !survey.draft.inputs.is_empty() {

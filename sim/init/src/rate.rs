@@ -75,6 +75,25 @@ pub(super) fn request_throughput(run: &Run) -> Option<f64> {
     (seconds > run.duration.as_secs_f64()).then(|| accepted.len() as f64 / seconds)
 }
 
+/// The records per second in the fullest topic, if its writer has fallen behind the requests. No consumer lags behind
+/// a slow outbox relay, so the run ends before the backlog is gone.
+pub(super) fn relay_throughput(run: &Run) -> Option<f64> {
+    let sends = run.observation.senders.values().max_by_key(|sends| sends.len())?;
+    let times = Vec::from_iter(sends.iter().filter_map(|(time, _)| seconds_until(*time, run)));
+    let (accepted, _) = run.load_results();
+    lagging_pace(&times, accepted.len(), run.duration.as_secs_f64())
+}
+
+/// The rate of sends at `times`, if they never kept up with the requests and went on after their `end`.
+fn lagging_pace(times: &[f64], requests: usize, end: f64) -> Option<f64> {
+    const FEWEST_SENDS: usize = 5;
+    let last = *times.last()?;
+    let interval = end / requests as f64;
+    let is_slower = times.windows(2).all(|pair| pair[1] - pair[0] > interval);
+    let is_behind = (FEWEST_SENDS..requests).contains(&times.len()) && last > end + interval;
+    (is_slower && is_behind).then(|| times.len() as f64 / last)
+}
+
 /// Counts from the first input.
 fn seconds_until(end: SimTime, run: &Run) -> Option<f64> {
     Some(Duration::from_nanos(end.0).checked_sub(run.start())?.as_secs_f64())
@@ -84,4 +103,22 @@ fn seconds_until(end: SimTime, run: &Run) -> Option<f64> {
 pub(super) fn sustainable(throughput: f64) -> Option<f64> {
     let rate = RATES.into_iter().find(|rate| rate * 2.0 <= throughput);
     rate.or(RATES.last().copied()).filter(|rate| *rate < DEFAULT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::lagging_pace;
+
+    #[test]
+    fn only_a_steady_writer_with_a_backlog_is_slow() {
+        let each_second = Vec::from_iter((1..=12).map(f64::from));
+        for (writer, times, expected) in [
+            ("slow relay", &each_second[..], Some(1.0)),
+            ("prompt filter", &each_second[..10], None),
+            ("batches", &[6.0, 6.0, 6.0, 12.0, 12.0, 12.0], None),
+            ("summaries", &[6.0, 12.0], None),
+        ] {
+            assert_eq!(lagging_pace(times, 20, 10.0), expected, "{writer}");
+        }
+    }
 }
