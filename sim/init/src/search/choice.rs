@@ -6,6 +6,7 @@ use crate::draft::{Draft, PATIENCE, Purpose};
 use crate::flow::Reason;
 use crate::knowledge::Knowledge;
 use crate::load::Load;
+use crate::pipelines::Proposal;
 use crate::records::Records;
 use crate::survey::{Reception, Survey};
 
@@ -173,7 +174,9 @@ fn has_better_pipelines(knowledge: &Knowledge, survey: &Survey) -> bool {
         return false;
     }
     let has_caught_up = knowledge.basis.is_partial() && !survey.is_partial();
-    !survey.refuted.is_empty() || survey.proposals.len() > current.len() || has_caught_up
+    // More inputs may reach another outcome, as when stock runs out.
+    let ends = |proposals: &[Proposal]| proposals.iter().map(|proposal| proposal.ends.len()).sum::<usize>();
+    !survey.refuted.is_empty() || ends(&survey.proposals) > ends(current) || has_caught_up
 }
 
 fn may_have_late_outputs(knowledge: &Knowledge, survey: &Survey) -> bool {

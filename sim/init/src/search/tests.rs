@@ -21,7 +21,7 @@ fn first_run(outputs: &[&str]) -> (Knowledge, Survey) {
     let proposal = |hop: &flow::Hop| Proposal {
         title: places[hop.to[0].place].to_string(),
         pipeline: pipelines::listing("db"),
-        ends: Vec::new(),
+        ends: hop.to.iter().map(|end| places[end.place].to_string()).collect(),
         has_failed: false,
     };
     let survey = Survey {
@@ -158,6 +158,19 @@ fn a_refuted_pipeline_is_revised_before_it_is_withdrawn() {
             (|known, _| known.tried.proposals = 3, "withdraw"),
         ],
     );
+}
+
+#[test]
+fn an_outcome_that_only_the_longer_run_reaches_is_checked_too() {
+    let (mut knowledge, short) = first_run(&[PUBLISHED, "topic held worker>api all id=order-#"]);
+    knowledge.draft.pipelines.clone_from(&short.proposals);
+    assert_eq!(choice(&knowledge, &short), "stop");
+    let (_, long) = first_run(&[
+        PUBLISHED,
+        "topic held worker>api 1234 id=order-#",
+        "topic failed worker>api 5678 id=order-#",
+    ]);
+    assert_eq!(choice(&knowledge, &long), "check");
 }
 
 #[test]
