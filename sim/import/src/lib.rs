@@ -31,6 +31,7 @@ mod replicas;
 mod security;
 mod source;
 mod spring;
+mod stack;
 mod strimzi;
 mod syntax;
 mod text;
@@ -52,6 +53,7 @@ use text::Text;
 
 pub use message::Message;
 pub use source::{Options, Source, folder};
+pub use stack::Stack;
 
 /// A scenario, and how it was made.
 #[derive(Clone, Debug)]

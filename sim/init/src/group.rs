@@ -2,8 +2,6 @@
 
 use sim_scenario::scenario::{ProgramGroup, Ready};
 
-use crate::deployment::{is_docker_host, is_host_name};
-
 pub(crate) trait GroupExt {
     fn named(name: &str) -> Self;
     /// Whether `host` is its name or one of its aliases.
@@ -72,4 +70,21 @@ fn insert<T: Ord>(sorted: &mut Vec<T>, item: T) {
     if let Err(index) = sorted.binary_search(&item) {
         sorted.insert(index, item);
     }
+}
+
+/// Whether a name stands for the machine that runs the containers.
+#[must_use]
+pub fn is_docker_host(host: &str) -> bool {
+    let names = ["localhost", "0.0.0.0", "[::1]", "::1", "host.docker.internal"];
+    host.starts_with("127.") || names.iter().any(|name| name.eq_ignore_ascii_case(host))
+}
+
+/// Whether a scenario file takes `name` as a host name.
+#[must_use]
+pub fn is_host_name(name: &str) -> bool {
+    (1..=253).contains(&name.len()) && name.chars().all(is_in_host_name)
+}
+
+pub fn is_in_host_name(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "._-".contains(letter)
 }

@@ -15,7 +15,6 @@ mod group;
 mod hosts;
 mod ids;
 mod images;
-mod journal;
 mod knowledge;
 mod load;
 mod names;

@@ -2,39 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use reports::escape::terminal;
 use sim_databases::contents;
 use sim_history::verdict::Check;
-use sim_scenario::scenario::{self, Command, DatabaseQuery, Filter, Guarantee, Listed, Match, Pipeline};
-use sim_scenario::toml_file::writer::{Written, commented};
+use sim_scenario::scenario::{self, Filter, Guarantee, Listed, Match, Pipeline};
 
-use super::draft::Draft;
+use super::draft::proposal::requests;
+pub(super) use super::draft::proposal::{Proposal, listing};
 use super::flow::{Carrier, End, Flow, Hop, Kind, Place, Selection};
-use super::load::{self, Load};
+use super::load::Load;
 use super::runs::Run;
 use super::{fields, names};
-
-#[derive(Clone, PartialEq)]
-pub(super) struct Proposal {
-    pub title: String,
-    pub pipeline: Pipeline,
-    /// The places in which it ends, as they are printed.
-    pub ends: Vec<String>,
-    /// Whether it is written as a comment, because it did not hold without faults.
-    pub has_failed: bool,
-}
-
-impl Proposal {
-    pub fn table(&self) -> String {
-        let mut table = self.pipeline.write();
-        table.annotate("guarantee", "");
-        let mut text = table.concise_item();
-        if self.has_failed {
-            text = commented("This did not hold without faults.") + &commented(&text);
-        }
-        commented(&terminal(&self.title)) + &text
-    }
-}
 
 /// The pipelines of a flow. `load` gets the captures that they need.
 pub(super) fn propose(places: &[Place], flow: &Flow, run: &Run, mut load: Option<&mut Load>) -> Vec<Proposal> {
@@ -89,50 +66,6 @@ pub(super) fn refuted(proposals: &[Proposal], run: &Run) -> Vec<usize> {
         }
     }
     refuted
-}
-
-/// A pipeline without inputs, whose sink prints all of a database.
-pub(super) fn listing(server: &str) -> Pipeline {
-    let query = DatabaseQuery {
-        program: server.to_owned(),
-        name: None,
-        selection: scenario::Selection::Everything,
-        field: None,
-    };
-    Pipeline {
-        source: Some(shell("true")),
-        sink: Some(Listed::Database(query)),
-        matches: Match::Contains(None),
-        ..Pipeline::blank()
-    }
-}
-
-/// A pipeline for the user to complete.
-pub(super) fn example(draft: &Draft) -> Written {
-    let mut pipeline = Pipeline {
-        sink: Some(shell("COMMAND THAT PRINTS THE STORED IDS")),
-        matches: fields::part(&format!("json:{}", draft.records.ids().pop().unwrap_or("id"))),
-        ..Pipeline::blank()
-    };
-    match draft.inputs.first().or(draft.topics.first()) {
-        _ if draft.load.is_some() => pipeline.source = Some(requests(None)),
-        Some(topic) if !draft.consumers.is_empty() => pipeline.input.clone_from(topic),
-        _ => pipeline.source = Some(shell("COMMAND THAT PRINTS THE ACCEPTED IDS")),
-    }
-    let mut table = pipeline.write();
-    table.annotate("sink", "or: outputs = [\"TOPIC\"]");
-    table
-}
-
-fn shell(line: &str) -> Listed {
-    Listed::Command(Command::Shell(line.to_owned()))
-}
-
-fn requests(id: Option<String>) -> Listed {
-    Listed::Requests {
-        name: load::NAME.to_owned(),
-        id,
-    }
 }
 
 fn pipeline(places: &[Place], hop: &Hop, run: &Run, load: Option<&mut Load>) -> Option<Pipeline> {

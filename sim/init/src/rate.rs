@@ -5,12 +5,10 @@ use core::time::Duration;
 use sim_engine::observers::observation::Client;
 use sim_history::history::SimTime;
 
-use super::draft::Draft;
+use super::draft::{DEFAULT_RATE, Draft};
 use super::runs::Run;
 
-/// Records per second into each input.
-pub(super) const DEFAULT: f64 = 10.0;
-const RATES: [f64; 7] = [DEFAULT, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
+const RATES: [f64; 7] = [DEFAULT_RATE, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
 /// The load under which the service is measured. It is high enough that an auto-commit 5 s after its end does not
 /// make a fast service look slow.
 pub(super) const OVERLOAD: f64 = 40.0;
@@ -24,7 +22,7 @@ pub(super) fn may_be_slow(draft: &Draft, run: &Run) -> bool {
     let Some(last_input) = sends.map(|(time, _)| *time).max() else {
         return false;
     };
-    let is_prompt = |end: SimTime| end >= last_input && end.since(last_input).as_secs_f64() < 0.5 / DEFAULT;
+    let is_prompt = |end: SimTime| end >= last_input && end.since(last_input).as_secs_f64() < 0.5 / DEFAULT_RATE;
     let mut readers = run.clients().filter(|(_, client)| !client.reads.is_empty());
     draft.load.is_none() && readers.any(|(_, client)| !client.last_write.or(client.last_commit).is_some_and(is_prompt))
 }
@@ -102,7 +100,7 @@ fn seconds_until(end: SimTime, run: &Run) -> Option<f64> {
 /// The rate, if it is below the default. Half of the throughput stays free for catching up after a fault.
 pub(super) fn sustainable(throughput: f64) -> Option<f64> {
     let rate = RATES.into_iter().find(|rate| rate * 2.0 <= throughput);
-    rate.or(RATES.last().copied()).filter(|rate| *rate < DEFAULT)
+    rate.or(RATES.last().copied()).filter(|rate| *rate < DEFAULT_RATE)
 }
 
 #[cfg(test)]

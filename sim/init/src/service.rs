@@ -13,11 +13,10 @@ use sim_programs::virtual_time;
 use sim_scenario::scenario::Request;
 
 use super::error::{Error, failed, path_text};
-use super::journal::Journal;
 use super::knowledge::Knowledge;
 use super::load::Load;
 use super::records::Records;
-use super::runs::{Run, Runner};
+use super::runs::{Journal, Run, Runner};
 use super::search::Search;
 use super::survey::Reception;
 use super::{Console, Inputs, report, start};

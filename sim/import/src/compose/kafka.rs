@@ -43,7 +43,7 @@ pub struct StatedTopic {
 
 impl Kafka {
     /// Sorts the settings in `found` as an import does. Warnings name `path`, so that brokers which are alike share one.
-    pub(super) fn of(path: &str, members: &[Member], project: &Project<'_>, found: &mut Found) -> Kafka {
+    pub(crate) fn of(path: &str, members: &[Member], project: &Project<'_>, found: &mut Found) -> Kafka {
         let mut files = Vec::from_iter(
             found
                 .settings

@@ -1,15 +1,15 @@
 //! The services of Compose files, each with its role, and what they say about Kafka.
 //!
-//! An import takes the nodes, the topics and the Spring applications. `sim-init` gets the same services as a [`Stack`].
+//! An import takes the nodes, the topics and the Spring applications. `sim-init` gets the same services as a `Stack`.
 
 mod addresses;
 mod container;
 mod dockerfile;
 mod kafka;
 mod member;
+mod mounts;
 mod ports;
 mod project;
-mod role;
 mod script;
 mod service;
 mod topics;
@@ -19,61 +19,23 @@ use std::env;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use crate::formats;
 use crate::message::Message;
 use crate::placeholders::Syntax;
 use crate::source::{Options, Source};
 use crate::variables;
 use container::Container;
+use member::role;
 
 pub use crate::placeholders::{STAND_IN, UNRESOLVED};
 pub use crate::source::Found;
 pub use crate::variables::Variables;
 pub use crate::yaml::Node;
-pub use container::Mount;
 pub use kafka::{Kafka, StatedTopic};
-pub use member::Member;
+pub use member::{Member, role::Role};
+pub use mounts::Mount;
 pub use project::{OVERRIDES, Project};
-pub use role::Role;
 pub use script::file_name;
 pub use service::Service;
-
-/// Compose files, loaded so that their services can run. Secrets are replaced, and unset variables are empty.
-pub struct Stack<'a> {
-    /// Resolves placeholders and paths.
-    pub project: Project<'a>,
-    /// The services that Compose would start.
-    pub members: Vec<Member>,
-    /// What they say about brokers and topics.
-    pub kafka: Kafka,
-    /// The notes and warnings so far.
-    pub found: Found,
-}
-
-impl<'a> Stack<'a> {
-    /// `programs` names the services that the user has a command for. There must be a source.
-    ///
-    /// # Errors
-    /// When a file cannot be read, or has another format.
-    pub fn load(
-        sources: &[Source],
-        options: Options<'a>,
-        shell: BTreeMap<String, String>,
-        programs: &[&str],
-    ) -> Result<Stack<'a>, Message> {
-        let (files, given) = formats::compose_files(sources)?;
-        let mut project = Project::new(Syntax::ComposeWithStandIns, shell, options);
-        let mut found = Found::default();
-        let members = load(&files, &given, programs, &mut project, &mut found)?;
-        let kafka = Kafka::of(&files[0].0.path, &members, &project, &mut found);
-        Ok(Stack {
-            project,
-            members,
-            kafka,
-            found,
-        })
-    }
-}
 
 /// The variables of this process. As in Compose, they override those of `.env` files.
 #[must_use]
@@ -127,7 +89,7 @@ pub(crate) fn read(
 /// Classifies the services, and adds the settings of their nodes and topics to `found`.
 ///
 /// Each file overrides those before it, and `given` overrides the `.env` beside the first.
-fn load(
+pub(crate) fn load(
     files: &[(&Source, Node)],
     given: &Variables,
     programs: &[&str],

@@ -56,7 +56,7 @@ pub struct Project<'a> {
 }
 
 impl<'a> Project<'a> {
-    pub(super) fn new(syntax: Syntax, shell: BTreeMap<String, String>, options: Options<'a>) -> Project<'a> {
+    pub(crate) fn new(syntax: Syntax, shell: BTreeMap<String, String>, options: Options<'a>) -> Project<'a> {
         Project {
             scopes: Vec::new(),
             configs: BTreeMap::new(),

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use sim_scenario::scenario::DatabaseKind;
 
 use super::*;
-use crate::compose::{Role, Stack};
+use crate::compose::Role;
 
 fn stack(text: &str, programs: &[&str]) -> Stack<'static> {
     let source = Source {

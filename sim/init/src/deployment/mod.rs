@@ -15,12 +15,14 @@ mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 
-use sim_import::compose::{Found, Member, Project, Role, STAND_IN, Stack, Variables, shell_variables};
+use sim_import::Stack;
+use sim_import::compose::{Found, Member, Project, Role, STAND_IN, Variables, shell_variables};
 use sim_import::{Message, Options, Source, distinct};
 use sim_programs::virtual_time;
 use sim_scenario::scenario::{Stub, StubKind};
 
-use crate::group::GroupExt;
+use crate::group::{GroupExt, is_in_host_name};
+pub use crate::group::{is_docker_host, is_host_name};
 use environment::Environment;
 pub use environment::{escape, is_always_set};
 pub use program::Program;
@@ -50,23 +52,6 @@ pub struct Deployment {
     pub notes: Vec<String>,
     /// What was left out or replaced.
     pub warnings: Vec<Message>,
-}
-
-fn is_in_host_name(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || "._-".contains(letter)
-}
-
-/// Whether a scenario file takes `name` as a host name.
-#[must_use]
-pub fn is_host_name(name: &str) -> bool {
-    (1..=253).contains(&name.len()) && name.chars().all(is_in_host_name)
-}
-
-/// Whether a name stands for the machine that runs the containers.
-#[must_use]
-pub fn is_docker_host(host: &str) -> bool {
-    let names = ["localhost", "0.0.0.0", "[::1]", "::1", "host.docker.internal"];
-    host.starts_with("127.") || names.iter().any(|name| name.eq_ignore_ascii_case(host))
 }
 
 /// Reads Compose files. As in Compose, placeholders stand for this process's variables, or else those of `.env` files.

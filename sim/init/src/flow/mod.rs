@@ -192,7 +192,7 @@ pub(super) fn follow(places: &[Place]) -> Flow {
     let mut reached = BTreeSet::new();
     for origin in origins {
         if !reached.contains(&origin) {
-            let trace = Trace::new(places, origin);
+            let trace = Trace::new(places, origin, roles::is_detour);
             reached.extend(trace.stages.iter().map(|stage| stage.place));
             reached.extend(&trace.detours);
             hops::connect(&trace, !places[origin].is_fed(), &mut flow);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim_check::IdSet;
 
-use super::{Carrier, Kind, Place, Row, Selection, roles};
+use super::{Carrier, Kind, Place, Row, Selection};
 use crate::names;
 
 const MOST_TRACERS: usize = 32;
@@ -44,7 +44,7 @@ pub(super) struct Stage<'a> {
 }
 
 impl<'a> Trace<'a> {
-    pub fn new(places: &'a [Place], origin: usize) -> Trace<'a> {
+    pub fn new(places: &'a [Place], origin: usize, is_detour: fn(&Trace<'_>, &Stage<'_>) -> bool) -> Trace<'a> {
         let first = Stage::new(origin, places[origin].rows.iter().enumerate().collect(), None);
         let mut trace = Trace {
             places,
@@ -60,7 +60,7 @@ impl<'a> Trace<'a> {
                 if stage.rows.is_empty() {
                     continue;
                 }
-                if roles::is_detour(&trace, &stage) {
+                if is_detour(&trace, &stage) {
                     trace.detours.insert(index);
                 } else {
                     trace.stages.extend(stage.split(&trace));

@@ -2,7 +2,6 @@
 //!
 //! Each is a program with `ready = { exit = 0 }`, and `depends_on` gives their order.
 
-mod script;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +14,7 @@ use crate::Inputs;
 use crate::deployment::is_host_name;
 use crate::group::GroupExt;
 use crate::hosts::Hosts;
-pub(crate) use script::Script;
+use crate::hosts::Script;
 
 /// Adds what `--sql`, `--migrate`, `--seed-sql` and `--seed-command` ask for, in that order.
 pub(crate) fn add(hosts: &mut Hosts, args: &Inputs) -> Result<(), Message> {

@@ -5,14 +5,13 @@
 
 mod command;
 mod image;
-mod mounts;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use crate::compose::{Member, Project};
+use crate::compose::{Member, Mount, Project};
 use crate::message::Message;
 use crate::properties::{self, Property};
 use crate::security::jaas;
@@ -20,7 +19,6 @@ use crate::source::{ConfiguredBy, Found, Settings, Source};
 use crate::variables::{self, Variables};
 use command::Command;
 use image::{Image, SAMPLE};
-pub use mounts::Mount;
 
 const GIVE_FILE: &str = "if the broker uses these settings, give them with `--from`, as a properties file";
 

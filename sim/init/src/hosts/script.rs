@@ -18,7 +18,7 @@ pub(crate) struct Script {
     pub path: String,
     /// A server, or the default database of one. `None` means every SQL server.
     target: Option<String>,
-    pub(super) database: Option<String>,
+    pub(crate) database: Option<String>,
     /// The program that runs it, unless it is an init script.
     pub step: Option<String>,
 }
@@ -55,7 +55,7 @@ impl Script {
     }
 
     /// Without a Compose file, no server is known yet.
-    pub(super) fn require_one_server(&self, flag: &str, hosts: &Hosts) -> Result<(), Message> {
+    pub(crate) fn require_one_server(&self, flag: &str, hosts: &Hosts) -> Result<(), Message> {
         let names = Vec::from_iter(sql_servers(hosts).map(|(server, _)| server.name.as_str()));
         if names.is_empty() || self.servers(hosts).count() == 1 {
             return Ok(());

@@ -1,5 +1,7 @@
 //! The programs of a draft, and the addresses at which they find each other and the brokers.
 
+mod script;
+
 use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
@@ -8,7 +10,7 @@ use sim_scenario::toml_file::writer::commented;
 
 use crate::deployment::{is_docker_host, is_host_name};
 use crate::group::GroupExt;
-use crate::steps::Script;
+pub(crate) use script::Script;
 
 const LOCALHOST: &str = "localhost";
 /// The default of `[cluster] aliases`, which a list in the file replaces.

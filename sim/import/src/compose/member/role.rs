@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use sim_scenario::scenario::{DatabaseKind, StubKind};
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use super::script::file_name;
-use super::{Member, Project};
+use crate::compose::script::file_name;
+use crate::compose::{Member, Project};
 use crate::placeholders::UNRESOLVED;
 use crate::variables::{self, starts_node};
 
@@ -61,7 +61,7 @@ pub enum Role {
 }
 
 /// Gives each member its role. The user has a command for those in `programs`, so nothing replaces them.
-pub(super) fn assign(members: &mut [Member], programs: &[&str], project: &Project<'_>) {
+pub(crate) fn assign(members: &mut [Member], programs: &[&str], project: &Project<'_>) {
     let mut awaited = BTreeSet::new();
     let mut uses = BTreeMap::new();
     for member in &*members {
@@ -201,7 +201,7 @@ fn custom_database(member: &Member, project: &Project<'_>) -> Option<DatabaseKin
 }
 
 /// `None` if the command does not start a database. The images take options alone as the server's.
-pub(super) fn server_arguments(command: &[String]) -> Option<&[String]> {
+pub(crate) fn server_arguments(command: &[String]) -> Option<&[String]> {
     match command {
         [first, rest @ ..] if is_among(SERVERS, file_name(first)) => Some(rest),
         [first, rest @ ..] if is_among(WRAPPERS, file_name(first)) => server_arguments(rest),

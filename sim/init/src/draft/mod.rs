@@ -1,5 +1,7 @@
 //! The scenario of a service, as far as it is known, and its text.
 
+pub(crate) mod proposal;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,15 +13,17 @@ use sim_programs::portable;
 use sim_scenario::scenario::{GroupSettings, ProducerGroup, Request, TOP};
 use sim_scenario::toml_file::writer::{Written, commented, duration, list, quoted};
 
+use super::cluster;
 use super::deployment::TopicSettings;
 use super::error::{Error, failed, path_text};
 use super::group::GroupExt;
 use super::hosts::Hosts;
 use super::load::{self, Load};
-use super::pipelines::{self, Proposal};
 use super::records::Records;
-use super::{cluster, rate};
+use proposal::Proposal;
 
+/// Records per second into each input.
+pub(super) const DEFAULT_RATE: f64 = 10.0;
 /// How long a run waits for late outputs. Timers and batch jobs of 30 s are common.
 pub(super) const PATIENCE: Duration = Duration::from_secs(35);
 
@@ -85,7 +89,7 @@ impl Purpose {
 impl Draft {
     pub fn rate(&self) -> f64 {
         self.rate
-            .unwrap_or(if self.load.is_some() { load::RATE } else { rate::DEFAULT })
+            .unwrap_or(if self.load.is_some() { load::RATE } else { DEFAULT_RATE })
     }
 
     /// The time of the first input.
@@ -184,11 +188,11 @@ impl Draft {
             let listings = self
                 .hosts
                 .databases()
-                .map(|(program, _)| pipelines::listing(&program.name));
+                .map(|(program, _)| proposal::listing(&program.name));
             tables.extend(listings.map(|listing| listing.write().concise_item()));
         }
         if let (Some(gap), []) = (&self.caveats.gap, &self.pipelines[..]) {
-            tables.push(commented(gap) + &commented(&pipelines::example(self).concise_item()));
+            tables.push(commented(gap) + &commented(&proposal::example(self).concise_item()));
         }
         tables.join("\n")
     }

@@ -7,14 +7,14 @@ use sim_import::named;
 use sim_scenario::scenario::Role;
 use sim_security::Redactor;
 
-use super::draft::Draft;
-use super::error::{Error, failed};
-use super::runs::Run;
+use super::Run;
+use crate::draft::Draft;
+use crate::error::{Error, failed};
 
 const DRAFT: &str = "draft.toml";
 const UNCHECKED: &str = "# UNCHECKED: a draft of `trial init`. It may be incomplete, and its pipelines may not hold.\n";
 
-pub(super) struct Journal {
+pub(crate) struct Journal {
     pub folder: PathBuf,
 }
 

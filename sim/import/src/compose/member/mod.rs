@@ -1,8 +1,10 @@
 //! A service with its variables, image and commands resolved.
 
+pub(super) mod role;
+
 use super::dockerfile::Dockerfile;
 use super::ports::{self, Port};
-use super::{Found, Node, Project, Role, Service, Variables, role, script};
+use super::{Found, Node, Project, Role, Service, Variables, script};
 use crate::message::Message;
 
 /// A service that Compose would start.

@@ -1,5 +1,7 @@
 //! Short runs of a draft.
 
+mod journal;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,9 +24,9 @@ use tempfile::TempDir;
 use super::draft::{Draft, Purpose};
 use super::error::{Error, failed};
 use super::group::GroupExt;
-use super::journal::Journal;
 use super::load;
 use crate::Console;
+pub(crate) use journal::Journal;
 
 pub(super) struct Runner<'a> {
     pub console: &'a mut dyn Console,

@@ -1,0 +1,74 @@
+//! The `[[pipelines]]` tables of a draft.
+
+use reports::escape::terminal;
+use sim_scenario::scenario::{self, Command, DatabaseQuery, Listed, Match, Pipeline};
+use sim_scenario::toml_file::writer::{Written, commented};
+
+use super::Draft;
+use crate::{fields, load};
+
+#[derive(Clone, PartialEq)]
+pub(crate) struct Proposal {
+    pub title: String,
+    pub pipeline: Pipeline,
+    /// The places in which it ends, as they are printed.
+    pub ends: Vec<String>,
+    /// Whether it is written as a comment, because it did not hold without faults.
+    pub has_failed: bool,
+}
+
+impl Proposal {
+    pub fn table(&self) -> String {
+        let mut table = self.pipeline.write();
+        table.annotate("guarantee", "");
+        let mut text = table.concise_item();
+        if self.has_failed {
+            text = commented("This did not hold without faults.") + &commented(&text);
+        }
+        commented(&terminal(&self.title)) + &text
+    }
+}
+
+/// A pipeline without inputs, whose sink prints all of a database.
+pub(crate) fn listing(server: &str) -> Pipeline {
+    let query = DatabaseQuery {
+        program: server.to_owned(),
+        name: None,
+        selection: scenario::Selection::Everything,
+        field: None,
+    };
+    Pipeline {
+        source: Some(shell("true")),
+        sink: Some(Listed::Database(query)),
+        matches: Match::Contains(None),
+        ..Pipeline::blank()
+    }
+}
+
+/// A pipeline for the user to complete.
+pub(crate) fn example(draft: &Draft) -> Written {
+    let mut pipeline = Pipeline {
+        sink: Some(shell("COMMAND THAT PRINTS THE STORED IDS")),
+        matches: fields::part(&format!("json:{}", draft.records.ids().pop().unwrap_or("id"))),
+        ..Pipeline::blank()
+    };
+    match draft.inputs.first().or(draft.topics.first()) {
+        _ if draft.load.is_some() => pipeline.source = Some(requests(None)),
+        Some(topic) if !draft.consumers.is_empty() => pipeline.input.clone_from(topic),
+        _ => pipeline.source = Some(shell("COMMAND THAT PRINTS THE ACCEPTED IDS")),
+    }
+    let mut table = pipeline.write();
+    table.annotate("sink", "or: outputs = [\"TOPIC\"]");
+    table
+}
+
+fn shell(line: &str) -> Listed {
+    Listed::Command(Command::Shell(line.to_owned()))
+}
+
+pub(crate) fn requests(id: Option<String>) -> Listed {
+    Listed::Requests {
+        name: load::NAME.to_owned(),
+        id,
+    }
+}
