@@ -337,7 +337,10 @@ fn init_says_what_it_could_not_infer(place: &Place) {
     let silent = Said::by(real(place, "init --exec -- sh -c").arg("echo no brokers >&2; exit 3")).ended(64);
     silent.prints("before the cluster served").prints("no brokers");
     place.real("init --exec").ended(64).prints("no command is given");
-    assert_eq!(place.files(), [""; 0]);
+    assert_eq!(
+        place.files(),
+        ["scenario.init/draft.toml", "scenario.init/run-1/sh-1.log"]
+    );
 
     place
         .real("init --exec -- sleep 1000")
