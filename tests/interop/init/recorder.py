@@ -8,7 +8,7 @@ import sys
 class Recorder(http.server.BaseHTTPRequestHandler):
     def record(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
-        headers = {}
+        headers: dict[str, list[str]] = {}
         for name, value in self.headers.items():
             is_of_client = name in ("Connection", "Content-Length") or value.startswith(("curl/", "trial"))
             if not is_of_client:
