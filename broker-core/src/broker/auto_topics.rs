@@ -33,50 +33,12 @@ pub(super) struct AutoTopics {
 
 impl AutoTopics {
     pub fn new(config: &BrokerConfig) -> AutoTopics {
-        let offsets = TopicConfig {
-            segment_bytes: config.offsets_topic_segment_bytes,
-            // Positions are kept by their groups, not by their age.
-            cleanup_policy: CleanupPolicy::Compact,
-            ..config.topic_defaults()
-        };
-        let transactions = TopicConfig {
-            segment_bytes: config.transaction_state_log_segment_bytes,
-            cleanup_policy: CleanupPolicy::Compact,
-            min_insync_replicas: config.transaction_state_log_min_isr,
-            compression_type: TopicCompression::Uncompressed,
-            unclean_leader_election_enable: false,
-            ..config.topic_defaults()
-        };
-        let share_state = TopicConfig {
-            segment_bytes: config.share_coordinator_state_topic_segment_bytes,
-            // Updates cannot be compacted. The coordinator deletes what its snapshots have replaced.
-            cleanup_policy: CleanupPolicy::Delete,
-            retention_ms: Limit::NONE,
-            min_insync_replicas: config.share_coordinator_state_topic_min_isr.into(),
-            compression_type: TopicCompression::Producer,
-            ..config.topic_defaults()
-        };
         let (partitions, replicas) = (config.num_partitions, config.default_replication_factor);
         let others = || NewTopic::new("".into(), partitions, replicas, config.topic_defaults());
         AutoTopics {
-            offsets: NewTopic::new(
-                TopicName::CONSUMER_OFFSETS.into(),
-                config.offsets_topic_num_partitions,
-                config.offsets_topic_replication_factor,
-                offsets,
-            ),
-            transactions: NewTopic::new(
-                TopicName::TRANSACTION_STATE.into(),
-                config.transaction_state_log_num_partitions,
-                config.transaction_state_log_replication_factor,
-                transactions,
-            ),
-            share_state: NewTopic::new(
-                TopicName::SHARE_GROUP_STATE.into(),
-                config.share_coordinator_state_topic_num_partitions,
-                config.share_coordinator_state_topic_replication_factor,
-                share_state,
-            ),
+            offsets: NewTopic::internal(CoordinatorType::Group, config),
+            transactions: NewTopic::internal(CoordinatorType::Transaction, config),
+            share_state: NewTopic::internal(CoordinatorType::Share, config),
             others: config.auto_create_topics_enable.then(others),
             waiting: SortedSet::new(),
             in_flight: None,
@@ -161,5 +123,52 @@ impl AutoTopics {
 
     pub fn on_disconnected(&mut self, peer: NodeId) {
         self.in_flight.take_if(|(_, to, _)| *to == peer);
+    }
+}
+
+impl NewTopic {
+    /// The topic in which coordinators of this type keep their state, as a broker with this config creates it.
+    #[must_use]
+    pub fn internal(coordinator: CoordinatorType, config: &BrokerConfig) -> NewTopic {
+        match coordinator {
+            CoordinatorType::Group => NewTopic::new(
+                TopicName::CONSUMER_OFFSETS.into(),
+                config.offsets_topic_num_partitions,
+                config.offsets_topic_replication_factor,
+                TopicConfig {
+                    segment_bytes: config.offsets_topic_segment_bytes,
+                    // Positions are kept by their groups, not by their age.
+                    cleanup_policy: CleanupPolicy::Compact,
+                    ..config.topic_defaults()
+                },
+            ),
+            CoordinatorType::Transaction => NewTopic::new(
+                TopicName::TRANSACTION_STATE.into(),
+                config.transaction_state_log_num_partitions,
+                config.transaction_state_log_replication_factor,
+                TopicConfig {
+                    segment_bytes: config.transaction_state_log_segment_bytes,
+                    cleanup_policy: CleanupPolicy::Compact,
+                    min_insync_replicas: config.transaction_state_log_min_isr,
+                    compression_type: TopicCompression::Uncompressed,
+                    unclean_leader_election_enable: false,
+                    ..config.topic_defaults()
+                },
+            ),
+            CoordinatorType::Share => NewTopic::new(
+                TopicName::SHARE_GROUP_STATE.into(),
+                config.share_coordinator_state_topic_num_partitions,
+                config.share_coordinator_state_topic_replication_factor,
+                TopicConfig {
+                    segment_bytes: config.share_coordinator_state_topic_segment_bytes,
+                    // Updates cannot be compacted. The coordinator deletes what its snapshots have replaced.
+                    cleanup_policy: CleanupPolicy::Delete,
+                    retention_ms: Limit::NONE,
+                    min_insync_replicas: config.share_coordinator_state_topic_min_isr.into(),
+                    compression_type: TopicCompression::Producer,
+                    ..config.topic_defaults()
+                },
+            ),
+        }
     }
 }
