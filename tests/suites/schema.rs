@@ -225,7 +225,7 @@ const MISTAKES: &[(&str, &str)] = &[
     ),
     (
         "[[faults]]\nat = \"1s\"\nkill = \"broker 1\"",
-        "[[faults]]\nat = \"1s\"\nkill = \"broker 0\"",
+        "[[faults]]\nat = \"1s\"\nkill = \"broker -1\"",
     ),
     (
         "[[faults]]\nat = \"1s\"\nkill = \"client app/1\"",

@@ -20,7 +20,9 @@ pub struct Context<'a> {
     pub user: &'a str,
     /// The host that clients are told to connect to.
     pub host: &'a str,
-    /// The port of each broker, from broker 1 on.
+    /// The ids of all brokers.
+    pub brokers: &'a [NodeId],
+    /// The port of each of them.
     pub ports: &'a [u16],
 }
 

@@ -17,6 +17,8 @@ use crate::verdict::Check;
 pub struct Contract {
     /// The brokers' settings.
     pub config: BrokerConfig,
+    /// The ids of all brokers.
+    pub(crate) brokers: Vec<NodeId>,
     /// The `broker.rack` of each broker that has one.
     pub(crate) racks: SortedMap<NodeId, String>,
     /// The settings of the nodes' authorizer, if they have one.
@@ -105,7 +107,10 @@ impl Contract {
         let is_steady = |consumers: &&ConsumerGroup| consumers.schedule.is_empty() && consumers.processing.is_zero();
         Contract {
             config: cluster.config.clone(),
-            racks: (1..=cluster.brokers + cluster.spare_brokers)
+            brokers: cluster.broker_nodes(),
+            racks: cluster
+                .ids()
+                .into_iter()
                 .filter_map(|id| Some((NodeId(id), cluster.rack_of(id)?.to_owned())))
                 .collect(),
             authorizer: scenario.authorizer.clone(),

@@ -72,7 +72,7 @@ use reports::record::{GroupTotals, Totals};
 use sim_history::{clocks, history, mark, units, words};
 use sim_scenario::scenario;
 
-use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Printed, Traffic};
+use crate::history::{At, Entry, Environment, Link, NOWHERE, Neglect, Observer, Printed, Traffic};
 use crate::scenario::Scenario;
 use crate::verdict::Findings;
 use deadline::{Deadline, Excuses, Who, slack};
@@ -178,6 +178,7 @@ impl Checks {
     pub fn of(contract: &Contract) -> Checks {
         let (mut nodes, mut rules) = (Nodes::new(&contract.names, contract.round_trips), Rules::new(contract));
         nodes.disturbances.clients.extend(contract.real_clients.iter().copied());
+        nodes.disturbances.brokers.clone_from(&contract.brokers);
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
             rules.retain(|rule| rule.evidence <= Tier::Brokers);
@@ -260,7 +261,7 @@ impl Checks {
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         self.model.assess_losses(u64::MAX);
         self.rules
-            .route_share_commits(&mut scene!(self, self.now, NodeId::default()), &mut self.model);
+            .route_share_commits(&mut scene!(self, self.now, NOWHERE), &mut self.model);
         // The cluster may have settled although real programs have not caught up.
         let has_cluster_settled = end.settled
             || self.model.contract.is_from_wire
@@ -271,7 +272,7 @@ impl Checks {
             nodes: &self.nodes,
             now: self.now,
         };
-        let scene = &mut scene!(self, self.now, NodeId::default());
+        let scene = &mut scene!(self, self.now, NOWHERE);
         let is_explained = (end.settled || !has_cluster_settled) && settling.judge(&end, scene);
         self.settle_groups(self.now);
         let is_drained =
@@ -279,7 +280,7 @@ impl Checks {
         let is_drained = is_drained && end.cut_off.is_none();
         self.place_sends(is_drained);
         let (totals, promised) = self.model.totals();
-        let scene = &mut scene!(self, self.now, NodeId::default());
+        let scene = &mut scene!(self, self.now, NOWHERE);
         self.rules.finish(scene, &self.model, &end);
         let outputs = self.rules.outputs.take().unwrap_or_default();
         let programs = self.rules.programs.take().unwrap_or_default();
@@ -356,7 +357,7 @@ impl Observer for Checks {
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.settle_groups(at);
         self.model.partitions.mark_idle(model::Partition::is_idle);
-        let scene = &mut scene!(self, at, NodeId::default());
+        let scene = &mut scene!(self, at, NOWHERE);
         self.model.wire.tick(scene, &self.model.config);
         self.model.adopt_configs(scene);
         self.model.assess_losses(u64::MAX);

@@ -7,7 +7,7 @@ use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use crate::Checks;
-use crate::history::{At, Entry, Environment, SendPromise, ShareStep, What};
+use crate::history::{At, Entry, Environment, NOWHERE, SendPromise, ShareStep, What};
 use crate::model::groups::group_of;
 use crate::model::placement::PlacedBatch;
 use crate::model::{Change, QuorumUpdate};
@@ -145,7 +145,7 @@ impl Checks {
 
     fn settle_group(&mut self, at: At, group: usize, before_step: u64) {
         if let Some((stable_at, epoch)) = self.model.groups.take_settled(group, before_step) {
-            let (scene, model) = (&mut scene!(self, at, NodeId::default()), &self.model);
+            let (scene, model) = (&mut scene!(self, at, NOWHERE), &self.model);
             self.rules
                 .group_settled(scene, model, &model.groups.list()[group], stable_at, epoch);
         }
@@ -271,7 +271,7 @@ impl Checks {
         self.place_batches(&self.model.batches_by_commit(|partition| partition.ledger.batches.len()));
         self.model.place_lost();
         self.rules
-            .sends_placed(&mut scene!(self, self.now, NodeId::default()), &self.model, is_drained);
+            .sends_placed(&mut scene!(self, self.now, NOWHERE), &self.model, is_drained);
     }
 
     /// Judges the batches that have settled, and frees their records.
@@ -287,7 +287,7 @@ impl Checks {
     }
 
     fn place_batches(&mut self, batches: &[(u64, usize, usize)]) {
-        let scene = &mut scene!(self, self.now, NodeId::default());
+        let scene = &mut scene!(self, self.now, NOWHERE);
         let mut placed = PlacedBatch::default();
         for &(_, partition, batch) in batches {
             (placed.partition, placed.batch) = (partition, batch);

@@ -31,8 +31,11 @@ pub use share::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep};
 pub use thread_stall::ThreadStall;
 pub use transaction::{Decision, TransactionNumber, TransactionStep, Transactional, Transformed};
 
-/// The node of the first client. Servers have lower ids.
+/// The node of the first client, unless a broker has this id or a higher one. Clients always come after the servers.
 pub const FIRST_CLIENT: u32 = 1001;
+
+/// The node of an event that concerns no single node.
+pub const NOWHERE: NodeId = NodeId(u32::MAX);
 
 /// Simulated time: nanoseconds since the trial began, on no node's clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

@@ -5,6 +5,7 @@ use crate::place::{Place, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
     operations_follow_a_plan_of_kafkas_tool,
+    operations_use_the_ids_and_replicas_of_the_file,
     operations_that_are_impossible_are_refused_with_their_place,
     operations_report_a_shutdown_that_waits_for_a_controller,
 ];
@@ -28,6 +29,28 @@ fn plan(partition: u32, replicas: &str) -> String {
     let entry =
         format!(r#"{{"topic":"orders","partition":{partition},"replicas":{replicas},"log_dirs":["any","any"]}}"#);
     format!("\u{feff}{{\"version\":1,\r\n\"partitions\":[{entry}]}}\r\n")
+}
+
+fn operations_use_the_ids_and_replicas_of_the_file(place: &Place) {
+    let scenario = "duration = '8s'
+assumed = ['producers use acks=all']
+cluster = { node_ids = [1001, 0, 101], dedicated_controllers = 1 }
+topics = [{ name = 'orders', replicas = [[0, 1001]] }]
+internal_topics = [{ name = '__consumer_offsets', replicas = [[101, 0, 1001]] }]
+producers = [{ name = 'shop', topic = 'orders', rate = 10 }]
+faults = [{ at = '4s', for = '2s', stop = 'broker 0' }]";
+    place.write("ids.toml", scenario);
+    for (partition, leader) in [("orders/0", 1001), ("__consumer_offsets/7", 101)] {
+        let said = place
+            .real(&format!("replay ids.toml --seed 0 --follow {partition}"))
+            .ended(0);
+        let text = said.out + &said.err;
+        assert!(
+            text.contains(&format!("broker {leader}: became leader of {partition}")),
+            "{text}"
+        );
+        assert!(text.contains("assumed: producers use acks=all"), "{text}");
+    }
 }
 
 fn operations_follow_a_plan_of_kafkas_tool(place: &Place) {

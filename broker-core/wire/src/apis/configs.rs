@@ -61,7 +61,10 @@ pub(super) fn list_resources(
     Plan::ask(request, move |cx, _: core::MetadataResponse| {
         // The list includes the topics that Metadata hides from the user.
         let topics = cx.catalog.ids().map(|id| (TOPIC, cx.topic_name(id).0));
-        let brokers = (1..=cx.ports.len()).flat_map(|id| [(BROKER, text(id)), (BROKER_LOGGER, text(id))]);
+        let brokers = cx
+            .brokers
+            .iter()
+            .flat_map(|id| [(BROKER, text(id)), (BROKER_LOGGER, text(id))]);
         let resources = brokers
             .chain(topics)
             .filter(|(kind, _)| call.version >= 1 && (types.is_empty() || types.contains(kind)))

@@ -125,7 +125,8 @@ impl Context<'_> {
 
     /// Where a client reaches a broker.
     pub(super) fn address(&self, broker: NodeId) -> (StrBytes, i32) {
-        let port = self.ports.get((broker.0 as usize).wrapping_sub(1));
+        let index = self.brokers.iter().position(|id| *id == broker);
+        let port = index.and_then(|index| self.ports.get(index));
         (text(self.host), port.map_or(-1, |port| (*port).into()))
     }
 

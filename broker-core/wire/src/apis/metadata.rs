@@ -129,7 +129,7 @@ pub(super) fn describe_cluster(
     Plan::ask(
         request(Some(BTreeSet::new()), false),
         move |cx, answer: core::MetadataResponse| {
-            let all = (1..=cx.ports.len() as u32).map(|id| (NodeId(id), !is_live(&answer, NodeId(id))));
+            let all = cx.brokers.iter().map(|id| (*id, !is_live(&answer, *id)));
             let brokers = all.filter(|(_, is_fenced)| !is_fenced || asked.include_fenced_brokers);
             let brokers = brokers.map(|(broker, is_fenced)| {
                 let (host, port) = cx.address(broker);

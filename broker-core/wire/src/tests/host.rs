@@ -60,6 +60,7 @@ fn context<'a>(catalog: &'a Catalog, config: &'a BrokerConfig) -> Context<'a> {
         config,
         user: broker_core::config::ANONYMOUS,
         host: "localhost",
+        brokers: &[BROKER],
         ports: &[9092],
     }
 }

@@ -102,9 +102,10 @@ impl Disturbances {
 
     /// Throttling excuses a node as a slow link does. Its timers go on.
     pub(super) fn throttled_until(&self, who: Who, excuses: Excuses, time: SimTime) -> Option<SimTime> {
+        let is_client = |node: NodeId| node.0 >= FIRST_CLIENT && !self.brokers.contains(&node);
         // A quota may also hold back the probe, which `includes` takes for a server.
         let is_affected = |node: NodeId| match who {
-            Who::Servers | Who::ServersAnd(_) if node.0 >= FIRST_CLIENT => who == Who::ServersAnd(node),
+            Who::Servers | Who::ServersAnd(_) if is_client(node) => who == Who::ServersAnd(node),
             _ => self.includes(who, node),
         };
         let throttling = self

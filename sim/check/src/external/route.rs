@@ -3,7 +3,7 @@
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
-use crate::history::{At, Link, Printed, Traffic};
+use crate::history::{At, Link, NOWHERE, Printed, Traffic};
 use crate::model::external::Ending;
 use crate::model::share::{ShareExchange, is_share_request};
 use crate::{Checks, Derived};
@@ -92,7 +92,7 @@ impl Checks {
 
     /// Ends the sends that are still open. Call it before [`Checks::finish`].
     pub fn close_wire(&mut self) {
-        self.model.wire_finish(&scene!(self, self.now, NodeId::default()));
+        self.model.wire_finish(&scene!(self, self.now, NOWHERE));
     }
 
     /// The history that the wire has implied since the last call.

@@ -48,6 +48,8 @@ pub(crate) struct Disturbance {
 /// Every disturbance of a trial.
 #[derive(Default)]
 pub(crate) struct Disturbances {
+    /// The brokers, whose ids may be as high as those of clients.
+    pub brokers: Vec<NodeId>,
     pub clients: SortedSet<NodeId>,
     /// In the order in which they began.
     open: Vec<Disturbance>,

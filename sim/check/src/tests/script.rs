@@ -404,6 +404,8 @@ pub fn scenario(contract: Contract) -> Scenario {
         cases: None,
         name: "check".to_owned(),
         teaches: String::new(),
+        assumed: Vec::new(),
+        internal_topics: Vec::new(),
         compare: None,
         duration: ms * 60_000,
         wait_for_timers: false,
@@ -414,6 +416,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             brokers: 3,
             spare_brokers: 0,
             broker_ids: Vec::new(),
+            node_ids: Vec::new(),
             dedicated_controllers: 0,
             combined_controllers: 3,
             config: BrokerConfig {
@@ -535,6 +538,7 @@ pub fn scenario(contract: Contract) -> Scenario {
 fn topic(name: &str, contract: Contract) -> Topic {
     Topic {
         name: name.to_owned(),
+        replicas: Vec::new(),
         partitions: if name == "orders" { contract.partitions } else { 1 },
         replication_factor: 3,
         config: TopicConfig {

@@ -22,8 +22,8 @@ pub const ABSENT: &[Absent] = &[
             admin clients work",
     },
     Absent {
-        names: &["custom node ids", "broker 0"],
-        consequence: "brokers are numbered from 1; `broker_ids` translates the ids in a reassignment plan",
+        names: &["custom ids of controllers"],
+        consequence: "dedicated controllers are numbered from 1; `node_ids` sets only the ids of brokers",
     },
     Absent {
         names: &["background pattern resolution"],

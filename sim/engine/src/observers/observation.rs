@@ -14,7 +14,7 @@ use reports::checked::Counts;
 use sim_history::disks::{ChangeKind, DiskEvent, FileChange};
 use sim_history::requests::RequestResult;
 
-use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, FIRST_CLIENT, SimTime, What};
+use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, SimTime, What};
 
 /// How many records are kept in all and of one topic, and the largest batch that they are taken from.
 const SAMPLES: usize = 5_000;
@@ -307,7 +307,7 @@ impl Observation {
     }
 
     pub(crate) fn asked(&mut self, at: At, node: NodeId, request: &Request) {
-        if let (Request::Produce(body), FIRST_CLIENT..) = (request, node.0) {
+        if let Request::Produce(body) = request {
             body.partitions
                 .iter()
                 .for_each(|(partition, batch)| self.sample(at, node, *partition, batch));

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use sim_check::Derived;
 
 use super::fan_out::FanOut;
-use crate::history::{At, ClockPeriod, Entry, FIRST_CLIENT, Link, Neglect, Observer, SimTime, Traffic};
+use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic};
 use crate::observers::observation::Observation;
 
 /// Replaces what clients report of themselves with the history that the checks derive from their traffic.
@@ -19,18 +19,16 @@ pub(super) struct FromWire {
     server_links: Vec<usize>,
     /// In a trial with real clients.
     pub observation: Option<Observation>,
-}
-
-fn is_server(node: NodeId) -> bool {
-    node.0 < FIRST_CLIENT
+    first_client: NodeId,
 }
 
 impl FromWire {
-    pub fn new(observers: FanOut) -> FromWire {
+    pub fn new(observers: FanOut, first_client: NodeId) -> FromWire {
         FromWire {
             observers,
             server_links: Vec::new(),
             observation: None,
+            first_client,
         }
     }
 
@@ -38,6 +36,10 @@ impl FromWire {
         self.observers.checks.close_wire();
         self.pass_on_derived();
         self.observers
+    }
+
+    fn is_server(&self, node: NodeId) -> bool {
+        node < self.first_client
     }
 
     fn pass_on_derived(&mut self) {
@@ -61,7 +63,7 @@ impl FromWire {
 )]
 impl Observer for FromWire {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        if is_server(node) {
+        if self.is_server(node) {
             self.observation
                 .iter_mut()
                 .for_each(|observation| observation.fact(event));
@@ -81,7 +83,7 @@ impl Observer for FromWire {
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        if is_server(link.client) {
+        if self.is_server(link.client) {
             if matches!(traffic, Traffic::Opened) {
                 self.server_links.push(link.number);
             }
@@ -116,14 +118,14 @@ impl Observer for FromWire {
     }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
-        if is_server(node) {
+        if self.is_server(node) {
             self.observers.spins(at, node, wakes);
         }
     }
 
     /// A real client may give a connection up at any time.
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
-        if is_server(client) {
+        if self.is_server(client) {
             self.observers.neglected(at, node, client, how);
         }
     }

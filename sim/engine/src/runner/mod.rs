@@ -202,7 +202,7 @@ pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn G
         let host_start = scenario.wall_clock.filter(|_| scenario.time != Some(Time::Virtual));
         send_times.set_real_clients(&clients, host_start);
     }
-    let mut observers = FromWire::new(observers);
+    let mut observers = FromWire::new(observers, scenario.cluster.first_client());
     let real = names.iter().filter(|(node, _)| contract.real_clients.contains(node));
     observers.observation = Some(Observation::of(
         real.map(|(node, name)| (*node, name.clone())).collect(),
@@ -421,7 +421,8 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         causes: Causes::default(),
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
         reached: wanted.reached.then(Reached::default),
-        timeline: (wanted.record && wanted.timeline).then(|| Recorder::new(names.clone(), !is_from_wire)),
+        timeline: (wanted.record && wanted.timeline)
+            .then(|| Recorder::new(names.clone(), scenario.cluster.first_client(), !is_from_wire)),
         metrics: (has_series || wanted.figures).then(|| {
             Metrics::new(Metrics::BUCKET, clients)
                 .with_names(names)
@@ -447,7 +448,11 @@ fn simulate(
     if !scenario.is_judged_from_wire() {
         return world::run_with(setup, programs, observers);
     }
-    let (report, observers) = world::run_with(setup, programs, FromWire::new(observers));
+    let (report, observers) = world::run_with(
+        setup,
+        programs,
+        FromWire::new(observers, scenario.cluster.first_client()),
+    );
     (report, observers.finish())
 }
 

@@ -41,11 +41,7 @@ const SIMPLE_LOGGER: [&str; 4] = [
     "showShortLogName=true",
 ];
 
-/// The port of 127.0.0.1 that a broker advertises. It leads each client to its own port of the gateway.
-#[must_use]
-pub fn advertised_port(broker: NodeId) -> u16 {
-    19_800 + broker.0 as u16
-}
+const FIRST_ADVERTISED_PORT: u16 = 19_801;
 
 pub(crate) type Placement = BTreeMap<TopicName, Vec<Vec<NodeId>>>;
 
@@ -80,6 +76,8 @@ pub struct Node {
     pub name: String,
     /// Its `process.roles`.
     pub roles: Roles,
+    /// The port of 127.0.0.1 that it advertises as a broker. It leads each client to its own port of the gateway.
+    pub advertised_port: u16,
     settings: BTreeMap<String, String>,
 }
 
@@ -109,24 +107,28 @@ impl Cluster {
             .authorizer
             .as_ref()
             .map(|declared| authorizer::settings(declared, names.values().map(String::as_str)));
-        let nodes = servers.iter().map(|&(id, roles)| {
-            let mut settings = common.clone();
-            settings.extend(
-                identity(id, roles)
-                    .into_iter()
-                    .chain(access.iter().flatten().cloned())
-                    .map(|(key, value)| (key.to_owned(), value)),
-            );
-            if let Some(rack) = scenario.cluster.rack_of(id.0) {
-                settings.insert("broker.rack".to_owned(), rack.to_owned());
-            }
-            Node {
-                id,
-                name: names[&id].clone(),
-                roles,
-                settings,
-            }
-        });
+        let nodes = servers
+            .iter()
+            .zip(FIRST_ADVERTISED_PORT..)
+            .map(|(&(id, roles), advertised_port)| {
+                let mut settings = common.clone();
+                settings.extend(
+                    identity(id, roles, advertised_port)
+                        .into_iter()
+                        .chain(access.iter().flatten().cloned())
+                        .map(|(key, value)| (key.to_owned(), value)),
+                );
+                if let Some(rack) = scenario.cluster.rack_of(id.0) {
+                    settings.insert("broker.rack".to_owned(), rack.to_owned());
+                }
+                Node {
+                    id,
+                    name: names[&id].clone(),
+                    roles,
+                    advertised_port,
+                    settings,
+                }
+            });
         Ok(Cluster {
             nodes: nodes.collect(),
             config: config.clone(),
@@ -226,7 +228,7 @@ fn host_name(node: NodeId) -> String {
 }
 
 /// The settings that say who a node is and where it listens.
-fn identity(id: NodeId, roles: Roles) -> Vec<(&'static str, String)> {
+fn identity(id: NodeId, roles: Roles, advertised_port: u16) -> Vec<(&'static str, String)> {
     let host = host_name(id);
     let listeners = |client_port: u16| {
         let broker = format!("CLIENT://127.0.0.1:{client_port},INTERNAL://{host}:{INTER_BROKER_PORT}");
@@ -246,7 +248,7 @@ fn identity(id: NodeId, roles: Roles) -> Vec<(&'static str, String)> {
         ("node.id", id.to_string()),
         ("process.roles", process_roles.to_owned()),
         ("listeners", listeners(CLIENT_PORT)),
-        ("advertised.listeners", listeners(advertised_port(id))),
+        ("advertised.listeners", listeners(advertised_port)),
         ("controller.listener.names", "CONTROLLER".to_owned()),
         ("inter.broker.listener.name", "INTERNAL".to_owned()),
         (

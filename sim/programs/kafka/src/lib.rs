@@ -17,7 +17,7 @@ mod protocol;
 mod segment_sizes;
 mod settings;
 
-pub use cluster::{CLIENT_PORT, Cluster, Layout, Node, advertised_port};
+pub use cluster::{CLIENT_PORT, Cluster, Layout, Node};
 #[cfg(target_os = "linux")]
 pub use facts::{Facts, UnsyncedFrom};
 pub use installation::{Error, Installation};

@@ -209,7 +209,7 @@ impl<'a> RealTime<'a> {
             control_port: ports.1,
             control_bind,
             advertised_ports,
-            brokers: scenario.cluster.all_brokers(),
+            brokers: scenario.cluster.broker_nodes(),
             spare_brokers: scenario.cluster.spare_brokers,
             registry: scenario.registry.clone(),
             registry_port: ports.2,

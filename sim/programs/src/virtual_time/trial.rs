@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
+use broker_core::types::NodeId;
 use reports::escape::terminal;
 use sim_engine::observers::observation::Refused;
 use sim_engine::runner::{self, Outcome, Wanted, fresh};
@@ -53,7 +54,7 @@ impl Run {
 pub(super) fn probe() -> io::Result<()> {
     temporary::check_room()?;
     let options = Options {
-        brokers: 1,
+        brokers: vec![NodeId(1)],
         spare_brokers: 0,
         registry: Default::default(),
         commands: vec![None],
@@ -268,7 +269,7 @@ fn run_on(
     // A snapshot holds its passwords, so all warm trials have the same.
     let entropy = Entropy::from_seed(if executor.is_warm { 0 } else { seed });
     let options = Options {
-        brokers: scenario.cluster.all_brokers(),
+        brokers: scenario.cluster.broker_nodes(),
         spare_brokers: scenario.cluster.spare_brokers,
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Time::Virtual, Path::new("."), folder, echo)?,

@@ -11,7 +11,7 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "add_brokers",
         Type::Whole(1, 100),
-        "starts this many of the cluster's `spare_brokers`, in the order of their numbers. They have no replicas until \
+        "starts this many of the cluster's `spare_brokers`, in their order. They have no replicas until \
          `reassign` or a new partition gives them some",
     ),
     allows: "nothing",

@@ -7,7 +7,8 @@ use broker_core::types::NodeId;
 
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below,
+    Applied, BROKER_ID, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims,
+    below,
 };
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Default::*, Rule, Section, Settings, Type, key};
@@ -56,7 +57,7 @@ const SECTION: Section = Section {
         ),
         key(
             "broker",
-            Type::Whole(1, 1_000),
+            BROKER_ID,
             Words("the cluster default, for all brokers"),
             "which broker",
         ),
@@ -355,7 +356,7 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
         true => (toml::Table::from_iter([(key.to_owned(), value)]), Vec::new()),
         false => (toml::Table::new(), vec![key.to_owned()]),
     };
-    let broker = broker.map(|broker| broker as u32);
+    let broker = broker.map(|number| draw.scenario.broker_ids[number as usize - 1]);
     Some(
         AlterBrokerConfig {
             broker,

@@ -25,6 +25,11 @@ pub struct Draw<'a> {
 }
 
 impl Draw<'_> {
+    /// The id of any broker.
+    pub(super) fn broker(&self) -> u32 {
+        self.scenario.broker_ids[below(self.who, self.scenario.brokers.into()) as usize]
+    }
+
     /// One node. Half of them are aimed at: a partition's leader or follower, or the active controller. Those may be any
     /// node, so they are drawn only while no other is affected; faults drawn later may still overlap them.
     #[must_use]
@@ -162,7 +167,6 @@ impl Draw<'_> {
             producers,
             consumers,
             workers,
-            brokers,
             ..
         } = self.scenario;
         let reader = || self.program(consumers.iter().chain(workers));
@@ -179,7 +183,7 @@ impl Draw<'_> {
             | ApiKey::ConsumerGroupHeartbeat
             | ApiKey::OffsetCommit
             | ApiKey::OffsetFetch => self.worker(),
-            ApiKey::BrokerHeartbeat => Some(Target::Broker(1 + below(self.who, u64::from(*brokers)) as u32)),
+            ApiKey::BrokerHeartbeat => Some(Target::Broker(self.broker())),
             // These are rare, and nobody knows which node will send or forward the next.
             ApiKey::BrokerRegistration
             | ApiKey::AlterPartition

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use crate::toml_file::keys::Type;
+
+/// A broker's id. Kafka's limit is a little higher, which leaves room for the ids of spare brokers.
+pub(crate) const BROKER_ID: Type = Type::Whole(0, 2_147_483_000);
+
 /// A broker that belongs to the cluster, whether or not it runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// Its number.
+    /// Its `node.id`.
     pub id: u32,
     /// Its `broker.rack`.
     pub rack: Option<String>,
@@ -20,7 +25,7 @@ pub struct Assignment {
     pub topic: String,
     /// Its number.
     pub partition: u32,
-    /// The numbers of the brokers, the preferred leader first.
+    /// The ids of the brokers, the preferred leader first.
     pub replicas: Vec<u32>,
 }
 
@@ -34,7 +39,7 @@ pub struct Procedure {
 }
 
 /// Changes assignments so that they use only some brokers.
-pub(super) struct Planner<'a> {
+pub(crate) struct Planner<'a> {
     brokers: &'a [Member],
     /// How many replicas each of them has.
     load: BTreeMap<u32, usize>,

@@ -79,6 +79,7 @@ pub use draw::{Draw, below};
 pub use ends::Ends;
 pub use exchanges::{Calls, ExchangeFault};
 pub use layout::{Assignment, Member, Procedure};
+pub(crate) use layout::{BROKER_ID, Planner};
 pub use messages::Messages;
 pub use occasions::Occasions;
 pub use primitives::{Drift, Fate, Filter, Node, Passing, PassingBytes, Primitives, Trouble};

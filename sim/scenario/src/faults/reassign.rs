@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use super::kind_keys::{kind, weight};
 use super::layout::{Assignment, Member, Planner, Procedure};
 use super::{
-    Applied, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below,
+    Applied, BROKER_ID, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims,
+    below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 use crate::toml_file::reader::{self, Table};
@@ -35,7 +36,7 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-const BROKERS: Type = Type::NonEmpty(&Type::Whole(1, 100));
+const BROKERS: Type = Type::NonEmpty(&BROKER_ID);
 
 const SECTION: Section = Section {
     name: "faults.reassign",
@@ -58,7 +59,7 @@ const SECTION: Section = Section {
         ),
         key(
             "drain",
-            Type::Whole(1, 100),
+            BROKER_ID,
             Words("none"),
             "the broker whose replicas move to the others",
         ),
@@ -267,7 +268,7 @@ impl FaultKind for Reassign {
                 if let Some(topic) = topic {
                     found.extend(Objection::of("reassign.topic", scenario.partition_exists(topic, 0)));
                 }
-                let others = (1..=scenario.brokers).filter(|id| id != broker);
+                let others = scenario.broker_ids.iter().copied().filter(|id| id != broker);
                 let count = others.filter(|id| brokers.is_empty() || brokers.contains(id)).count();
                 let topics = scenario.topics.iter();
                 let drained = topics.filter(|shape| topic.as_ref().is_none_or(|topic| shape.name == *topic));
@@ -349,10 +350,10 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
         below(bits, bound.into()) as u32
     };
     let count = (u32::from(topic.replication_factor) + u32::from(next(4) == 0)).min(all);
-    let mut brokers: Vec<u32> = (1..=all).collect();
+    let mut brokers = draw.scenario.broker_ids.clone();
     let plan = match next(4) {
         0 => Plan::Drain {
-            broker: 1 + next(all),
+            broker: brokers[next(all) as usize],
             topic: None,
             brokers: Vec::new(),
         },

@@ -3,15 +3,14 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below};
-use crate::toml_file::keys::Type;
+use super::{Applied, BROKER_ID, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
 
 /// See [`RemoveBroker`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "remove_broker",
-        Type::Whole(1, 100),
-        "waits until the broker with this number has no replicas, shuts it down for good, and unregisters it",
+        BROKER_ID,
+        "waits until the broker with this id has no replicas, shuts it down for good, and unregisters it",
     ),
     allows: "nothing",
     examples: &["4"],
@@ -20,14 +19,14 @@ pub const ENTRY: Entry = Entry {
         weight: weight("remove_broker", "0", "remove a broker once it has no replicas"),
         of: Victims::Others,
         draw: |draw| {
-            let fault = RemoveBroker(1 + below(draw.who, draw.scenario.brokers.into()) as u32);
+            let fault = RemoveBroker(draw.broker());
             let is_possible = fault.problems(Duration::ZERO, draw.scenario).is_empty();
             is_possible.then(|| Fault::from(fault))
         },
     }],
 };
 
-/// Takes the broker with this number out of the cluster.
+/// Takes the broker with this id out of the cluster.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RemoveBroker(pub u32);
 
@@ -51,7 +50,7 @@ impl FaultKind for RemoveBroker {
             .iter()
             .find(|topic| u32::from(topic.replication_factor) >= scenario.brokers);
         let is_possible = match too_wide {
-            _ if scenario.controllers == 0 && broker <= scenario.voters => Err((
+            _ if scenario.is_voter(broker) => Err((
                 format!("broker {broker} is a voter of the metadata quorum, which cannot change"),
                 "set `dedicated_controllers = 3` in `[cluster]`, or remove a broker that does not vote".to_owned(),
             )),

@@ -104,11 +104,12 @@ impl RollingRestart {
     }
 
     /// The stop of the one with this number.
-    fn stop(&self, number: u32) -> Fault {
+    fn stop(&self, number: u32, scenario: &Surroundings) -> Fault {
+        let broker = || Target::Broker(scenario.broker_ids[number as usize - 1]);
         match &self.of {
             Rolling::Workers(name) => Stop(Target::Client(format!("{name}/{number}"))).into(),
-            Rolling::Brokers { wait_for_isr: true } => StopInSync(Target::Broker(number)).into(),
-            Rolling::Brokers { wait_for_isr: false } => Stop(Target::Broker(number)).into(),
+            Rolling::Brokers { wait_for_isr: true } => StopInSync(broker()).into(),
+            Rolling::Brokers { wait_for_isr: false } => Stop(broker()).into(),
         }
     }
 }
@@ -173,7 +174,7 @@ impl FaultKind for RollingRestart {
     fn series(&self, at: Duration, scenario: &Surroundings) -> Option<Vec<PlannedFault>> {
         let stop = |number: u32| {
             let at = at.saturating_add(self.every.saturating_mul(number - 1));
-            PlannedFault::once(at, Some(at.saturating_add(self.down)), self.stop(number))
+            PlannedFault::once(at, Some(at.saturating_add(self.down)), self.stop(number, scenario))
         };
         Some((1..=self.count(scenario)).map(stop).collect())
     }

@@ -17,8 +17,10 @@ pub struct Surroundings {
     pub duration: Duration,
     /// The release of Kafka that the cluster follows.
     pub version: KafkaVersion,
-    /// How many brokers there are, with numbers from 1.
+    /// How many brokers there are.
     pub brokers: u32,
+    /// Their ids.
+    pub broker_ids: Vec<u32>,
     /// How many of them, from the last, start only when a fault adds them.
     pub spare_brokers: u32,
     /// How many dedicated controllers, with numbers from 1.
@@ -124,6 +126,16 @@ impl Surroundings {
     #[must_use]
     pub fn servers(&self) -> u32 {
         self.brokers + self.controllers
+    }
+
+    /// Whether a broker is also a voter of the metadata quorum.
+    pub(super) fn is_voter(&self, broker: u32) -> bool {
+        self.controllers == 0
+            && self
+                .broker_ids
+                .iter()
+                .take(self.voters as usize)
+                .any(|id| *id == broker)
     }
 
     /// The topic of this name.
@@ -340,7 +352,7 @@ impl Surroundings {
     /// If it does not.
     pub fn spares_votes_of(&self, target: &Target) -> Result<(), Wrong> {
         let votes = |target: &Target| match target {
-            Target::Broker(number) => u32::from(self.controllers == 0 && *number <= self.voters),
+            Target::Broker(id) => u32::from(self.is_voter(*id)),
             Target::ControllerNode(_) | Target::Controller | Target::StandbyController => 1,
             Target::All => self.voters,
             _ => 0,
@@ -366,10 +378,14 @@ impl Surroundings {
     /// If it cannot.
     pub fn target_exists(&self, target: &Target) -> Result<(), Wrong> {
         match target {
-            Target::Broker(number) if *number > self.brokers => Err((
-                format!("there is no broker {number}"),
-                format!("the brokers are 1 to {}", self.brokers),
-            )),
+            Target::Broker(id) if !self.broker_ids.contains(id) => {
+                let hint = if self.broker_ids.iter().copied().eq(1..=self.brokers) {
+                    format!("the brokers are 1 to {}", self.brokers)
+                } else {
+                    format!("the brokers are {:?}", self.broker_ids)
+                };
+                Err((format!("there is no broker {id}"), hint))
+            }
             Target::ControllerNode(number) if *number > self.controllers => {
                 let hint = match self.controllers {
                     0 => "this cluster has no dedicated controllers; `the controller` is the active one".to_owned(),

@@ -91,7 +91,7 @@ impl Target {
 
 /// How targets are written, and which nodes they mean when the fault begins.
 pub const TARGETS: [(&str, &str); 16] = [
-    ("broker 2", "a broker by number, from 1"),
+    ("broker 2", "a broker by its id"),
     ("controller 1", "a dedicated controller by number, from 1"),
     ("leader of orders/0", "the leader of a partition"),
     ("a follower of orders/0", "the running follower with the lowest number"),
@@ -220,7 +220,7 @@ fn parse_one(words: &[&str]) -> Option<Target> {
         ["controller", number] => Some(Target::ControllerNode(
             number.parse().ok().filter(|number| *number > 0)?,
         )),
-        ["broker", number] => Some(Target::Broker(number.parse().ok().filter(|number| *number > 0)?)),
+        ["broker", id] => Some(Target::Broker(id.parse().ok()?)),
         ["leader", "of", place] => partition(place).map(|(topic, partition)| Target::LeaderOf(topic, partition)),
         ["another", "follower", "of", place] => {
             partition(place).map(|(topic, partition)| Target::AnotherFollowerOf(topic, partition))
@@ -246,7 +246,8 @@ pub fn pattern() -> String {
     let forms = [
         &["(all|(any|another) broker|random)"][..],
         &["(standby )?controller"],
-        &["(controller|broker)", NUMBER],
+        &["controller", NUMBER],
+        &["broker", r"\+?[0-9]+"],
         &["(leader|(another )?follower)", "of", PLACE],
         &["(transaction )?coordinator", "of", r"(?!(the|a)(\s|$))\S+"],
         &["client", &format!(r"(\S+/{NUMBER}|{EXTERNAL})")],
@@ -330,7 +331,6 @@ mod tests {
         for text in [
             "",
             "broker",
-            "broker 0",
             "broker -1",
             "broker two",
             "leader of orders",

@@ -27,7 +27,12 @@ impl Surroundings {
 
     /// The brokers and dedicated controllers in a zone.
     pub(super) fn servers_in(&self, zone: &str) -> Vec<Target> {
-        let brokers = (1..=self.brokers).map(Target::Broker).zip(self.zones.iter().cycle());
+        let brokers = self
+            .broker_ids
+            .iter()
+            .copied()
+            .map(Target::Broker)
+            .zip(self.zones.iter().cycle());
         let controllers = (1..=self.controllers)
             .map(Target::ControllerNode)
             .zip(distinct_zones(&self.zones).into_iter().cycle());

@@ -50,7 +50,7 @@ impl Draws {
     ) -> Option<Fault> {
         occupied.forget_before(from);
         let drawn = kind(&spec.weights, self.kind)?;
-        let brokers = (1..=scenario.brokers).map(Target::Broker);
+        let brokers = scenario.broker_ids.iter().copied().map(Target::Broker);
         let nodes: Vec<Target> = brokers
             .chain((1..=scenario.controllers).map(Target::ControllerNode))
             .collect();

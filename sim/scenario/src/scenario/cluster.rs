@@ -7,7 +7,7 @@ use broker_core::config::{BrokerConfig, KafkaVersion};
 use super::hardware::{HARDWARE, Hardware, NETWORK, Network, PROFILES};
 use super::hosts::{self, DEFAULT_BROKER_ALIASES, HOST_AND_PORT};
 use super::profiles::Profile;
-use crate::faults::distinct_zones;
+use crate::faults::{BROKER_ID, distinct_zones};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Form, Settings};
 use crate::toml_file::reader::{Table, Value};
@@ -31,6 +31,10 @@ section! {
         |count, written| written.put_some("spare_brokers", (*count > 0).then_some(count)),
     ),
         key("spare_brokers", Whole(0, 99), Value("0"), "how many more brokers start only when `add_brokers` adds them");
+    node_ids: Vec<u32> => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| write_broker_ids(ids))),
+        key("node_ids", List(&BROKER_ID), Value("[]"),
+            "each broker's `node.id`, which faults, results and clients use. Further brokers count on from the highest, \
+             or from 1");
     dedicated_controllers: u32,
         key("dedicated_controllers", Whole(0, 100), Value("0"),
             "how many dedicated controllers; with 0, brokers also act as controllers");
@@ -40,7 +44,7 @@ section! {
         |count, written| written.put_some("controllers", (*count > 0).then_some(count)),
     ),
         key("controllers", Whole(1, 100), Words("3, or 1 with fewer than three brokers"),
-            "how many brokers, starting with broker 1, are also voters of the metadata quorum");
+            "how many brokers, starting with the first, are also voters of the metadata quorum");
     config: BrokerConfig => together(read_config, write_config),
         key("version", Word(KafkaVersion::NAMES), Value("\"4.1\""),
             "the release of Kafka that brokers and simulated clients follow"),
@@ -61,8 +65,7 @@ section! {
         => value(hosts::read_addresses, |aliases| (*aliases != DEFAULT_BROKER_ALIASES).then(|| texts(aliases))),
         key("aliases", List(&Form(&HOST_AND_PORT)), Value("[\"localhost:9092\", \"kafka:9092\"]"),
             "addresses at which programs in virtual time reach a broker, besides those in `KAFKA_BOOTSTRAP_SERVERS`");
-    broker_ids: Vec<u32>
-        => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| list(ids.iter().map(u32::to_string)))),
+    broker_ids: Vec<u32> => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| write_broker_ids(ids))),
         key("broker_ids", List(&Whole(0, 2_147_483_647)), Value("[]"),
             "the ids that brokers 1, 2, 3 and so on have in your cluster; only the `file` of a `reassign` uses them");
 }
@@ -79,11 +82,11 @@ impl Cluster {
         self.aliases != DEFAULT_BROKER_ALIASES
     }
 
-    /// The zone of the broker with this number, from 1.
+    /// The zone of the broker with this id.
     #[must_use]
-    pub fn zone_of(&self, number: u32) -> Option<&str> {
-        let index = (number as usize).checked_sub(1)?.checked_rem(self.zones.len())?;
-        Some(&self.zones[index])
+    pub fn zone_of(&self, broker: u32) -> Option<&str> {
+        let index = self.index_of(broker)?;
+        Some(&self.zones[index.checked_rem(self.zones.len())?])
     }
 
     /// The `zones`, each once. Dedicated controllers take these in turn.
@@ -92,7 +95,7 @@ impl Cluster {
         distinct_zones(&self.zones)
     }
 
-    /// The `broker.rack` of the broker with this number, from 1.
+    /// The `broker.rack` of the broker with this id.
     #[must_use]
     pub fn rack_of(&self, broker: u32) -> Option<&str> {
         let zone = self.zone_of(broker).filter(|_| self.is_rack_aware);
@@ -150,7 +153,11 @@ fn read_zones(value: &Value<'_>) -> Option<Vec<String>> {
     Some(zones)
 }
 
-fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
+pub(super) fn write_broker_ids(ids: &[u32]) -> String {
+    list(ids.iter().map(u32::to_string))
+}
+
+pub(super) fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
     let mut ids = Vec::new();
     for item in value.list()? {
         let id = item.count()?;
@@ -164,7 +171,7 @@ fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
 }
 
 impl Cluster {
-    /// How many brokers there can be. The spare ones have the highest numbers.
+    /// How many brokers there can be. The spare ones come last.
     #[must_use]
     pub fn all_brokers(&self) -> u32 {
         self.brokers + self.spare_brokers

@@ -33,6 +33,7 @@ mod listed;
 mod matching;
 pub mod measures;
 mod nemesis;
+mod node_ids;
 pub mod notes;
 pub mod parse;
 mod pipelines;
@@ -47,6 +48,7 @@ mod rate;
 pub mod rate_file;
 mod reading;
 mod record_keys;
+mod replicas;
 pub mod request_text;
 mod requests;
 mod rewrite;
@@ -128,7 +130,7 @@ pub use share::{OnFailure, ShareMember};
 pub use stub::{Stub, StubKind, StubResponse};
 pub use template::{Template, TemplateError};
 pub use time::Time;
-pub use topic::Topic;
+pub use topic::{InternalTopic, Topic};
 pub use transactions::{OnFenced, TransactionalIds, Transactions};
 pub use worker_program::{CommitMode, WorkerProgram};
 pub use workers::WorkerGroup;
@@ -152,6 +154,12 @@ section! {
     name: String => derived(String::new());
     teaches: String,
         key("teaches", String, Value("\"\""), "one sentence: what the scenario teaches");
+    assumed: Vec<String> => value(
+        |value| value.list()?.iter().map(|item| item.text().map(str::to_owned)).collect(),
+        |sentences: &Vec<String>| (!sentences.is_empty()).then(|| texts(sentences)),
+    ),
+        key("assumed", List(&String), Value("[]"),
+            "what the file assumes about the real system, in short sentences, which are printed beside its results");
     compare: Option<String>,
         key("compare", String, Words("none"), "scenarios of one run with the same value here are plotted together");
     duration: Duration,
@@ -244,6 +252,10 @@ section! {
             "ACLs, for simulated and real clients");
     topics: Vec<Topic> => tables(|table| Some(Topic::read(table, &cluster)), |topic| topic.write(&cluster)),
         key("topics", Tables(&topic::TOPIC), Value("[]"), "topics, created before the load begins");
+    internal_topics: Vec<InternalTopic> =>
+        tables(|table| Some(InternalTopic::read(table, &cluster)), |topic| topic.write(&cluster)),
+        key("internal_topics", Tables(&topic::INTERNAL_TOPIC), Value("[]"),
+            "internal topics that are created with the others, and not when a client first needs them");
     quotas: Vec<ClientQuota> => tables(|table| Some(ClientQuota::read(table)), ClientQuota::write),
         key("quotas", Tables(&quotas::QUOTA), Value("[]"), "client quotas, set before the load begins");
     schemas: Vec<RecordSchema> => tables(|table| Some(RecordSchema::read(table)), RecordSchema::write),

@@ -93,6 +93,7 @@ fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     add(Level::Important, sample.problems_of_any_seed(safer::claims));
     add(Level::Important, unmodelled::librdkafka(marks));
     add(Level::Important, unmodelled::with_effect(marks));
+    add(Level::Important, assumptions(scenario, marks));
     let refused = sample.problems_of_any_seed(refused::settings);
     let (refused, on_purpose) = match scenario.deployable {
         true => (refused, None),
@@ -104,6 +105,16 @@ fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     add(Level::Background, draws(&sample.drawn).into_iter().collect());
     add(Level::Background, defaults(scenario, marks).into_iter().collect());
     notes
+}
+
+fn assumptions(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    let note = |(index, sentence)| {
+        Problem::new(
+            place(marks, &format!("assumed.{index}")),
+            format!("assumed: {sentence}"),
+        )
+    };
+    scenario.assumed.iter().enumerate().map(note).collect()
 }
 
 fn redrawn(invalid: &Problem) -> Problem {

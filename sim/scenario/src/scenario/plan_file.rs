@@ -10,8 +10,8 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::Scenario;
 use super::document::document;
+use super::{Cluster, Scenario};
 use crate::faults::reassign::{Plan, Reassign};
 use crate::faults::{Assignment, FaultKind as _};
 use crate::toml_file::error::Problem;
@@ -108,7 +108,7 @@ impl<'a> Plans<'a> {
             return Ok(());
         }
         let brokers = scenario.cluster.all_brokers();
-        if scenario.cluster.broker_ids.is_empty() {
+        if scenario.cluster.broker_ids.is_empty() && scenario.cluster.node_ids.is_empty() {
             let entries = self.0.values().flat_map(|plan| &plan.entries);
             let named = entries.flat_map(|entry| entry.replicas.iter().copied()).collect();
             scenario.cluster.broker_ids = infer_ids(&named, brokers).unwrap_or_default();
@@ -124,7 +124,7 @@ impl<'a> Plans<'a> {
             };
             let Some(file) = self.0.get(name) else { continue };
             let fault = Reassign {
-                plan: Plan::Explicit(file.assignments(&scenario.cluster.broker_ids, brokers)?),
+                plan: Plan::Explicit(file.assignments(&scenario.cluster)?),
                 procedure: *procedure,
             };
             if let Some(objection) = fault.problems(planned.at, &surroundings).first() {
@@ -141,9 +141,9 @@ impl PlanFile<'_> {
         Problem::new(self.span.clone(), format!("cannot use {}: {why}", self.path)).hint(hint)
     }
 
-    fn assignments(&self, ids: &[u32], brokers: u32) -> Result<Vec<Assignment>, Problem> {
+    fn assignments(&self, cluster: &Cluster) -> Result<Vec<Assignment>, Problem> {
         let assignment = |entry: &Entry| {
-            let replicas = entry.replicas.iter().map(|id| self.number(*id, ids, brokers));
+            let replicas = entry.replicas.iter().map(|id| self.broker(*id, cluster));
             Ok(Assignment {
                 topic: entry.topic.clone(),
                 partition: entry.partition.into(),
@@ -153,8 +153,13 @@ impl PlanFile<'_> {
         self.entries.iter().map(assignment).collect()
     }
 
-    /// The number in a trial of the broker with this id.
-    fn number(&self, id: u32, ids: &[u32], brokers: u32) -> Result<u32, Problem> {
+    /// The broker of a trial that a plan's id stands for.
+    fn broker(&self, id: u32, cluster: &Cluster) -> Result<u32, Problem> {
+        if !cluster.node_ids.is_empty() {
+            return Ok(id);
+        }
+        let ids = &cluster.broker_ids;
+        let brokers = cluster.all_brokers();
         let hint = match ids.iter().position(|other| *other == id) {
             Some(index) if index < brokers as usize => return Ok(index as u32 + 1),
             None if ids.is_empty() && (1..=brokers).contains(&id) => return Ok(id),

@@ -32,6 +32,7 @@ impl Scenario {
         Surroundings {
             duration: self.duration,
             brokers: self.cluster.all_brokers(),
+            broker_ids: self.cluster.ids(),
             spare_brokers: self.cluster.spare_brokers,
             controllers: self.cluster.dedicated_controllers,
             voters: match self.cluster.dedicated_controllers {

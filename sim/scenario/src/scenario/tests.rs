@@ -8,6 +8,7 @@ mod plans;
 mod programs;
 mod rates;
 mod records;
+mod replicas;
 mod requests;
 mod security;
 mod settings;

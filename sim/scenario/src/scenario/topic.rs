@@ -1,11 +1,16 @@
-//! `[[topics]]`: a topic.
+//! `[[topics]]` and `[[internal_topics]]`: the topics that exist before the load begins.
 
 use broker_core::config::TopicConfig;
+use broker_core::protocol::{CoordinatorType, NewTopic};
+use broker_core::types::TopicName;
 
 use super::cluster::Cluster;
+use super::replicas;
+use crate::faults::BROKER_ID;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Form, Settings};
-use crate::toml_file::section::{plain, section, settings};
+use crate::toml_file::section::{plain, section, settings, value};
+use crate::toml_file::writer::text;
 
 const TOPIC_NAME: Form = Form {
     words: "name of a topic, as Kafka allows it",
@@ -24,11 +29,70 @@ section! {
 
     name: String,
         key("name", Form(&TOPIC_NAME), Required, "its name");
-    partitions: u32,
+    replicas: Vec<Vec<u32>> => replicas::binding(cluster),
+        key("replicas", List(&NonEmpty(&BROKER_ID)), Words("the controller places them"),
+            "the brokers of each partition, the preferred leader first. It gives the defaults of `partitions` and \
+             `replication_factor`. Further partitions repeat the list, and further replicas go to other racks if possible");
+    partitions: u32 => plain().or(replicas.len().max(1) as u32),
         key("partitions", Whole(1, 10_000), Value("1"), "how many partitions");
-    replication_factor: u16 => plain().or(cluster.brokers.min(3) as u16),
+    replication_factor: u16 => plain().or(replicas.first().map_or(cluster.brokers.min(3) as u16, |ids| ids.len() as u16)),
         key("replication_factor", Whole(1, 1_000), Words("3, or the number of brokers if smaller"),
             "how many replicas each partition has");
     config: TopicConfig => settings(cluster.config.topic_defaults()),
         key("config", Settings(&TOPIC_SETTINGS), Value("{}"), "its settings");
+}
+
+impl Topic {
+    /// The topic as an administrator creates it.
+    #[must_use]
+    pub fn to_create(&self, cluster: &Cluster) -> NewTopic {
+        let name = self.name.as_str().into();
+        let topic = NewTopic::new(name, self.partitions, self.replication_factor, self.config.clone());
+        replicas::assign(topic, &self.replicas, cluster)
+    }
+}
+
+const INTERNAL_NAMES: &[&str] = &[
+    TopicName::CONSUMER_OFFSETS,
+    TopicName::TRANSACTION_STATE,
+    TopicName::SHARE_GROUP_STATE,
+];
+
+section! {
+    /// One of Kafka's internal topics.
+    #[non_exhaustive]
+    pub struct InternalTopic(cluster: &Cluster) is INTERNAL_TOPIC {
+        name: "internal_topics",
+        meaning: "an internal topic. Its size comes from the brokers' settings, such as `offsets.topic.replication.factor`",
+        rules: &[],
+    }
+
+    name: String => value(|value| value.word().map(str::to_owned), |name| Some(text(name))),
+        key("name", Word(INTERNAL_NAMES), Required, "its name");
+    replicas: Vec<Vec<u32>> => replicas::binding(cluster),
+        key("replicas", List(&NonEmpty(&BROKER_ID)), Words("the controller places them"),
+            "the brokers of each partition, as for other topics");
+    config: TopicConfig => settings(created_by_broker(&name, cluster).config),
+        key("config", Settings(&TOPIC_SETTINGS), Value("{}"), "its settings, over those that a broker would give it");
+}
+
+impl InternalTopic {
+    /// The topic as an administrator creates it.
+    #[must_use]
+    pub fn to_create(&self, cluster: &Cluster) -> NewTopic {
+        let topic = NewTopic {
+            config: self.config.clone(),
+            ..created_by_broker(&self.name, cluster)
+        };
+        replicas::assign(topic, &self.replicas, cluster)
+    }
+}
+
+fn created_by_broker(name: &str, cluster: &Cluster) -> NewTopic {
+    let coordinator = match name {
+        TopicName::TRANSACTION_STATE => CoordinatorType::Transaction,
+        TopicName::SHARE_GROUP_STATE => CoordinatorType::Share,
+        _ => CoordinatorType::Group,
+    };
+    NewTopic::internal(coordinator, &cluster.config)
 }

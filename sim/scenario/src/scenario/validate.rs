@@ -50,6 +50,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.security();
     judge.authorizer();
     judge.topics();
+    judge.internal_topics();
     judge.quotas();
     judge.producers();
     judge.consumers();
@@ -131,6 +132,14 @@ impl Judge<'_> {
                 format!("at most {}", 100 - cluster.brokers),
             );
         }
+        if !cluster.node_ids.is_empty() && !cluster.broker_ids.is_empty() {
+            let hint = "remove `broker_ids`: with `node_ids`, a plan's ids need no translation";
+            self.add(
+                "cluster.broker_ids",
+                "`node_ids` and `broker_ids` exclude each other",
+                hint,
+            );
+        }
         if cluster.combined_controllers > cluster.brokers {
             self.add(
                 "cluster.controllers",
@@ -199,6 +208,34 @@ impl Judge<'_> {
         if replicas > MOST_REPLICAS {
             let message = format!("the topics have {} partition replicas in total", show_count(replicas));
             self.add("topics", message, format!("at most {}", show_count(MOST_REPLICAS)));
+        }
+    }
+
+    fn internal_topics(&mut self) {
+        let Scenario {
+            cluster,
+            internal_topics,
+            ..
+        } = self.scenario;
+        for (index, topic) in internal_topics.iter().enumerate() {
+            let path = format!("internal_topics.{index}");
+            let replicas = topic.to_create(cluster).replication_factor;
+            if u32::from(replicas) > cluster.brokers {
+                let message = format!("{replicas} replicas do not fit on {} brokers", cluster.brokers);
+                self.add(
+                    &format!("{path}.name"),
+                    message,
+                    "lower this topic's replication factor in `[cluster.config]`",
+                );
+            }
+            if internal_topics[..index].iter().any(|other| other.name == topic.name) {
+                self.add(
+                    &format!("{path}.name"),
+                    format!("`{}` is listed twice", topic.name),
+                    "remove one",
+                );
+            }
+            self.settings(Kind::Topic, &format!("{path}.config"), &topic.config);
         }
     }
 

@@ -19,7 +19,7 @@ use super::own::{Main, OwnProgram};
 use super::partition::TopicPartition;
 use super::station::{RESTART_PAUSE, Shared, Station};
 use super::workers;
-use crate::history::{FIRST_CLIENT, SimTime, What};
+use crate::history::{SimTime, What};
 use crate::scenario::{ClientQuota, ConsumerGroup, GroupSettings, ProducerGroup, Scenario, WorkerGroup};
 
 /// How many clients (producers and consumers together) a program of a user may have.
@@ -31,6 +31,7 @@ pub(crate) struct Cast {
     pub(crate) members: Vec<Member>,
     /// The nodes of their libraries, those of one program behind each other.
     pub(crate) endpoints: Vec<Endpoint>,
+    first_client: NodeId,
 }
 
 /// One program.
@@ -96,6 +97,7 @@ pub(crate) fn cast(scenario: &Scenario, own: &[OwnProgram]) -> Cast {
     let mut cast = Cast {
         members: Vec::new(),
         endpoints: Vec::new(),
+        first_client: scenario.cluster.first_client(),
     };
     for group in &scenario.producers {
         let keys = Arc::new(KeySource::new(&group.keys.distribution, group.keys.strategy));
@@ -185,7 +187,7 @@ impl Cast {
         let first = self.endpoints.len();
         for library in role.libraries() {
             self.endpoints.push(Endpoint {
-                id: NodeId(FIRST_CLIENT + self.endpoints.len() as u32),
+                id: NodeId(self.first_client.0 + self.endpoints.len() as u32),
                 name: format!("{name}{library}"),
                 member: self.members.len(),
             });
@@ -236,13 +238,11 @@ impl Role {
     }
 
     fn admin(scenario: &Scenario) -> Role {
-        let topics = scenario.topics.iter();
-        let new = topics.map(|topic| {
-            let name = topic.name.as_str().into();
-            NewTopic::new(name, topic.partitions, topic.replication_factor, topic.config.clone())
-        });
+        let cluster = &scenario.cluster;
+        let topics = scenario.topics.iter().map(|topic| topic.to_create(cluster));
+        let internal = scenario.internal_topics.iter().map(|topic| topic.to_create(cluster));
         Role::Admin {
-            topics: new.collect(),
+            topics: topics.chain(internal).collect(),
             quotas: scenario.quotas.clone(),
             groups: scenario.group_configs(),
             acls: scenario.acls(),

@@ -32,7 +32,7 @@ use super::{ColdStart, End, NodeFactory, Report, Setup, server_name, servers};
 use crate::address;
 use crate::clocks::{EPOCH, NodeClocks};
 use crate::gauge::{self, Gauge};
-use crate::history::{Observer, SimTime};
+use crate::history::{NOWHERE, Observer, SimTime};
 use crate::panics::Panic;
 use crate::program::station::{Client, Running, Shared, SleeperId, Station};
 use crate::program::{Cast, Role};
@@ -150,7 +150,12 @@ impl<'a> World<'a> {
         };
         let mut nodes: Vec<Node> = Vec::new();
         for (id, _) in &servers {
-            nodes.push(Node::new(*id, server_name(*id), Kind::Server, clocks(*id)));
+            nodes.push(Node::new(
+                *id,
+                server_name(&scenario.cluster, *id),
+                Kind::Server,
+                clocks(*id),
+            ));
         }
         let mut clients = Vec::new();
         for (place, endpoint) in cast.endpoints.iter().enumerate() {
@@ -384,7 +389,7 @@ impl<'a> World<'a> {
             && self.host.run_timers(&mut self.station, SimTime(next)).await
         {
             self.now = self.station.at.time.0;
-            self.count(event::Kind::Timer, event::NOWHERE, |_| {});
+            self.count(event::Kind::Timer, NOWHERE, |_| {});
             self.run_programs().await;
         }
     }
@@ -468,7 +473,7 @@ impl<'a> World<'a> {
     fn ring(&mut self, sleeper: SleeperId) {
         if self.station.ring(sleeper) {
             self.woken += self.station.take_woken();
-            self.count(event::Kind::Ring, event::NOWHERE, |_| {});
+            self.count(event::Kind::Ring, NOWHERE, |_| {});
         }
     }
 

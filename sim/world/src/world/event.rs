@@ -5,7 +5,6 @@ use std::hash::Hash;
 use broker_core::digest::DigestHasher;
 use broker_core::disk::{DiskError, DiskReply, FileName, OpId};
 use broker_core::machine::Input;
-use broker_core::types::NodeId;
 
 use super::disk::SyncPoint;
 use super::flows::Flying;
@@ -94,9 +93,6 @@ pub(super) struct DiskDone {
     pub(super) durable: Option<SyncPoint>,
     pub(super) result: Result<DiskReply, DiskError>,
 }
-
-/// The node of what is about no single node.
-pub(super) const NOWHERE: NodeId = NodeId(0);
 
 /// The kinds of delivered events, for the digest.
 #[derive(Clone, Copy, Debug)]

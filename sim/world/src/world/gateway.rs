@@ -238,6 +238,8 @@ pub struct State {
 pub(super) struct External<'a> {
     pub gateway: &'a mut dyn Gateway,
     pub site: &'a Site,
+    /// The brokers, in the order of their ports in `site`.
+    pub broker_ids: Vec<NodeId>,
     /// The index in the cast of client 0.
     pub first_program: usize,
     /// How many faults the scenario planned. Injected ones follow.

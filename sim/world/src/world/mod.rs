@@ -174,7 +174,7 @@ pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
 pub fn names_with(scenario: &Scenario, own: &[OwnProgram]) -> SortedMap<NodeId, String> {
     let servers = servers(&scenario.cluster)
         .into_iter()
-        .map(|(id, _)| (id, server_name(id)));
+        .map(|(id, _)| (id, server_name(&scenario.cluster, id)));
     let endpoints = cast(scenario, own).endpoints.into_iter();
     let clients = endpoints.map(|endpoint| (endpoint.id, endpoint.name));
     servers.chain(clients).collect()
@@ -227,36 +227,31 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
     })
 }
 
-/// The node of the first dedicated controller.
-const FIRST_CONTROLLER: u32 = 101;
-
-fn server_name(id: NodeId) -> String {
-    match id.0.checked_sub(FIRST_CONTROLLER) {
+fn server_name(cluster: &Cluster, id: NodeId) -> String {
+    match cluster
+        .controller_ids()
+        .iter()
+        .position(|controller| *controller == id.0)
+    {
         None => format!("broker {id}"),
         Some(index) => format!("controller {}", index + 1),
     }
 }
 
-/// The voters of the metadata quorum: the dedicated controllers, else the first brokers.
+/// The voters of the metadata quorum.
 fn voters(cluster: &Cluster) -> Vec<NodeId> {
-    match cluster.dedicated_controllers {
-        0 => (1..=cluster.combined_controllers).map(NodeId).collect(),
-        count => (FIRST_CONTROLLER..FIRST_CONTROLLER + count).map(NodeId).collect(),
-    }
+    cluster.voter_ids().into_iter().map(NodeId).collect()
 }
 
 /// All servers of a cluster, brokers first, and the parts they play.
 #[doc(hidden)]
 pub fn servers(cluster: &Cluster) -> Vec<(NodeId, Roles)> {
-    let combined = match cluster.dedicated_controllers {
-        0 => cluster.combined_controllers,
-        _ => 0,
-    };
-    let brokers = (1..=cluster.all_brokers()).map(|number| match number <= combined {
-        true => (NodeId(number), Roles::Combined),
-        false => (NodeId(number), Roles::Broker),
+    let voters = voters(cluster);
+    let brokers = cluster.broker_nodes().into_iter().map(|id| match voters.contains(&id) {
+        true => (id, Roles::Combined),
+        false => (id, Roles::Broker),
     });
-    let controllers = FIRST_CONTROLLER..FIRST_CONTROLLER + cluster.dedicated_controllers;
+    let controllers = cluster.controller_ids().into_iter();
     brokers
         .chain(controllers.map(|id| (NodeId(id), Roles::Controller)))
         .collect()

@@ -40,6 +40,8 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
     Scenario {
         name: "bare".to_owned(),
         teaches: String::new(),
+        assumed: Vec::new(),
+        internal_topics: Vec::new(),
         compare: None,
         evidence: crate::scenario::Evidence::Clients,
         wall_clock: None,
@@ -65,6 +67,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
             brokers,
             spare_brokers: 0,
             broker_ids: Vec::new(),
+            node_ids: Vec::new(),
             dedicated_controllers: 0,
             combined_controllers: 1,
             config: BrokerConfig::default(),

@@ -9,8 +9,8 @@ use broker_core::trace::{self, Event};
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName};
 
 use super::engine::World;
-use super::event::{Kind, NOWHERE};
-use crate::history::{At, Entry, Environment, SimTime, What};
+use super::event::Kind;
+use crate::history::{At, Entry, Environment, NOWHERE, SimTime, What};
 use crate::words::{Names, Words};
 
 /// Emits a trace line if the trial is traced. Costs one branch if not.
@@ -45,7 +45,9 @@ impl World<'_> {
     pub(super) fn count(&mut self, kind: Kind, node: NodeId, body: impl FnOnce(&mut DigestHasher)) {
         self.step += 1;
         self.digest.write_u64(self.now);
-        self.digest.write_u64(u64::from(node.0) << 8 | kind as u64);
+        // Stored digests have 0 for an event without a node.
+        let id = if node == NOWHERE { 0 } else { node.0 };
+        self.digest.write_u64(u64::from(id) << 8 | kind as u64);
         body(&mut self.digest);
         if !matches!(kind, Kind::Input) {
             say!(self, trace, node, "{}", kind.words());

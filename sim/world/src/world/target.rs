@@ -7,7 +7,6 @@ use broker_core::group::partition_for;
 use broker_core::random::Random;
 use broker_core::types::{NodeId, TopicName};
 
-use super::FIRST_CONTROLLER;
 use super::engine::World;
 use super::node::Membership;
 use crate::faults::{Fault, Target};
@@ -30,7 +29,9 @@ impl World<'_> {
         };
         match target {
             Target::Broker(number) => node(NodeId(*number)),
-            Target::ControllerNode(number) => node(NodeId(FIRST_CONTROLLER + number - 1)),
+            Target::ControllerNode(number) => {
+                node(NodeId(self.scenario.cluster.controller_ids()[*number as usize - 1]))
+            }
             Target::LeaderOf(topic, partition) => self.cluster.leader(topic, *partition).map_or(Vec::new(), node),
             Target::FollowerOf(topic, partition) => self.running_followers(topic, *partition).take(1).collect(),
             Target::AnotherFollowerOf(topic, partition) => {

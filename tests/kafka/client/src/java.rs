@@ -225,6 +225,7 @@ impl Server {
             config: &self.config,
             user: broker_core::config::ANONYMOUS,
             host: &host,
+            brokers: &BROKERS,
             ports: &self.ports,
         };
         let mut closed = Vec::new();

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::types::{NodeId, TopicPartition};
+use broker_core::types::TopicPartition;
 use reports::record::RunRecord;
 use reports_html::timeline::{FORMAT, Kind, Site, Timeline, WitnessLine};
 use sim_check::Sequence;
@@ -13,7 +13,7 @@ use super::item::{Body, Item};
 use super::names::Directory;
 use super::select::{self, Budget};
 use super::{Recorder, causality, cluster, logs};
-use crate::history::{At, Environment, Printed, SimTime, What};
+use crate::history::{At, Environment, NOWHERE, Printed, SimTime, What};
 
 /// How many findings get their messages, their logs, and the routine events around them.
 const EXPLAINED: usize = 3;
@@ -21,8 +21,6 @@ const EXPLAINED: usize = 3;
 const JOURNEY: usize = 100;
 /// A message that was sent less than this before the trial ended may still have been on its way.
 const IN_FLIGHT: Duration = Duration::from_secs(1);
-/// The node of what happens to no single node.
-const SIMULATOR: NodeId = NodeId(0);
 
 impl Recorder {
     /// The timeline of the trial that has this record.
@@ -113,7 +111,7 @@ impl Recorder {
         }));
         self.items.extend(record.findings.iter().map(|finding| Item {
             at: time_of(finding),
-            node: SIMULATOR,
+            node: NOWHERE,
             kind: Kind::Finding,
             body: Body::Text(finding.evidence.clone()),
         }));

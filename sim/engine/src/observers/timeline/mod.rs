@@ -66,9 +66,9 @@ pub(crate) struct Recorder {
 type MessageKey = (usize, NodeId, RequestId, bool);
 
 impl Recorder {
-    pub(crate) fn new(names: SortedMap<NodeId, String>, has_uids: bool) -> Recorder {
+    pub(crate) fn new(names: SortedMap<NodeId, String>, first_client: NodeId, has_uids: bool) -> Recorder {
         Recorder {
-            names: Directory::new(names),
+            names: Directory::new(names, first_client),
             items: Vec::new(),
             in_flight: BTreeMap::new(),
             applied: None,

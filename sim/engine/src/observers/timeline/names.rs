@@ -7,12 +7,12 @@ use broker_core::trace::Event;
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName, TopicPartition};
 use reports_html::timeline::Node;
 
-use crate::history::FIRST_CLIENT;
 use crate::words::Names;
 
 /// The names that have appeared so far.
 pub(super) struct Directory {
     nodes: Vec<(NodeId, String)>,
+    first_client: NodeId,
     topics: BTreeMap<TopicId, TopicName>,
     members: BTreeMap<MemberId, NodeId>,
     /// Each partition's index, once [`Directory::index_partitions`] has given it one. Those of a topic that was
@@ -21,9 +21,10 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    pub fn new(nodes: SortedMap<NodeId, String>) -> Directory {
+    pub fn new(nodes: SortedMap<NodeId, String>, first_client: NodeId) -> Directory {
         Directory {
             nodes: nodes.into_iter().collect(),
+            first_client,
             topics: BTreeMap::new(),
             members: BTreeMap::new(),
             partitions: BTreeMap::from([(TopicPartition::CLUSTER_METADATA, 0)]),
@@ -42,8 +43,9 @@ impl Directory {
     /// Forgets the further clients of programs that were never `used`, and returns them. They have their program's name and
     /// more words.
     pub fn remove_spare_clients(&mut self, used: &BTreeSet<NodeId>) -> Vec<NodeId> {
-        let is_spare =
-            |(id, name): &mut (NodeId, String)| id.0 >= FIRST_CLIENT && name.contains(" client ") && !used.contains(id);
+        let is_spare = |(id, name): &mut (NodeId, String)| {
+            *id >= self.first_client && name.contains(" client ") && !used.contains(id)
+        };
         self.nodes.extract_if(.., is_spare).map(|(id, _)| id).collect()
     }
 
@@ -74,10 +76,12 @@ impl Directory {
 
     pub fn nodes(&self) -> Vec<Node> {
         let node = |(id, name): &(NodeId, String)| {
-            let role = match id.0 {
-                FIRST_CLIENT.. => "client",
-                _ if name.starts_with("controller") => "controller",
-                _ => "broker",
+            let role = if *id >= self.first_client {
+                "client"
+            } else if name.starts_with("controller") {
+                "controller"
+            } else {
+                "broker"
             };
             Node {
                 name: name.clone(),

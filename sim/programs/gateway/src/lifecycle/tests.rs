@@ -70,7 +70,7 @@ fn start(backend: &mut Scripted) -> Lifecycle {
 fn has_failed(lifecycle: &mut Lifecycle, backend: &mut Scripted) -> Option<bool> {
     let mut arrivals = Vec::new();
     lifecycle.inspect(NOW, backend, &mut arrivals);
-    lifecycle.report_exits(NOW, &Sockets::new(Vec::new(), 0), &mut arrivals);
+    lifecycle.report_exits(NOW, &Sockets::new(Vec::new(), Vec::new()), &mut arrivals);
     arrivals
         .pop()
         .map(|exit| matches!(exit, Arrival::Exited { failure: Some(_), .. }))

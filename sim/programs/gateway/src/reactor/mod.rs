@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 use std::time::{Duration, Instant};
 
+use broker_core::types::NodeId;
 use mio::Waker;
 use sim_history::history::SimTime;
 use sim_security::{Files, Realm};
@@ -37,7 +38,7 @@ pub struct Options {
     pub bind: IpAddr,
     /// The host that clients are told to connect to.
     pub host: String,
-    /// The port of broker 1 for client 0, with the other brokers after it. 0 picks free ones, as other clients always get.
+    /// The first broker's port for client 0, with the others after it. 0 picks free ones, as other clients always get.
     pub port: u16,
     /// The port of the control endpoint, or 0.
     pub control_port: u16,
@@ -45,8 +46,8 @@ pub struct Options {
     pub control_bind: Option<(IpAddr, Token)>,
     /// The port of each broker that client 0 is told to connect to. Empty for those that they listen on.
     pub advertised_ports: Vec<u16>,
-    /// How many brokers there are.
-    pub brokers: u32,
+    /// The ids of the brokers.
+    pub brokers: Vec<NodeId>,
     /// How many of them, from the last, are spare.
     pub spare_brokers: u32,
     /// What the schema registry holds at the start.
@@ -99,7 +100,7 @@ impl Reactor {
         raise_file_limit();
         let mut listeners = Vec::new();
         for client in 0..options.commands.len() {
-            for broker in 0..options.brokers {
+            for broker in 0..options.brokers.len() as u32 {
                 let port = if client == 0 && options.port != 0 {
                     u32::from(options.port) + broker
                 } else {
@@ -119,7 +120,7 @@ impl Reactor {
             control_ip
         };
         let ports = listeners
-            .chunks(options.brokers as usize)
+            .chunks(options.brokers.len())
             .map(|of| of.iter().map(Listener::port).collect());
         let registry = Listener::bind((Ipv4Addr::LOCALHOST, options.registry_port).into())?;
         let mut addresses = Addresses {
@@ -127,7 +128,7 @@ impl Reactor {
             has_schemas: !options.registry.is_empty(),
             host: options.host,
             ports: ports.collect(),
-            initial_brokers: (options.brokers - options.spare_brokers) as usize,
+            initial_brokers: options.brokers.len() - options.spare_brokers as usize,
             control: format!("http://{}", SocketAddr::new(control_ip, control.port())),
         };
         if !options.advertised_ports.is_empty() {
@@ -135,7 +136,7 @@ impl Reactor {
         }
         let ((request, requests), (ticks, tick)) = (mpsc::channel(), mpsc::channel());
         let schemas = Schemas::new(registry, options.registry);
-        let mut server = Server::new(listeners, options.brokers as usize, control, schemas)?;
+        let mut server = Server::new(listeners, options.brokers, control, schemas)?;
         if let Some(token) = token {
             server.require(token);
         }

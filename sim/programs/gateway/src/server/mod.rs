@@ -8,6 +8,7 @@ mod sockets;
 use std::io;
 use std::time::{Duration, Instant};
 
+use broker_core::types::NodeId;
 use mio::{Events, Poll, Registry, Token};
 use sim_world::world::external::{Arrival, Emission};
 
@@ -38,7 +39,7 @@ impl Server {
     /// `listeners` are by client, and then by broker. They refuse connections until the world opens them.
     pub fn new(
         listeners: Vec<Listener>,
-        brokers: usize,
+        brokers: Vec<NodeId>,
         mut control: Listener,
         mut schemas: Schemas,
     ) -> io::Result<Server> {

@@ -26,7 +26,7 @@ const MAX_WARNINGS: usize = 20;
 pub(crate) struct Sockets {
     /// By client, and then by broker.
     listeners: Vec<Listener>,
-    brokers: usize,
+    brokers: Vec<NodeId>,
     /// Without it, connections are plaintext and anonymous.
     pub realm: Option<Realm>,
     connections: BTreeMap<u64, Connection>,
@@ -41,7 +41,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    pub fn new(listeners: Vec<Listener>, brokers: usize) -> Sockets {
+    pub fn new(listeners: Vec<Listener>, brokers: Vec<NodeId>) -> Sockets {
         Sockets {
             listeners,
             brokers,
@@ -57,8 +57,8 @@ impl Sockets {
     }
 
     pub fn set_open(&mut self, broker: NodeId, is_open: bool, registry: &Registry) -> io::Result<()> {
-        let listeners = self.listeners.iter_mut().zip(0..);
-        for (listener, index) in listeners.skip(broker.0 as usize - 1).step_by(self.brokers) {
+        let listeners = self.listeners.iter_mut().zip(0..).zip(self.brokers.iter().cycle());
+        for ((listener, index), _) in listeners.filter(|(_, owner)| **owner == broker) {
             listener
                 .set_open(is_open, registry, token(LISTENER, index))
                 .map_err(|error| {
@@ -77,7 +77,8 @@ impl Sockets {
             if self.connections.len() >= MAX_CONNECTIONS {
                 self.warn(format!("there are already {MAX_CONNECTIONS} connections"));
             } else if register(registry, &stream, token(CONNECTION, connection)).is_ok() {
-                let (client, broker) = (listener / self.brokers, NodeId((listener % self.brokers) as u32 + 1));
+                let client = listener / self.brokers.len();
+                let broker = self.brokers[listener % self.brokers.len()];
                 self.opened += 1;
                 let channel = Channel::new(connection, self.realm.as_ref(), now);
                 self.connections
@@ -180,7 +181,7 @@ impl Sockets {
             );
         }
         // An accept that failed for want of file descriptors is not signalled again.
-        for listener in 0..self.brokers {
+        for listener in 0..self.brokers.len() {
             self.accept(listener, registry, now, arrivals);
         }
     }

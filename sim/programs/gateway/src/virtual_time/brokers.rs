@@ -14,7 +14,7 @@ use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId};
 use bytes::{Buf, Bytes, BytesMut};
-use sim_kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, advertised_port, is_refusal, login};
+use sim_kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, is_refusal, login};
 use sim_supervisor::{Attachment, Host, HostId, Supervisor, Topology};
 use sim_world::world::external::{Arrival, BrokerEvent, BrokerOrder, DiskOrder, Order};
 use socket2::Socket;
@@ -102,7 +102,7 @@ impl Brokers {
             });
             topology
                 .redirected
-                .extend((node.roles != Roles::Controller).then(|| advertised_port(node.id)));
+                .extend((node.roles != Roles::Controller).then_some(node.advertised_port));
         }
         cluster.nominate_controller(&folder)?;
         Ok(Brokers {

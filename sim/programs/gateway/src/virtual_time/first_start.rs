@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use broker_core::types::NodeId;
 use sim_history::history::SimTime;
 use sim_world::world::external::{Arrival, Emission, Gateway, Order};
 
@@ -81,7 +82,7 @@ impl FirstStart {
             host("localhost".to_owned(), Vec::new(), Attachment::Inside(HostId(SERVER))),
         ];
         Options {
-            brokers: 1,
+            brokers: vec![NodeId(1)],
             spare_brokers: 0,
             registry: Default::default(),
             commands: vec![Some(self.server), self.probe],

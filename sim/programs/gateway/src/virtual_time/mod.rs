@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use broker_core::digest::digest_of;
+use broker_core::types::NodeId;
 use sim_history::history::{Printed, SimTime, ThreadStall};
 use sim_security::Realm;
 pub use sim_supervisor::{Account, on_isolated_thread, survey};
@@ -67,8 +68,8 @@ const TOO_EARLY: &str = "a program says that a certificate or a token is not val
 
 /// What a trial in virtual time needs.
 pub struct Options {
-    /// How many brokers there are; at most 100.
-    pub brokers: u32,
+    /// The ids of the brokers; at most 100.
+    pub brokers: Vec<NodeId>,
     /// How many of them, from the last, are spare.
     pub spare_brokers: u32,
     /// What the schema registry holds at the start.
@@ -147,11 +148,11 @@ impl Supervised {
         let first_ports = (0..options.commands.len() as u16).map(|client| CONTROL_PORT + 1 + client * PORTS_PER_CLIENT);
         let addresses = Addresses {
             host: HOST.to_owned(),
-            initial_brokers: (options.brokers - options.spare_brokers) as usize,
+            initial_brokers: options.brokers.len() - options.spare_brokers as usize,
             registry: format!("http://{HOST}:{REGISTRY_PORT}"),
             has_schemas: !options.registry.is_empty(),
             ports: first_ports
-                .map(|first| (first..first + options.brokers as u16).collect())
+                .map(|first| (first..first + options.brokers.len() as u16).collect())
                 .collect(),
             control: format!("http://127.0.0.1:{CONTROL_PORT}"),
         };
@@ -170,7 +171,7 @@ impl Supervised {
             .map(&mut bind)
             .collect::<io::Result<_>>()?;
         let schemas = Schemas::new(bind(&REGISTRY_PORT)?, options.registry);
-        let mut server = Server::new(listeners, options.brokers as usize, bind(&CONTROL_PORT)?, schemas)?;
+        let mut server = Server::new(listeners, options.brokers, bind(&CONTROL_PORT)?, schemas)?;
         if let Some(realm) = options.realm {
             realm.write_files(&supervisor.folder().join(CREDENTIALS))?;
             Secrets::share(

@@ -151,6 +151,7 @@ impl Codec {
                 config: &config,
                 user: broker_core::config::ANONYMOUS,
                 host: "",
+                brokers: &[],
                 ports: &[],
             },
             frame,

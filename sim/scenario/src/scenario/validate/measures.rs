@@ -20,9 +20,7 @@ impl Judge<'_> {
         let producers = scenario.producers.iter().map(|group| group.name.as_str());
         let consumers = scenario.consumers.iter().map(|group| group.name.as_str());
         let workers = scenario.workers.iter().map(|group| group.name.as_str());
-        let brokers: Vec<String> = (1..=scenario.cluster.all_brokers())
-            .map(|number| format!("broker {number}"))
-            .collect();
+        let brokers: Vec<String> = scenario.cluster.ids().iter().map(|id| format!("broker {id}")).collect();
         let own = self.own.iter().map(|(name, _)| name.as_str());
         let own = own.chain(scenario.programs.iter().map(|group| group.name.as_str()));
         let (what, known): (_, Vec<&str>) = match measure.quantity.whose() {

@@ -100,8 +100,8 @@ pub(crate) struct Station {
     pub(crate) record_costs: RecordCosts,
     /// Whether a producer or a topic of the scenario compresses records.
     pub(crate) compresses: bool,
-    /// How many brokers there are: what a client knows of the cluster at first.
-    pub(crate) brokers: u32,
+    /// The brokers that a client knows at first.
+    pub(crate) brokers: Vec<u32>,
     /// Programs that finished, and whose processes the world has not ended yet.
     pub(crate) ended: Vec<usize>,
     /// Programs that panicked, whose processes the world has not ended yet.
@@ -243,7 +243,7 @@ impl Station {
         station.quirks = scenario.quirk_set;
         station.compresses = scenario.compresses();
         station.version = scenario.cluster.config.version;
-        station.brokers = scenario.cluster.brokers;
+        station.brokers = scenario.cluster.initial_ids();
         let hardware = &scenario.cluster.hardware;
         station.record_costs = RecordCosts {
             sent: hardware.cpu_per_sent_record,
@@ -267,7 +267,7 @@ impl Station {
             record_costs: RecordCosts::default(),
             compresses: false,
             version: KafkaVersion::default(),
-            brokers: 0,
+            brokers: Vec::new(),
             ended: Vec::new(),
             panicked: Vec::new(),
             entries: Vec::new(),
@@ -337,7 +337,7 @@ impl Station {
 
     /// What a client knows of the cluster at first.
     pub(crate) fn bootstrap(&self) -> Vec<(NodeId, Endpoint)> {
-        address::bootstrap((1..=self.brokers).map(NodeId))
+        address::bootstrap(self.brokers.iter().copied().map(NodeId))
     }
 
     /// What a new library is made with.

@@ -110,6 +110,7 @@ impl World<'_> {
             catalog: &external.catalog,
             config: &self.scenario.cluster.config,
             host: &external.site.host,
+            brokers: &external.broker_ids,
             ports: &external.site.ports[of.client],
         };
         input(of, cx);

@@ -30,14 +30,14 @@ use broker_core::types::{Endpoint, Listener, NodeId};
 use wire::{Absences, Catalog};
 
 use super::engine::{self, World};
-use super::event::{Kind, NOWHERE, fold};
+use super::event::{Kind, fold};
 use super::gateway::{Connection, External, QueryRun, Stage};
 use super::pingpong::NobodyLooks;
 use super::real_brokers::RealBrokers;
 use super::{Report, Setup};
 use crate::address;
 use crate::faults::FaultPlan;
-use crate::history::{Environment, Observer, SimTime};
+use crate::history::{Environment, NOWHERE, Observer, SimTime};
 use crate::nemesis;
 use crate::program::{Role, cast};
 use crate::scenario::{Scenario, Time};
@@ -70,6 +70,7 @@ pub fn run<O: Observer>(
     let external = External {
         gateway,
         site,
+        broker_ids: scenario.cluster.broker_nodes(),
         first_program: first.expect("`external` is in the cast"),
         planned: plan.len(),
         injected: &mut injected,

@@ -9,14 +9,14 @@ use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
 
 use super::engine::World;
-use super::event::{Kind, NOWHERE, WorldEvent, fold};
+use super::event::{Kind, WorldEvent, fold};
 use super::network::Direction;
 use super::node::Membership;
 use super::plan::Course;
 use crate::faults::reassign::Reassign;
 use crate::faults::trigger::Counted;
 use crate::faults::{Applied, Fault, PlannedFault, Primitives};
-use crate::history::{Effect, Environment, SimTime};
+use crate::history::{Effect, Environment, NOWHERE, SimTime};
 use crate::program::client::Admin;
 use primitives::Acting;
 

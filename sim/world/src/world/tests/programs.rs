@@ -57,6 +57,7 @@ pub(super) fn one_broker() -> Stage {
     stage.scenario.duration = S * 3;
     stage.scenario.topics.push(Topic {
         name: "orders".to_owned(),
+        replicas: Vec::new(),
         partitions: 2,
         replication_factor: 1,
         config: TopicConfig::default(),

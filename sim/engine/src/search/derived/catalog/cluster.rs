@@ -184,8 +184,10 @@ impl Catalog<'_> {
     fn add_operations(&mut self) {
         let cluster = &self.scenario.cluster;
         let operation = |kind, faults| attempt(kind, "the cluster", faults).waiting(MOVE);
-        let stops =
-            (1..=cluster.brokers).map(|id| lasting(seconds(4) * (id - 1), SECOND, StopInSync(Target::Broker(id))));
+        let brokers = cluster.initial_ids();
+        let stops = (0..)
+            .zip(&brokers)
+            .map(|(turn, id)| lasting(seconds(4) * turn, SECOND, StopInSync(Target::Broker(*id))));
         // A restarted broker registers only when its old session has ended, and the next one waits for that.
         let restart = Duration::from_millis(cluster.config.broker_session_timeout_ms) + REJOIN;
         let wait = MOVE.max(restart * (cluster.brokers - 1));
@@ -203,10 +205,10 @@ impl Catalog<'_> {
             };
             vec![once(NOW, AddBrokers(1)), once(NOW, Reassign { plan, procedure })]
         };
-        for broker in 1..=cluster.brokers {
+        for &broker in &brokers {
             self.add(operation(Kind::BrokerReplaced, replace(broker, None)).variant(format!("broker {broker}")));
         }
-        let mut cancelled = replace(1, Some(1));
+        let mut cancelled = replace(brokers[0], Some(1));
         cancelled.push(once(seconds(3), CancelReassignment { topic: None }));
         self.add(operation(Kind::MoveCancelled, cancelled));
 

@@ -356,7 +356,12 @@ impl Admin {
             .into(),
             Some(Order::Create(name)) => {
                 let named = self.topics.iter().filter(|topic| topic.name == *name);
-                let topics = named.cloned().collect();
+                // The topic may have grown, and its first brokers may have left.
+                let unplaced = |topic: &NewTopic| NewTopic {
+                    assignments: Vec::new(),
+                    ..topic.clone()
+                };
+                let topics = named.map(unplaced).collect();
                 CreateTopicsRequest {
                     topics,
                     validate_only: false,
