@@ -33,6 +33,7 @@ pub(crate) struct Cluster {
     pub brokers: u32,
     /// The key of `[cluster]` for the voters, and their number.
     pub voters: (&'static str, u32),
+    pub are_voters_known: bool,
     pub config: Vec<Kept>,
     /// Whether a file describes a broker.
     is_described: bool,
@@ -94,11 +95,9 @@ impl Cluster {
         } else {
             needed.chain(of_topics).fold(known, u32::max)
         };
-        let voters = listed.unwrap_or(if controller_files > 1 || is_counted && controller_files == 1 {
-            controller_files
-        } else {
-            ASSUMED
-        });
+        let has_all_controllers = controller_files > 1 || is_counted && controller_files == 1;
+        let known_voters = listed.or(has_all_controllers.then_some(controller_files));
+        let voters = known_voters.unwrap_or(ASSUMED);
         let is_dedicated = !is_combined && nodes.iter().any(|node| node.text(ROLES).is_some());
         Cluster {
             brokers,
@@ -106,11 +105,17 @@ impl Cluster {
                 true => ("dedicated_controllers", voters),
                 false => ("controllers", voters.min(brokers)),
             },
+            are_voters_known: known_voters.is_some(),
             config,
             is_described,
             is_counted,
             has_evidence: listed.is_some() || nodes.len() > 1,
         }
+    }
+
+    /// Whether a file gives the nodes this setting.
+    pub fn has(&self, key: &str) -> bool {
+        self.config.iter().any(|kept| kept.key == key)
     }
 
     /// The partitions and replicas of a topic with these settings: the brokers' defaults, if a file gives the brokers.
@@ -173,7 +178,7 @@ fn dynamic_quorum(node: &File) -> Option<Kept> {
     })
 }
 
-const ROLES: &str = "process.roles";
+pub(crate) const ROLES: &str = "process.roles";
 
 /// A node without roles is a broker of a cluster with ZooKeeper.
 pub(crate) fn is_broker(node: &File) -> bool {

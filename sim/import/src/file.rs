@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_core::config::{Setting, SettingType};
+use broker_core::types::TopicName;
 use toml::Value;
 
 use super::message::Message;
@@ -38,6 +39,8 @@ pub(crate) struct File {
     pub client: Client,
     pub size: Size,
     pub node_ids: Vec<u32>,
+    pub assignment: Vec<Vec<u32>>,
+    pub topics: Vec<String>,
     pub configured_by: ConfiguredBy,
     pub properties: Vec<Property>,
     pub kept: Vec<Kept>,
@@ -69,6 +72,8 @@ impl File {
             path: settings.title.clone(),
             size: settings.size,
             node_ids: settings.node_ids.clone(),
+            assignment: settings.assignment.clone(),
+            topics: settings.topics.clone(),
             configured_by: settings.configured_by,
             stem: if kinds.len() == 1 {
                 name.clone()
@@ -111,6 +116,14 @@ impl File {
             file.left_out.append(&mut file.errors);
         }
         file
+    }
+
+    pub fn is_internal_topic(&self) -> bool {
+        self.kind == Kind::Topic && TopicName::from(self.stem.as_str()).is_internal()
+    }
+
+    pub fn is_user_topic(&self) -> bool {
+        self.kind == Kind::Topic && !self.is_internal_topic()
     }
 
     /// Whether it is a topic that a Compose service creates.

@@ -8,15 +8,18 @@ use super::properties::Property;
 use super::source::{Found, Options, Settings, Source, stem};
 use super::variables::Variables;
 use super::yaml::Node;
-use super::{compose, owner, properties, spring, strimzi, syntax, variables};
+use super::{compose, describe, owner, properties, spring, strimzi, syntax, variables};
 
 /// The most nodes, topics and clients of an import.
 const MAX_SETTINGS: usize = 1_000;
+/// The largest file of settings.
+const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
 struct Sorted<'a> {
     compose: Vec<(&'a Source, Node)>,
     strimzi: Vec<(&'a Source, Node)>,
+    outputs: Vec<(&'a Source, String)>,
     spring: Vec<&'a Source>,
     variables: Vec<(&'a Source, Variables)>,
     found: Found,
@@ -68,6 +71,14 @@ impl<'a> Sorted<'a> {
     fn add(&mut self, source: &'a Source) -> Result<(), Message> {
         let Source { path, bytes, .. } = source;
         let text = properties::text(path, bytes)?;
+        if describe::is_output(&text) {
+            self.outputs.push((source, text));
+            return Ok(());
+        }
+        if bytes.len() > MAX_BYTES {
+            let hint = "only the `--describe` output of Kafka's tools may be larger";
+            return Err(Message::new(path, "the file is larger than 1 MiB", hint));
+        }
         if let Some(format) = syntax::foreign(path, &text) {
             return Err(syntax::refusal(path, format));
         }
@@ -153,6 +164,7 @@ impl<'a> Sorted<'a> {
         }
         spring::read(&self.spring, applications, &given, options, &mut found)?;
         strimzi::read(&self.strimzi, &mut found)?;
+        describe::read(&self.outputs, &mut found)?;
         if let Some(excess) = found.settings.get(MAX_SETTINGS) {
             let text = format!("there are more than {MAX_SETTINGS} nodes, topics and clients");
             return Err(Message::new(&excess.title, text, "give those of one service"));

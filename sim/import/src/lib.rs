@@ -3,14 +3,16 @@
 //! Only user names and the values of modelled settings are copied, and no message quotes a line, so secrets stay in
 //! their files.
 //!
-//! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose. `file`
-//! decides which settings are kept, `cluster` counts the nodes, `placement` finds their ids and zones, `security`
-//! chooses a listener, and `text` writes the scenario.
+//! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose and
+//! `describe` for the output of Kafka's tools. `file` decides which settings are kept, `cluster` counts the nodes,
+//! `placement` finds their ids and zones, `security` chooses a listener, `assumptions` lists what no file says, and
+//! `text` writes the scenario.
 //! [`compose`] is public for `sim-init`, which reads the other services of Compose files.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
+mod assumptions;
 mod cluster;
 #[allow(
     missing_docs,
@@ -19,6 +21,7 @@ mod cluster;
     reason = "only for `sim-init`"
 )]
 pub mod compose;
+mod describe;
 mod file;
 mod formats;
 mod message;
@@ -33,6 +36,7 @@ mod source;
 mod spring;
 mod stack;
 mod strimzi;
+mod summary;
 mod syntax;
 mod text;
 mod variables;
@@ -47,8 +51,6 @@ use placement::Placement;
 use sim_scenario::scenario::notes::notes;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::toml_file::error::{Problem, ScenarioError};
-use sim_scenario::toml_file::kafka_keys::Kind;
-use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
 pub use message::Message;
@@ -91,13 +93,8 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
     let security = security::read(&mut files, &mut found);
     security::warn_of_authorizer(&files, &mut found);
     let mut summary = found.notes;
-    summary.extend(files.iter().flat_map(describe));
-    let mut warnings = distinct(
-        found
-            .left_out
-            .iter()
-            .chain(files.iter().flat_map(|file| &file.left_out)),
-    );
+    summary.extend(summary::lines(&files));
+    let mut warnings = distinct(found.left_out.iter().chain(summary::left_out(&files)));
     if !cluster.has_evidence && security.is_none() && !files.iter().any(File::contributes) {
         let paths = Vec::from_iter(sources.iter().map(|source| source.path.as_str())).join(", ");
         let lines = summary
@@ -112,22 +109,22 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
         return Err(warnings);
     }
     let (key, voters) = cluster.voters;
-    let nodes = format!("`brokers = {}`, `{key} = {voters}`", cluster.brokers);
-    summary.push(match cluster.is_counted {
-        true => format!("nodes: {nodes}; the load and faults are examples, so check them and the topics' sizes"),
-        false => format!("assumed: {nodes}, and an example of load and faults; check them and the topics' sizes"),
-    });
-    let text = Text::of(&cluster, &placement, security.as_ref(), &mut files, &warnings);
+    summary.push(format!("nodes: `brokers = {}`, `{key} = {voters}`", cluster.brokers));
+    let assumed = [assumptions::of(&cluster, &placement, &files), found.assumed].concat();
+    summary.extend(assumed.iter().map(|sentence| format!("assumed: {sentence}")));
+    let text = Text::of(&cluster, &placement, security.as_ref(), &mut files, &warnings, &assumed);
     warnings.extend(found.misread);
 
     let message = |problem: Problem| {
         let hint = problem.hint.unwrap_or_default();
         Message::new(text.origin(&problem.span), problem.message, hint)
     };
-    let parsed = parse("scenario", "scenario.toml", &text.toml).map_err(|error| match error {
+    let mut parsed = parse("scenario", "scenario.toml", &text.toml).map_err(|error| match error {
         ScenarioError::Invalid { problems, .. } => problems.into_iter().map(message).collect::<Vec<_>>(),
         error => unreachable!("no file is opened: {error}"),
     })?;
+    // The summary has the assumptions already.
+    parsed.scenario.assumed.clear();
     let notes = notes(&parsed.scenario, &parsed.marks).into_iter();
     warnings.extend(
         notes
@@ -151,47 +148,4 @@ pub fn distinct<'a>(messages: impl Iterator<Item = &'a Message>) -> Vec<Message>
         .filter(|message| seen.insert((&message.location, &message.text)))
         .cloned()
         .collect()
-}
-
-fn describe(file: &File) -> Vec<String> {
-    let owner = match (file.kind, file.client) {
-        (Kind::Broker, _) => match file.size.instances {
-            Some(0) => "the settings of nodes".to_owned(),
-            None | Some(1) => "a node".to_owned(),
-            Some(count) => format!("{count} nodes"),
-        },
-        (Kind::Topic, _) => "a topic".to_owned(),
-        (kind, Client::Java) => format!("a Java {}", kind.name()),
-        (kind, Client::Librdkafka) => format!("a librdkafka {}", kind.name()),
-    };
-    let is_stated = |name: &str| {
-        file.properties
-            .iter()
-            .any(|property| property.name == name && property.line.is_some())
-    };
-    let (stated, defaults): (Vec<&str>, Vec<&str>) = file
-        .kept
-        .iter()
-        .map(|kept| kept.name.as_str())
-        .partition(|name| is_stated(name));
-    let kept = stated.len() + file.carried_over.values().map(Vec::len).sum::<usize>();
-    let all = file
-        .properties
-        .iter()
-        .filter(|property| property.line.is_some())
-        .count();
-    let mut lines = vec![format!("{}: {owner}; kept {kept} of {all} settings", file.path)];
-    if !defaults.is_empty() {
-        lines.push(format!(
-            "  applied the defaults of its image or framework: {}",
-            defaults.join(", ")
-        ));
-    }
-    for (key, names) in &file.carried_over {
-        lines.push(format!("  carried {} over to `{key}`", names.join(", ")));
-    }
-    for (reason, names) in &file.ignored {
-        lines.push(format!("  ignored {}: {reason}", names.join(", ")));
-    }
-    lines
 }

@@ -40,3 +40,13 @@ impl fmt::Display for Message {
         )
     }
 }
+
+/// `a`, `a and b`, or `a, b, c and 4 more`. None if there are no names.
+pub(crate) fn some_of(names: &[&str]) -> Option<String> {
+    Some(match names {
+        [] => return None,
+        [only] => (*only).to_owned(),
+        [first @ .., last] if first.len() <= 3 => format!("{} and {last}", first.join(", ")),
+        _ => format!("{} and {} more", names[..3].join(", "), names.len() - 3),
+    })
+}

@@ -11,7 +11,7 @@ use crate::source::Found;
 
 /// The keys of `[cluster]` that have an item for each broker. An empty list stands for the default.
 pub(crate) struct Placement {
-    pub broker_ids: Vec<u32>,
+    pub node_ids: Vec<u32>,
     pub zones: Vec<String>,
 }
 
@@ -27,12 +27,12 @@ impl Placement {
     pub fn of(cluster: &mut Cluster, files: &mut [File], found: &mut Found) -> Placement {
         let brokers = brokers(cluster, files);
         let placement = Placement {
-            broker_ids: ids(cluster, &brokers, found),
+            node_ids: ids(cluster, &brokers, found),
             zones: zones(cluster, &brokers, files, found),
         };
         for file in files {
-            if !placement.broker_ids.is_empty() && is_broker(file) {
-                file.carry_over(&["node.id", "broker.id"], "broker_ids");
+            if !placement.node_ids.is_empty() && is_broker(file) {
+                file.carry_over(&["node.id", "broker.id"], "node_ids");
             }
             // A consumer finds its replica by the name of the rack.
             for kept in file.kept.iter_mut().filter(|kept| kept.key == "client.rack") {
@@ -45,7 +45,7 @@ impl Placement {
     }
 }
 
-/// The brokers that the files name, in the order of their numbers in a trial: the voters first, and then by id.
+/// The brokers that the files name, in the order of a trial: the voters first, and then by id.
 fn brokers<'a>(cluster: &Cluster, files: &'a [File]) -> Vec<Broker<'a>> {
     let nodes = files.iter().filter(|file| file.kind == Kind::Broker && is_broker(file));
     let mut brokers: Vec<Broker<'a>> = Vec::new();
@@ -100,8 +100,7 @@ fn ids(cluster: &Cluster, brokers: &[Broker<'_>], found: &mut Found) -> Vec<u32>
     let ids = Vec::from_iter(brokers.iter().filter_map(|broker| broker.id));
     if ids.len() != cluster.brokers as usize {
         if ids.iter().any(|id| !(1..=cluster.brokers).contains(id)) {
-            let note =
-                "ids: the files do not give every broker's id; set `broker_ids` before you use a reassignment plan";
+            let note = "ids: the files do not give every broker's id; list them as `node_ids` in `[cluster]`";
             found.notes.push(note.to_owned());
         }
         return Vec::new();

@@ -1,5 +1,7 @@
 //! Reads a properties file as `java.util.Properties` does, in the encodings that editors save.
 
+use std::collections::BTreeSet;
+
 use super::message::Message;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,6 +33,14 @@ impl Property {
         self.line
             .map_or_else(|| self.path.clone(), |line| format!("{}:{line}", self.path))
     }
+}
+
+/// Adds `newer` to `properties`, in place of those with the same names.
+pub fn overlay<'a>(properties: &mut Vec<Property>, newer: impl IntoIterator<Item = &'a Property>) {
+    let newer = Vec::from_iter(newer);
+    let names = BTreeSet::from_iter(newer.iter().map(|property| &property.name));
+    properties.retain(|property| !names.contains(&property.name));
+    properties.extend(newer.into_iter().cloned());
 }
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];

@@ -53,7 +53,9 @@ pub(crate) fn warnings(scenario: &Scenario, files: &[File]) -> Vec<Message> {
                 format!("set `{prefix}{name}={brokers}` in each broker's `environment`")
             }
             ConfiguredBy::Command => format!("start each broker with `--override {key}={brokers}`"),
-            ConfiguredBy::File => format!("set `{key}` to {brokers} in the brokers' configuration"),
+            ConfiguredBy::File | ConfiguredBy::Cluster => {
+                format!("set `{key}` to {brokers} in the brokers' configuration")
+            }
             ConfiguredBy::Unknown => {
                 format!("make sure that the brokers' properties file has `{key}={brokers}`, add it with `--from`")
             }

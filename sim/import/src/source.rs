@@ -83,7 +83,19 @@ pub struct Settings {
     pub size: Size,
     /// The ids of the nodes, if an operator assigns them.
     pub node_ids: Vec<u32>,
+    /// The brokers of each partition of a topic, if they are known.
+    pub assignment: Vec<Vec<u32>>,
+    /// The topics that a consumer reads, if they are known.
+    pub topics: Vec<String>,
     pub configured_by: ConfiguredBy,
+}
+
+impl Settings {
+    /// The last value of a setting.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        let property = self.properties.iter().rfind(|property| property.name == name)?;
+        Some(&property.value)
+    }
 }
 
 /// Where a node's owner changes its settings.
@@ -95,6 +107,8 @@ pub enum ConfiguredBy {
     Variables(&'static str),
     /// `--override` in its command, or the command that creates a topic.
     Command,
+    /// A running cluster, which Kafka's tools have described.
+    Cluster,
     /// An image or a file that the import cannot look into, and which may have more settings.
     Unknown,
 }
@@ -119,6 +133,8 @@ pub struct Found {
     pub notes: Vec<String>,
     /// What may change the outcome on a real cluster.
     pub left_out: Vec<Message>,
+    /// What a reader had to assume.
+    pub(crate) assumed: Vec<String>,
     /// Where Kafka would read a file otherwise.
     pub(crate) misread: Vec<Message>,
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use broker_core::config::KafkaVersion;
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::message::Message;
@@ -220,6 +221,18 @@ fn warn(resource: &Node, found: &mut Found) {
         if let Some(node) = resource.get(path) {
             found.leave_out(&node.location(), &format!("`{path}`"), why);
         }
+    }
+    if let Some(version) = resource.get("spec.kafka.version")
+        && !version
+            .text()
+            .unwrap_or_default()
+            .starts_with(&KafkaVersion::LATEST.to_string())
+    {
+        let why = format!(
+            "the scenario follows Kafka {}; `trial explain cluster.version` has the choices",
+            KafkaVersion::LATEST
+        );
+        found.leave_out(&version.location(), "`spec.kafka.version`", &why);
     }
     let Some(storage) = resource.get("spec.storage").or(resource.get("spec.kafka.storage")) else {
         return;

@@ -6,8 +6,8 @@ use super::message::Message;
 use super::variables::assignment;
 use super::yaml::{self, Node};
 
-pub(crate) const FORMATS: &str =
-    "give Kafka's properties, a Compose or `.env` file, Spring Boot's YAML or properties, or Strimzi's resources";
+pub(crate) const FORMATS: &str = "give Kafka's properties, a Compose or `.env` file, Spring Boot's YAML or properties, \
+     Strimzi's resources, or the `--describe` output of Kafka's tools";
 
 pub(crate) fn refusal(path: &str, format: &str) -> Message {
     Message::new(

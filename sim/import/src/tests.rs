@@ -2,6 +2,7 @@
 
 mod containers;
 mod deployments;
+mod described;
 mod placement;
 mod security;
 mod stacks;
@@ -11,6 +12,7 @@ use proptest::prelude::*;
 
 use super::*;
 use sim_scenario::scenario::{CommitMode, Scenario};
+use sim_scenario::toml_file::kafka_keys::Kind;
 
 /// A single node for development, with the settings of Kafka's sample file.
 const SERVER: &str = "\

@@ -10,6 +10,7 @@ use super::cluster::Cluster;
 use super::file::{File, Kept};
 use super::message::Message;
 use super::placement::Placement;
+use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::{ClientAuth, Security};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::{CLIENT_KEY, Client};
@@ -17,7 +18,7 @@ use sim_scenario::toml_file::writer::{duration, list, quoted, texts};
 
 const HEAD: &str = r#"#:schema ./trial.schema.json
 # Written by `trial init --from`. Settings come from the files named beside them, and the others have the defaults of their
-# client or broker. Numbers of nodes and partitions are inferred, and the load and the fault are examples: adjust them.
+# client or broker. The load and the fault are examples: adjust them.
 
 teaches = "What a broker crash does to records under these settings."
 duration = "60s"
@@ -28,12 +29,18 @@ seeds = "0..3"
 # forbid = ["lost-write", "skipped-processing"]
 "#;
 
+/// Records per second of a producer that writes to all topics.
+const RATE: usize = 100;
+/// Records per second of a producer for one of several topics, and of all those together.
+const TOPIC_RATE: usize = 20;
+const TOTAL_RATE: usize = 250;
+
 /// A scenario file, and where its settings came from.
 #[derive(Default)]
 pub(crate) struct Text {
     pub toml: String,
     origins: Vec<(Range<usize>, String)>,
-    /// The names of topics and clients that are taken.
+    /// The names of topics, and later of clients, that are taken.
     names: BTreeSet<String>,
 }
 
@@ -44,9 +51,12 @@ impl Text {
         security: Option<&Security>,
         files: &mut [File],
         left_out: &[Message],
+        assumed: &[String],
     ) -> Text {
         let mut text = Text::default();
         text.line(HEAD);
+        text.line("\n# What the files do not say. Results repeat these lines: remove each when you have checked it.");
+        text.list("assumed", assumed.iter().map(|sentence| quoted(sentence)));
         if !left_out.is_empty() {
             text.line("\n# WARNING: this scenario lacks settings that may matter on your cluster.");
         }
@@ -73,26 +83,38 @@ impl Text {
         let mut topics = Vec::new();
         let mut partitions = 0;
         for file in of_kind(files, Kind::Topic) {
-            let name = text.name(file.as_deref(), "events");
-            let size = file.as_ref().map(|file| file.size).unwrap_or_default();
-            let origin = file.as_ref().map(|file| file.path.clone()).unwrap_or_default();
-            let kept = file.map_or(&[][..], |file| &file.kept);
-            let (count, replicas) = cluster.topic_size(kept);
-            let (count, replicas) = (size.partitions.unwrap_or(count), size.replicas.unwrap_or(replicas));
-            let start = text.toml.len();
-            text.line(&format!("\n[[topics]]\nname = {}", quoted(&name)));
-            text.line(&format!("partitions = {count}\nreplication_factor = {replicas}"));
-            text.origins.push((start..text.toml.len(), origin));
-            text.settings("topics.config", None, kept);
+            let (name, count) = text.topic(cluster, file.as_deref());
             topics.push(name);
             partitions = partitions.max(count);
         }
+        for file in files.iter().filter(|file| file.is_internal_topic()) {
+            text.line(&format!("\n[[internal_topics]]\nname = {}", quoted(&file.stem)));
+            text.replicas(&file.assignment);
+            text.settings("internal_topics.config", None, &file.kept);
+        }
+        text.names.clear();
         for file in of_kind(files, Kind::Producer) {
-            text.producers(file.as_deref(), &topics);
+            if file.is_some() || topics.len() == 1 {
+                text.producers(file.as_deref(), "producer", &topics, RATE);
+                continue;
+            }
+            // With a shared producer, one stalled topic would hold up the others.
+            let rate = (TOTAL_RATE / topics.len()).clamp(1, TOPIC_RATE);
+            for topic in &topics {
+                text.producers(None, &format!("{topic}-producer"), core::slice::from_ref(topic), rate);
+            }
         }
         for file in of_kind(files, Kind::Consumer) {
             let count = file.as_ref().and_then(|file| file.size.instances);
-            text.workers(file, &topics, count.unwrap_or(partitions.min(2)));
+            let read = file
+                .as_ref()
+                .map(|file| file.topics.clone())
+                .filter(|read| !read.is_empty());
+            text.workers(
+                file,
+                read.as_ref().unwrap_or(&topics),
+                count.unwrap_or(partitions.min(2)),
+            );
         }
         let target = quoted(&format!("leader of {}/0", topics[0]));
         text.line(&format!("\n[[faults]]\nat = \"30s\"\nfor = \"15s\"\nkill = {target}"));
@@ -106,14 +128,8 @@ impl Text {
     }
 
     fn placement(&mut self, placement: &Placement) {
-        if let Some(first) = placement.broker_ids.first() {
-            self.line(&format!(
-                "# Reassignment plans in JSON use these ids. Faults and reports count from 1: `broker 1` has the id {first}."
-            ));
-            self.line(&format!(
-                "broker_ids = {}",
-                list(placement.broker_ids.iter().map(u32::to_string))
-            ));
+        if !placement.node_ids.is_empty() {
+            self.line(&format!("node_ids = {:?}", placement.node_ids));
         }
         if !placement.zones.is_empty() {
             self.line(&format!("zones = {} # the brokers' racks", texts(&placement.zones)));
@@ -144,10 +160,44 @@ impl Text {
         }
     }
 
-    fn producers(&mut self, file: Option<&File>, topics: &[String]) {
-        let name = quoted(&self.name(file, "producer"));
+    /// Returns the topic's name and its number of partitions.
+    fn topic(&mut self, cluster: &Cluster, file: Option<&File>) -> (String, u32) {
+        let name = match file {
+            Some(file) if valid_topic_name(&file.stem).is_ok() => self.name(None, &file.stem),
+            _ => self.name(file, "events"),
+        };
+        let size = file.map(|file| file.size).unwrap_or_default();
+        let kept = file.map_or(&[][..], |file| &file.kept);
+        let (default_partitions, default_replicas) = cluster.topic_size(kept);
+        let partitions = size.partitions.unwrap_or(default_partitions);
+        let replicas = size.replicas.unwrap_or(default_replicas);
+        let start = self.toml.len();
+        self.line(&format!("\n[[topics]]\nname = {}", quoted(&name)));
+        self.line(&format!("partitions = {partitions}\nreplication_factor = {replicas}"));
+        if let Some(file) = file {
+            self.replicas(&file.assignment);
+            self.origins.push((start..self.toml.len(), file.path.clone()));
+        }
+        self.settings("topics.config", None, kept);
+        (name, partitions)
+    }
+
+    fn replicas(&mut self, assignment: &[Vec<u32>]) {
+        const PER_LINE: usize = 6;
+        let partitions = Vec::from_iter(assignment.iter().map(|replicas| format!("{replicas:?}")));
+        match partitions.len() {
+            0 => {}
+            1..=PER_LINE => self.line(&format!("replicas = {assignment:?}")),
+            _ => self.list("replicas", partitions.chunks(PER_LINE).map(|line| line.join(", "))),
+        }
+    }
+
+    fn producers(&mut self, file: Option<&File>, default_name: &str, topics: &[String], rate: usize) {
+        let name = quoted(&self.name(file, default_name));
         self.line(&format!("\n[[producers]]\nname = {name}\ntopics = {}", texts(topics)));
-        self.line("rate = 100 # records per second\nrecord_size = 200 # bytes");
+        self.line(&format!(
+            "rate = {rate} # records per second\nrecord_size = 200 # bytes"
+        ));
         self.line("keys = { distribution = \"uniform\", count = 1000 }");
         self.line("start = \"10s\" # after the groups have formed, since `latest` skips what is sent before");
         if let Some(file) = file {
@@ -228,6 +278,14 @@ impl Text {
         name.expect("there are more numbers than files")
     }
 
+    fn list(&mut self, key: &str, lines: impl Iterator<Item = String>) {
+        self.line(&format!("{key} = ["));
+        for line in lines {
+            self.line(&format!("  {line},"));
+        }
+        self.line("]");
+    }
+
     fn traced(&mut self, line: &str, location: &str) {
         let start = self.toml.len();
         self.line(&format!("{line} # {}", escape::printable(location)));
@@ -242,7 +300,11 @@ impl Text {
 
 /// The files of a kind, or one `None`: a scenario needs a topic, a producer and a consumer whatever was given.
 fn of_kind(files: &mut [File], kind: Kind) -> Vec<Option<&mut File>> {
-    let mut found: Vec<_> = files.iter_mut().filter(|file| file.kind == kind).map(Some).collect();
+    let mut found: Vec<_> = files
+        .iter_mut()
+        .filter(|file| file.kind == kind && !file.is_internal_topic())
+        .map(Some)
+        .collect();
     if found.is_empty() {
         found.push(None);
     }

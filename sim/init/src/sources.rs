@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use sim_import::{Message, Source};
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-/// The largest file of settings that is read.
-const MOST_BYTES: u64 = 1 << 20;
+/// The limit of a file that `--from` names, which may describe thousands of topics.
+const MAX_SOURCE_MIB: u64 = 64;
 
 pub fn read_all(arguments: &[PathBuf]) -> Result<Vec<Source>, Message> {
     arguments.iter().map(|argument| read(argument)).collect()
@@ -23,7 +23,7 @@ fn read(argument: &Path) -> Result<Source, Message> {
     };
     let name = path.display().to_string();
     let hint = "give a file such as `server.properties`, `compose.yml` or `application.yml`";
-    match read_file(path) {
+    match read_up_to(path, MAX_SOURCE_MIB) {
         Err(error) => Err(Message::new(name, format!("failed to read it: {error}"), hint)),
         Ok(bytes) => Ok(Source {
             path: name,
@@ -34,9 +34,14 @@ fn read(argument: &Path) -> Result<Source, Message> {
 }
 
 pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    read_up_to(path, 1)
+}
+
+fn read_up_to(path: &Path, mebibytes: u64) -> io::Result<Vec<u8>> {
+    let limit = mebibytes << 20;
     let mut bytes = Vec::new();
-    match File::open(path)?.take(MOST_BYTES + 1).read_to_end(&mut bytes)? as u64 {
-        ..=MOST_BYTES => Ok(bytes),
-        _ => Err(io::Error::other("the file is larger than 1 MiB")),
+    if File::open(path)?.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(io::Error::other(format!("the file is larger than {mebibytes} MiB")));
     }
+    Ok(bytes)
 }

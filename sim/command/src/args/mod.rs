@@ -65,8 +65,8 @@ pub struct InitArgs {
     /// The file to write, or a folder for `scenario.toml`
     #[arg(default_value = SCENARIO_FILE)]
     pub path: PathBuf,
-    /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties, or
-    /// Strimzi's resources; may be repeated.
+    /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties,
+    /// Strimzi's resources, or the `--describe` output of Kafka's tools; may be repeated.
     /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell.
     /// With `--exec`: take the services of a Compose file, which run from their images unless you give a command
     #[arg(long, value_name = "[KIND=]FILE")]

@@ -22,13 +22,11 @@ const SCHEMA_FILE: &str = "trial.schema.json";
 
 const STARTER: &str = include_str!("starter.toml");
 
-const RUN: [&str; 2] = ["run", ""];
-
 /// Writes a scenario to `path`, or into it unless it ends in `.toml`. No existing file is replaced.
 pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[String]) -> Exit {
     let mut voice = Voice::new(false, false);
     if from.is_empty() {
-        let exit = write(path, STARTER, RUN, &mut voice);
+        let exit = write(path, STARTER, ["run", ""], &mut voice);
         return voice.end(exit);
     }
     let options = Options {
@@ -44,7 +42,7 @@ pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[Str
                 .warnings
                 .iter()
                 .for_each(|warning| voice.report(format!("warning: {warning}")));
-            write(path, &import.scenario, RUN, &mut voice)
+            write(path, &import.scenario, ["drill", ""], &mut voice)
         }
         Err(errors) => {
             errors.iter().for_each(|error| voice.report(format!("error: {error}")));

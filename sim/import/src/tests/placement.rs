@@ -22,10 +22,8 @@ fn each_broker_keeps_its_id_and_its_rack() {
         let (import, Scenario { cluster, .. }) = brokers(nodes);
         assert_eq!(import.warnings, []);
         for (id, rack) in nodes {
-            let index = cluster.broker_ids.iter().position(|other| other == id);
-            let number = index.map_or(*id, |index| index as u32 + 1);
-            assert!((1..=cluster.brokers).contains(&number), "{nodes:?}");
-            assert_eq!(cluster.rack_of(number), Some(*rack), "{nodes:?}");
+            assert!(cluster.ids().contains(id), "{nodes:?}");
+            assert_eq!(cluster.rack_of(*id), Some(*rack), "{nodes:?}");
         }
     }
 }
@@ -58,7 +56,7 @@ fn ids_come_from_voters_variables_and_strimzi() {
         (("k.yaml", "kind: Kafka\nspec: { kafka: { replicas: 3 } }"), &[0, 1, 2]),
         (("k.yaml", pool), &[3, 5]),
     ] {
-        assert_eq!(imported(&[file]).1.cluster.broker_ids, expected, "{file:?}");
+        assert_eq!(imported(&[file]).1.cluster.node_ids, expected, "{file:?}");
     }
     let (import, _) = imported(&[("compose.yml", &debezium.replace("ID=2", "ID=1"))]);
     assert!(import.warnings[0].text.starts_with("two brokers have the same id"));

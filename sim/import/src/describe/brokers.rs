@@ -1,0 +1,178 @@
+//! The settings of the brokers that the outputs name, over those that other files give them.
+
+use std::collections::BTreeMap;
+
+use broker_core::types::TopicName;
+use reports::numbers::counted;
+use sim_scenario::toml_file::kafka_keys::Kind;
+
+use super::description::Description;
+use crate::cluster::{RACK, ROLES};
+use crate::message::Message;
+use crate::properties::{Property, overlay};
+use crate::source::{ConfiguredBy, Found, Settings, Size};
+
+const MAX_BROKERS: usize = 100;
+const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
+
+/// Each internal topic, with the prefix of the brokers' settings for it.
+const INTERNAL_TOPICS: [(&str, &str); 3] = [
+    (TopicName::CONSUMER_OFFSETS, "offsets.topic"),
+    (TopicName::TRANSACTION_STATE, "transaction.state.log"),
+    (TopicName::SHARE_GROUP_STATE, "share.coordinator.state.topic"),
+];
+
+/// The rack of each broker that has one.
+pub(super) type Racks = BTreeMap<u32, String>;
+
+/// `path` stands for the origin of what no line states.
+pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) -> Result<Racks, Message> {
+    if let Some(excess) = description.brokers.values().nth(MAX_BROKERS) {
+        let text = format!("the outputs name more than {MAX_BROKERS} brokers, which is the limit of a trial");
+        return Err(excess.line.message(text, "describe only some topics, with `--topic`"));
+    }
+    let mut configs = take_deployed(description, found)?;
+    for (id, config) in &mut configs {
+        overlay(config, description.defaults.properties());
+        if let Some(broker) = description.brokers.get(id) {
+            overlay(config, broker.config.properties());
+        }
+        overlay(config, &internal_sizes(description));
+    }
+    let mut brokers = Vec::from_iter(configs.into_iter().map(|(id, config)| broker(path, Some(id), config)));
+    if description.topics.values().any(|topic| !topic.replicas.is_empty()) {
+        if description.brokers.values().any(|broker| broker.listing.is_none()) {
+            let count = counted(brokers.len() as u64, "broker");
+            found
+                .assumed
+                .push(format!("the cluster has only the {count} that the outputs name"));
+        }
+        fill_gaps(description, path, &mut brokers, found);
+    } else if let [only] = &mut brokers[..] {
+        // Like a single properties file, this does not tell the size of the cluster.
+        only.size.instances = None;
+    }
+    if brokers.is_empty() && description.defaults.properties().next().is_some() {
+        brokers.push(broker(path, None, description.defaults.properties().cloned().collect()));
+    }
+    let racks = brokers
+        .iter()
+        .filter_map(|broker| Some((*broker.node_ids.first()?, broker.text(RACK)?.to_owned())));
+    let racks = racks.collect();
+    // Where nodes disagree, the first one holds.
+    found.settings.splice(..0, brokers);
+    Ok(racks)
+}
+
+fn broker(path: &str, id: Option<u32>, properties: Vec<Property>) -> Settings {
+    Settings {
+        title: id.map_or_else(|| path.to_owned(), |id| format!("{path}, broker {id}")),
+        kinds: vec![Kind::Broker],
+        properties,
+        size: Size {
+            instances: id.is_some().then_some(1),
+            ..Size::default()
+        },
+        node_ids: Vec::from_iter(id),
+        configured_by: ConfiguredBy::Cluster,
+        ..Settings::default()
+    }
+}
+
+/// Each broker's settings from the other files. Deployed brokers without ids get the described ones in order.
+fn take_deployed(description: &Description<'_>, found: &mut Found) -> Result<BTreeMap<u32, Vec<Property>>, Message> {
+    let mut configs = BTreeMap::new();
+    if description.brokers.is_empty() {
+        return Ok(configs);
+    }
+    let stated_ids = |node: &Settings| {
+        let id = node
+            .text("node.id")
+            .or(node.text("broker.id"))
+            .and_then(|id| id.parse().ok());
+        id.map_or_else(|| node.node_ids.clone(), |id| vec![id])
+    };
+    let mut deployed = Vec::from_iter(found.settings.extract_if(.., |node| {
+        let is_broker = node.kinds == [Kind::Broker] && node.text(ROLES).is_none_or(|roles| roles.contains("broker"));
+        is_broker && (node.size.instances > Some(0) || !stated_ids(node).is_empty())
+    }));
+    deployed.sort_by_key(|node| stated_ids(node).is_empty());
+    for node in deployed {
+        let mut ids = stated_ids(&node);
+        let count = node.size.instances.unwrap_or(1) as usize;
+        if ids.is_empty() {
+            ids.extend(
+                description
+                    .brokers
+                    .keys()
+                    .filter(|id| !configs.contains_key(*id))
+                    .take(count),
+            );
+        }
+        if ids.len() < count {
+            let hint = "add the output of `kafka-configs --describe --entity-type brokers --all`";
+            return Err(Message::new(
+                node.title,
+                "this has more brokers than the outputs name",
+                hint,
+            ));
+        }
+        configs.extend(ids.into_iter().map(|id| (id, node.properties.clone())));
+    }
+    for id in description.brokers.keys() {
+        configs.entry(*id).or_default();
+    }
+    Ok(configs)
+}
+
+/// An internal topic keeps the size that it was created with, whatever the brokers' settings say now.
+fn internal_sizes(description: &Description<'_>) -> Vec<Property> {
+    let mut sizes = Vec::new();
+    for (name, prefix) in INTERNAL_TOPICS {
+        if let Some(topic) = description.topics.get(name)
+            && let Some(replicas) = topic.replicas.first()
+        {
+            for (key, count) in [
+                ("num.partitions", topic.replicas.len()),
+                ("replication.factor", replicas.len()),
+            ] {
+                sizes.push(topic.line.property(&format!("{prefix}.{key}"), &count.to_string()));
+            }
+        }
+    }
+    sizes
+}
+
+/// Adds the settings that no file shows, and whose defaults would not fit the cluster.
+fn fill_gaps(description: &Description<'_>, path: &str, brokers: &mut [Settings], found: &mut Found) {
+    let stated = |key| brokers.iter().chain(&found.settings).find_map(|node| node.text(key));
+    let voters = stated("controller.quorum.voters").unwrap_or_default().split(',');
+    let voters = Vec::from_iter(voters.filter_map(|voter| voter.split_once('@')?.0.trim().parse::<u32>().ok()));
+    let mut common = Vec::new();
+    if stated(OFFSETS_REPLICAS).is_none() {
+        let replicas = brokers.len().min(3);
+        common.push((OFFSETS_REPLICAS, replicas.to_string()));
+        found.assumed.push(format!(
+            "__consumer_offsets has {}",
+            counted(replicas as u64, "replica")
+        ));
+    }
+    if !description.shows_elr {
+        common.push(("eligible.leader.replicas.version", "0".to_owned()));
+        found
+            .assumed
+            .push("eligible leader replicas are off, as the outputs show none".to_owned());
+    }
+    let assumed = |key, value: &str| Property::implied(format!("assumed for {path}"), key, value);
+    for broker in brokers {
+        broker
+            .properties
+            .extend(common.iter().map(|(key, value)| assumed(key, value)));
+        if broker.text(ROLES).is_none() {
+            let is_voter = voters.contains(&broker.node_ids[0]);
+            broker
+                .properties
+                .push(assumed(ROLES, if is_voter { "broker,controller" } else { "broker" }));
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! `kafka-configs --describe`: a heading for each broker or topic, and a line for each of its settings.
+
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::definitions::KAFKA;
+
+use super::description::{Config, Description};
+use super::line::{COPY_AGAIN, Line};
+use crate::message::Message;
+use crate::source::Found;
+
+const SENSITIVE: &str = " sensitive=";
+
+/// Whose settings follow a heading.
+#[derive(Clone, Copy)]
+enum Owner<'a> {
+    Broker(u32),
+    AllBrokers,
+    Topic(&'a str),
+    /// A user, a client, a group or a logger.
+    Other,
+}
+
+pub(super) fn is_output(line: Line<'_>) -> bool {
+    heading(line).is_some() || starts_with_setting(line) && line.text.contains(" synonyms={")
+}
+
+pub(super) fn read<'a>(
+    lines: impl Iterator<Item = Line<'a>>,
+    description: &mut Description<'a>,
+    found: &mut Found,
+) -> Result<(), Message> {
+    let mut current = None;
+    let mut entries = 0;
+    let mut is_in_list = false;
+    for line in lines {
+        if let Some((owner, inline)) = heading(line) {
+            match owner.config(description, line)? {
+                Some(config) => config.set_all(inline, line)?,
+                None => {
+                    let why = "only those of brokers and topics are imported; see `[[quotas]]` and `[[groups]]`";
+                    found.leave_out(&line.location(), "these configs", why);
+                }
+            }
+            current = Some((owner, line));
+            entries = 0;
+            is_in_list = true;
+        } else if line.text.contains(SENSITIVE) {
+            let (owner, heading) =
+                current.ok_or_else(|| line.message("no heading says whose setting this is", COPY_AGAIN))?;
+            if let Some(config) = owner.config(description, line)? {
+                read_entry(line, owner, config)?;
+            }
+            entries += 1;
+            if let Owner::Broker(id) = owner
+                && heading.text.starts_with("All")
+            {
+                description.broker(id, line).listing = Some((heading, entries));
+            }
+        } else if is_in_list && starts_with_setting(line) {
+            return Err(line.truncated());
+        } else {
+            is_in_list = false;
+        }
+    }
+    check_listings(description)
+}
+
+/// The owner, and the settings that the tool puts on the same line if it has read them from ZooKeeper.
+fn heading(line: Line<'_>) -> Option<(Owner<'_>, &str)> {
+    let starts = [
+        "All configs",
+        "Dynamic configs",
+        "Default configs",
+        "Default config",
+        "Quota configs",
+        "Configs",
+    ];
+    let rest = starts
+        .iter()
+        .find_map(|start| line.text.strip_prefix(start)?.strip_prefix(" for "))?;
+    let (entity, rest) = rest.split_once(' ')?;
+    let (name, inline) = rest.split_once(" are")?;
+    let owner = match (entity, name.trim_matches('\'')) {
+        ("topic", name) => Owner::Topic(name),
+        ("broker" | "brokers", "in the cluster" | "<default>" | "") => Owner::AllBrokers,
+        ("broker" | "brokers", id) => id.parse().map_or(Owner::Other, Owner::Broker),
+        _ => Owner::Other,
+    };
+    Some((owner, inline.trim_start_matches([':', ' '])))
+}
+
+impl<'a> Owner<'a> {
+    fn config<'d>(
+        self,
+        description: &'d mut Description<'a>,
+        line: Line<'a>,
+    ) -> Result<Option<&'d mut Config>, Message> {
+        Ok(match self {
+            Owner::Broker(id) => Some(&mut description.broker(id, line).config),
+            Owner::AllBrokers => Some(&mut description.defaults),
+            Owner::Topic(name) => Some(&mut description.topic(name, line)?.config),
+            Owner::Other => None,
+        })
+    }
+}
+
+/// Reads `name=value sensitive=false synonyms={SOURCE:name=value, …}`, unless the value is secret or a default.
+fn read_entry(line: Line<'_>, owner: Owner<'_>, config: &mut Config) -> Result<(), Message> {
+    let parts = || {
+        let (setting, rest) = line.text.split_once(SENSITIVE)?;
+        Some((
+            setting.split_once('=')?,
+            rest.strip_suffix('}')?.split_once(" synonyms={")?,
+        ))
+    };
+    let ((name, value), (sensitive, synonyms)) = parts().ok_or_else(|| line.truncated())?;
+    let kind = if matches!(owner, Owner::Topic(_)) {
+        Kind::Topic
+    } else {
+        Kind::Broker
+    };
+    let is_default = match synonyms {
+        "" => KAFKA
+            .get(kind, name)
+            .is_none_or(|definition| definition.is_default(value)),
+        _ => synonyms.starts_with("DEFAULT_CONFIG:"),
+    };
+    // A `min.insync.replicas` that is missing would be reported as an assumption.
+    if sensitive != "false" || value == "null" || is_default && name != "min.insync.replicas" {
+        return Ok(());
+    }
+    config.set(name, value, line)
+}
+
+fn starts_with_setting(line: Line<'_>) -> bool {
+    let name = line.text.split('=').next().unwrap_or_default();
+    name.contains('.') && name.chars().all(|letter| letter.is_ascii_lowercase() || letter == '.')
+}
+
+/// A list of all configs has no end mark, but those of a cluster's brokers have about the same length.
+fn check_listings(description: &Description<'_>) -> Result<(), Message> {
+    let mut listings = description.brokers.values().filter_map(|broker| broker.listing);
+    let most = listings.clone().map(|(_, entries)| entries).max().unwrap_or(0);
+    match listings.find(|(_, entries)| *entries < most * 4 / 5) {
+        Some((heading, entries)) => {
+            let text = format!("this list is truncated: another broker has {most} settings, and this one {entries}");
+            Err(heading.message(text, COPY_AGAIN))
+        }
+        None => Ok(()),
+    }
+}

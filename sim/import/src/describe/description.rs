@@ -1,0 +1,128 @@
+//! A cluster as the outputs describe it. Each part keeps the line that first named it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::types::TopicName;
+
+use super::line::{COPY_AGAIN, Line};
+use crate::message::Message;
+use crate::properties::Property;
+
+#[derive(Default)]
+pub(super) struct Description<'a> {
+    pub brokers: BTreeMap<u32, Broker<'a>>,
+    /// The dynamic defaults of all brokers.
+    pub defaults: Config,
+    pub topics: BTreeMap<&'a str, Topic<'a>>,
+    pub groups: BTreeMap<&'a str, Group<'a>>,
+    /// Whether a partition's line has a list of eligible leader replicas.
+    pub shows_elr: bool,
+}
+
+pub(super) struct Broker<'a> {
+    pub line: Line<'a>,
+    pub config: Config,
+    /// The heading of its list of all configs, and the length of that list.
+    pub listing: Option<(Line<'a>, usize)>,
+}
+
+pub(super) struct Topic<'a> {
+    pub line: Line<'a>,
+    pub config: Config,
+    /// The brokers of each partition. Empty unless `kafka-topics` has described the topic.
+    pub replicas: Vec<Vec<u32>>,
+    /// Without `replicas`, only as many as the groups have shown.
+    pub partitions: u32,
+    /// Whether a partition is being reassigned, or has a replica outside the ISR.
+    pub is_degraded: bool,
+}
+
+pub(super) struct Group<'a> {
+    pub line: Line<'a>,
+    pub topics: BTreeSet<&'a str>,
+    pub members: u32,
+    pub assignor: Option<&'a str>,
+    /// Only groups of the consumer protocol (KIP-848) have epochs.
+    pub has_epochs: bool,
+    pub has_static_members: bool,
+}
+
+impl<'a> Description<'a> {
+    pub fn broker(&mut self, id: u32, line: Line<'a>) -> &mut Broker<'a> {
+        self.brokers.entry(id).or_insert_with(|| Broker {
+            line,
+            config: Config::default(),
+            listing: None,
+        })
+    }
+
+    pub fn topic(&mut self, name: &'a str, line: Line<'a>) -> Result<&mut Topic<'a>, Message> {
+        if !TopicName::from(name).is_legal() {
+            return Err(line.message("the topic's name is not valid", COPY_AGAIN));
+        }
+        Ok(self.topics.entry(name).or_insert_with(|| Topic {
+            line,
+            config: Config::default(),
+            replicas: Vec::new(),
+            partitions: 0,
+            is_degraded: false,
+        }))
+    }
+
+    pub fn group(&mut self, name: &'a str, line: Line<'a>) -> &mut Group<'a> {
+        self.groups.entry(name).or_insert_with(|| Group {
+            line,
+            topics: BTreeSet::new(),
+            members: 0,
+            assignor: None,
+            has_epochs: false,
+            has_static_members: false,
+        })
+    }
+
+    /// Removes the other topics, and the groups that read only those.
+    pub fn retain_topics(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.topics.retain(|name, _| is_kept(name));
+        self.groups.retain(|_, group| {
+            let is_unknown = group.topics.is_empty();
+            group.topics.retain(|name| is_kept(name));
+            is_unknown || !group.topics.is_empty()
+        });
+    }
+}
+
+/// The settings of a broker or a topic. Several outputs may show one, but only with the same value.
+#[derive(Default)]
+pub(super) struct Config(BTreeMap<String, Property>);
+
+impl Config {
+    pub fn properties(&self) -> impl Iterator<Item = &Property> {
+        self.0.values()
+    }
+
+    pub fn set(&mut self, name: &str, value: &str, line: Line<'_>) -> Result<(), Message> {
+        let first = self
+            .0
+            .entry(name.to_owned())
+            .or_insert_with(|| line.property(name, value));
+        if first.value.replace(' ', "") != value.replace(' ', "") {
+            return Err(line.contradicts(&first.location(), &format!("`{name}`")));
+        }
+        Ok(())
+    }
+
+    /// Reads `a=1,b=x,y`, in which a value may have commas too.
+    pub fn set_all(&mut self, list: &str, line: Line<'_>) -> Result<(), Message> {
+        let mut settings: Vec<(&str, String)> = Vec::new();
+        for item in list.split_terminator(',') {
+            match (item.split_once('='), settings.last_mut()) {
+                (Some((name, value)), _) => settings.push((name.trim(), value.to_owned())),
+                (None, Some((_, value))) => value.extend([",", item]),
+                (None, None) => return Err(line.truncated()),
+            }
+        }
+        settings
+            .iter()
+            .try_for_each(|(name, value)| self.set(name, value, line))
+    }
+}

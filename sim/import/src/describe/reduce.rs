@@ -1,0 +1,176 @@
+//! Reduces a large cluster to representative topics, partitions and groups.
+//!
+//! Each is sorted into kinds that fail alike. One of every kind is kept, even beyond the limits, and the kinds take
+//! turns for the room that is left.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim_scenario::toml_file::kafka_keys::Kind;
+
+use super::brokers::Racks;
+use super::description::{Description, Topic};
+use crate::message::Message;
+use crate::source::Found;
+
+const MAX_TOPICS: usize = 50;
+const MAX_PARTITIONS: u32 = 600;
+const MAX_GROUPS: usize = 30;
+const MAX_MEMBERS: u32 = 120;
+
+pub(super) fn reduce(description: &mut Description<'_>, racks: &Racks, found: &mut Found) {
+    let before = sizes(description);
+    reduce_topics(description, racks);
+    reduce_partitions(description, racks);
+    let kept = representative_groups(description, MAX_GROUPS);
+    description.groups.retain(|name, _| kept.contains(name));
+    let most = cap(
+        &Vec::from_iter(description.groups.values().map(|group| group.members)),
+        MAX_MEMBERS,
+    );
+    for group in description.groups.values_mut() {
+        group.members = group.members.min(most);
+    }
+
+    let changed = before
+        .into_iter()
+        .zip(sizes(description))
+        .filter(|(all, kept)| all != kept);
+    let parts = Vec::from_iter(changed.map(|((noun, all), (_, kept))| format!("{kept} of {all} {noun}"))).join(", ");
+    if !parts.is_empty() {
+        let hint = "every kind of topic is kept, by its replicas, racks and settings; to choose, describe fewer topics";
+        found
+            .left_out
+            .push(Message::new("", format!("reduced the cluster to {parts}"), hint));
+        found.assumed.push(format!("a sample represents the cluster: {parts}"));
+    }
+}
+
+fn sizes(description: &Description<'_>) -> [(&'static str, u64); 4] {
+    [
+        ("topics", user_topics(description).count() as u64),
+        (
+            "partitions",
+            user_topics(description)
+                .map(|(_, topic)| u64::from(topic.partitions))
+                .sum(),
+        ),
+        ("groups", description.groups.len() as u64),
+        (
+            "members",
+            description.groups.values().map(|group| u64::from(group.members)).sum(),
+        ),
+    ]
+}
+
+/// Internal topics stay whole, since their size decides which broker coordinates a group.
+fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__")
+}
+
+fn user_topics<'a, 'd>(description: &'d Description<'a>) -> impl Iterator<Item = (&'a str, &'d Topic<'a>)> {
+    let topics = description.topics.iter().map(|(name, topic)| (*name, topic));
+    topics.filter(|(name, _)| !is_internal(name))
+}
+
+fn reduce_topics(description: &mut Description<'_>, racks: &Racks) {
+    let read = BTreeSet::from_iter(description.groups.values().flat_map(|group| &group.topics));
+    let mut topics = Vec::from_iter(user_topics(description));
+    topics.sort_by_key(|(name, topic)| Reverse((read.contains(name), topic.partitions)));
+    let kinds = topics.into_iter().map(|(name, topic)| (name, topic_kind(topic, racks)));
+    let mut kept = representatives(kinds, MAX_TOPICS);
+    for name in representative_groups(description, 0) {
+        let topics = &description.groups[name].topics;
+        if topics.is_disjoint(&kept) {
+            kept.extend(topics.first());
+        }
+    }
+    description.retain_topics(|name| is_internal(name) || kept.contains(name));
+}
+
+fn reduce_partitions(description: &mut Description<'_>, racks: &Racks) {
+    let most = cap(
+        &Vec::from_iter(user_topics(description).map(|(_, topic)| topic.partitions)),
+        MAX_PARTITIONS,
+    );
+    for (_, topic) in description.topics.iter_mut().filter(|(name, _)| !is_internal(name)) {
+        let kinds = topic
+            .replicas
+            .iter()
+            .map(|replicas| spread(replicas, racks))
+            .enumerate();
+        let kept = representatives(kinds, most as usize);
+        topic.partitions = topic.partitions.min(most).max(kept.len() as u32);
+        topic.replicas = kept.into_iter().map(|index| topic.replicas[index].clone()).collect();
+    }
+}
+
+fn representative_groups<'a>(description: &Description<'a>, room: usize) -> BTreeSet<&'a str> {
+    let kinds = description.groups.iter().map(|(name, group)| {
+        (
+            *name,
+            (
+                group.members.min(2),
+                group.assignor,
+                group.has_epochs,
+                group.has_static_members,
+            ),
+        )
+    });
+    representatives(kinds, room)
+}
+
+/// The spreads of a topic's partitions, and its settings. Sizes and times count by their order of magnitude.
+fn topic_kind(topic: &Topic<'_>, racks: &Racks) -> (BTreeSet<Vec<usize>>, Vec<String>) {
+    let mut settings = Vec::new();
+    for property in topic
+        .config
+        .properties()
+        .filter(|property| Kind::Topic.has(&property.name))
+    {
+        let name = &property.name;
+        settings.push(match property.value.parse::<u64>() {
+            Ok(number @ 100..) => format!("{name}=1e{}", number.ilog10()),
+            _ if name.ends_with(".throttled.replicas") => name.clone(),
+            _ => format!("{name}={}", property.value),
+        });
+    }
+    (
+        topic.replicas.iter().map(|replicas| spread(replicas, racks)).collect(),
+        settings,
+    )
+}
+
+/// How many replicas each rack has, in ascending order.
+fn spread(replicas: &[u32], racks: &Racks) -> Vec<usize> {
+    let mut by_rack = BTreeMap::new();
+    for id in replicas {
+        *by_rack.entry(racks.get(id)).or_default() += 1;
+    }
+    let mut counts = Vec::from_iter(by_rack.into_values());
+    counts.sort_unstable();
+    counts
+}
+
+/// The first item of each kind, then the second of each, and so on while there is room.
+fn representatives<T: Ord, K: Ord>(items: impl Iterator<Item = (T, K)>, room: usize) -> BTreeSet<T> {
+    let mut counts: BTreeMap<K, usize> = BTreeMap::new();
+    let mut ranked = Vec::new();
+    for (item, kind) in items {
+        let count = counts.entry(kind).or_default();
+        *count += 1;
+        ranked.push((*count, item));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked
+        .into_iter()
+        .take(room.max(counts.len()))
+        .map(|(_, item)| item)
+        .collect()
+}
+
+/// The highest limit for each of `sizes` that keeps their sum within `total`, but at least 2.
+fn cap(sizes: &[u32], total: u32) -> u32 {
+    let fits = |cap: &u32| sizes.iter().map(|size| size.min(cap)).sum::<u32>() <= total;
+    (2..=total).take_while(fits).last().unwrap_or(2)
+}

@@ -1,0 +1,156 @@
+//! `kafka-topics --describe`: a heading for each topic, and a line for each of its partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::description::Description;
+use super::line::{COPY_AGAIN, Line};
+use crate::message::Message;
+
+pub(super) fn is_output(line: Line<'_>) -> bool {
+    let has = |label| field(line, label).is_some();
+    line.text.starts_with("Topic:") && (has("PartitionCount:") || has("TopicId:") || has("Leader:"))
+}
+
+pub(super) fn read<'a>(
+    lines: impl Iterator<Item = Line<'a>>,
+    description: &mut Description<'a>,
+) -> Result<(), Message> {
+    let mut open: Option<Listing<'a>> = None;
+    for line in lines {
+        if field(line, "PartitionCount:").is_some() {
+            if let Some(listing) = open.take() {
+                listing.close(description)?;
+            }
+            open = Some(Listing::open(line, description)?);
+        } else if field(line, "Partition:").is_some() && field(line, "Leader:").is_some() {
+            let name = field(line, "Topic:");
+            let Some(listing) = open
+                .as_mut()
+                .filter(|listing| name.is_none_or(|name| name == listing.name))
+            else {
+                let hint = "give the output of `kafka-topics --describe` without a filter such as \
+                            `--under-replicated-partitions`";
+                return Err(line.message("this partition does not follow its topic's heading", hint));
+            };
+            listing.add(line, description)?;
+        } else {
+            // The rest of a wrapped heading would take settings with it.
+            let follows_heading = open.as_ref().is_some_and(|listing| listing.replicas.is_empty());
+            let is_rest = !line.text.contains(' ') || line.text.contains("Configs:");
+            if line.text.starts_with("Topic:") || follows_heading && is_rest {
+                return Err(line.truncated());
+            }
+        }
+    }
+    open.map_or(Ok(()), |listing| listing.close(description))
+}
+
+/// A topic whose partitions are being read.
+struct Listing<'a> {
+    heading: Line<'a>,
+    name: &'a str,
+    partitions: u32,
+    replication_factor: u32,
+    replicas: BTreeMap<u32, Vec<u32>>,
+}
+
+impl<'a> Listing<'a> {
+    fn open(heading: Line<'a>, description: &mut Description<'a>) -> Result<Listing<'a>, Message> {
+        let name = required(heading, "Topic:")?;
+        let config = &mut description.topic(name, heading)?.config;
+        config.set_all(field(heading, "Configs:").unwrap_or_default(), heading)?;
+        Ok(Listing {
+            heading,
+            name,
+            partitions: heading.number("`PartitionCount`", required(heading, "PartitionCount:")?)?,
+            replication_factor: heading.number("`ReplicationFactor`", required(heading, "ReplicationFactor:")?)?,
+            replicas: BTreeMap::new(),
+        })
+    }
+
+    fn add(&mut self, line: Line<'a>, description: &mut Description<'a>) -> Result<(), Message> {
+        let partition = line.number("`Partition`", required(line, "Partition:")?)?;
+        let isr = ids(line, required(line, "Isr:")?)?;
+        let mut replicas = ids(line, required(line, "Replicas:")?)?;
+        let leader = required(line, "Leader:")?.parse::<u32>().ok();
+        let distinct = BTreeSet::from_iter(&replicas);
+        if distinct.len() < replicas.len() {
+            return Err(line.message("a broker is listed twice among the replicas", COPY_AGAIN));
+        }
+        if let Some(id) = isr.iter().chain(&leader).find(|id| !distinct.contains(id)) {
+            return Err(line.message(
+                format!("broker {id} leads or is in sync, but has no replica"),
+                COPY_AGAIN,
+            ));
+        }
+        if partition >= self.partitions {
+            return Err(line.contradicts(&self.heading.location(), "the number of partitions"));
+        }
+        for id in &replicas {
+            description.broker(*id, line);
+        }
+        let is_moving = field(line, "Adding Replicas:").is_some();
+        description.topic(self.name, line)?.is_degraded |= is_moving || isr.len() < replicas.len();
+        description.shows_elr |= field(line, "Elr:").is_some_and(|list| list != "N/A");
+
+        let leaving = BTreeSet::from_iter(ids(line, field(line, "Removing Replicas:").unwrap_or_default())?);
+        replicas.retain(|id| !leaving.contains(id));
+        // The tool takes the replication factor from the first partition. The others may differ.
+        if replicas.is_empty() || partition == 0 && !is_moving && replicas.len() != self.replication_factor as usize {
+            return Err(line.contradicts(&self.heading.location(), "the number of replicas"));
+        }
+        if self.replicas.insert(partition, replicas).is_some() {
+            return Err(line.message(format!("partition {partition} is listed twice"), COPY_AGAIN));
+        }
+        Ok(())
+    }
+
+    fn close(self, description: &mut Description<'a>) -> Result<(), Message> {
+        let Listing {
+            heading,
+            name,
+            partitions,
+            ..
+        } = self;
+        let replicas = Vec::from_iter(self.replicas.into_values());
+        if replicas.len() < partitions.max(1) as usize {
+            let text = format!(
+                "the output has only {} of the {partitions} partitions of `{name}`",
+                replicas.len()
+            );
+            return Err(heading.message(text, COPY_AGAIN));
+        }
+        let topic = description.topic(name, heading)?;
+        if !topic.replicas.is_empty() && topic.replicas != replicas {
+            return Err(heading.contradicts(&topic.line.location(), &format!("the partitions of `{name}`")));
+        }
+        topic.partitions = partitions;
+        topic.replicas = replicas;
+        Ok(())
+    }
+}
+
+/// The text from a label to the next one. Tabs may have become spaces, and vendors add labels of their own.
+fn field<'a>(line: Line<'a>, label: &str) -> Option<&'a str> {
+    let (_, rest) = line.text.split_once(label)?;
+    let mut end = 0;
+    for word in rest.split_inclusive(char::is_whitespace) {
+        let is_name = |name: &str| name.starts_with(char::is_uppercase) && name.chars().all(char::is_alphabetic);
+        let is_label = word.split_once(':').is_some_and(|(name, _)| is_name(name));
+        if is_label || rest[end..].starts_with("Adding Replicas:") {
+            break;
+        }
+        end += word.len();
+    }
+    Some(rest[..end].trim())
+}
+
+fn required<'a>(line: Line<'a>, label: &str) -> Result<&'a str, Message> {
+    field(line, label).ok_or_else(|| line.truncated())
+}
+
+fn ids(line: Line<'_>, list: &str) -> Result<Vec<u32>, Message> {
+    list.split_terminator(',')
+        .map(|id| line.number("a broker's id", id))
+        .collect()
+}
