@@ -27,7 +27,7 @@ jobs:
       - if: matrix.stage == 'containers'
         run: |
           sudo apt-get update
-          sudo apt-get install --yes buildah debian-archive-keyring mmdebstrap musl-tools
+          sudo apt-get install --yes buildah debian-archive-keyring mmdebstrap musl-tools skopeo
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.stage }}
       - uses: actions/upload-artifact@v4
