@@ -56,6 +56,8 @@ services:
     depends_on: { admin: { condition: service_healthy } }
 secrets: { word: { file: word.txt } }
 """
+# `init` requires a record, which a deployment without a Kafka client never sends.
+WITHOUT_KAFKA = "--set=measures=[]"
 STEPS = """
 services:
   db: { image: "postgres:17", environment: [POSTGRES_PASSWORD=example] }
@@ -161,7 +163,7 @@ def test_services_keep_their_users_volumes_and_health_checks(user: User) -> None
     (user.project / "compose.yml").write_text(CONTAINER_SETTINGS)
     (user.project / "word.txt").write_text("hello")
     user.trial("init", "--exec", "--from", "compose.yml")
-    user.trial("exec", "scenario.toml", "--out=run")
+    user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     [log] = user.project.glob("run/**/reader-1.log")
     assert "1234 99 hello" in log.read_text()
 
@@ -176,6 +178,6 @@ def test_steps_run_from_the_images_of_their_services(user: User) -> None:
         "--seed-command=psql -c 'TABLE products'",
     ]
     user.trial("init", "--exec", "--from", "compose.yml", *steps)
-    user.trial("exec", "scenario.toml", "--out=run")
+    user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     [log] = user.project.glob("run/**/seed2-1.log")
     assert log.read_text().count("green tea") == 1
