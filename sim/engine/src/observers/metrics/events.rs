@@ -131,7 +131,13 @@ impl Observer for Metrics {
             What::Sought(Sought { partition, to }) => self.position(time, entry.process, *partition, *to, *to),
             What::ProcessEnded(ended) => self.consumer_groups.ended(time, ended, self.last_uid),
             What::Share(event) => self.share_entry(entry, event),
-            What::Environment(event) => self.environment(time, entry.process, event),
+            What::Environment(event) => {
+                if matches!(event, Environment::Killed) {
+                    self.sends.end_transaction(time, entry.process);
+                }
+                self.environment(time, entry.process, event);
+            }
+            What::Transaction(event) => self.sends.transaction_step(time, entry.process, &event.step),
             What::ProducerOpened(_)
             | What::ConsumerOpened(_)
             | What::ConsumerClosed(_)
@@ -145,7 +151,6 @@ impl Observer for Metrics {
             | What::CommitEnded(_)
             | What::SoughtTo(_)
             | What::Paused(_)
-            | What::Transaction(_)
             | What::Transformed(_)
             | What::Exchange(_)
             | What::ServiceCalled(_) => {}

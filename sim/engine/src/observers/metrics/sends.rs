@@ -7,7 +7,7 @@ use broker_core::types::{NodeId, PartitionIndex, TopicName};
 
 use super::curve::waiting_since;
 use super::steps::{SECOND, Steps};
-use crate::history::{SendsOk, SentRecord, SimTime, Uid};
+use crate::history::{SendsOk, SentRecord, SimTime, TransactionStep, Uid};
 
 /// Failed sends belong to one outage unless a write, or more idle time than this, lies between them.
 const IDLE: u64 = 10 * SECOND;
@@ -23,6 +23,14 @@ pub(super) struct Sends {
     /// Indexes into `topics`.
     indexes: SortedMap<TopicName, u32>,
     topics: Vec<TopicSends>,
+    transactions: SortedMap<NodeId, OpenTransaction>,
+}
+
+/// A producer sends nothing while its transaction is ending, so that wait is an outage too.
+#[derive(Default)]
+struct OpenTransaction {
+    topics: SortedSet<u32>,
+    ending_since: Option<SimTime>,
 }
 
 #[derive(Clone, Copy)]
@@ -72,6 +80,9 @@ impl Sends {
         topic.senders.insert(sender);
         topic.has_only_copies &= record.hop.is_some();
         topic.last_sent = time;
+        if record.transaction.is_some() {
+            self.transactions.entry(sender).or_default().topics.insert(index);
+        }
 
         if self.open.is_empty() {
             self.first_uid = record.uid.0;
@@ -103,8 +114,33 @@ impl Sends {
         }
     }
 
+    pub fn transaction_step(&mut self, now: SimTime, sender: NodeId, step: &TransactionStep) {
+        match step {
+            TransactionStep::OffsetsSent(..) | TransactionStep::EndInvoked(..) => {
+                let transaction = self.transactions.entry(sender).or_default();
+                transaction.ending_since.get_or_insert(now);
+            }
+            TransactionStep::Ended(_, _, error) if !error.is_ok() => {}
+            _ => self.end_transaction(now, sender),
+        }
+    }
+
+    /// A producer no longer waits for its transaction.
+    pub fn end_transaction(&mut self, now: SimTime, sender: NodeId) {
+        if let Some(transaction) = self.transactions.remove(&sender)
+            && let Some(since) = transaction.ending_since
+        {
+            for index in transaction.topics.iter() {
+                self.topics[*index as usize].note_outage(since, now);
+            }
+        }
+    }
+
     /// The sends of each topic. Those that are still open have waited until `end`.
     pub fn finish(mut self, end: SimTime) -> SortedMap<String, TopicSends> {
+        for sender in Vec::from_iter(self.transactions.keys().copied()) {
+            self.end_transaction(end, sender);
+        }
         for send in self.open.into_iter().flatten() {
             self.topics[send.topic as usize].not_written(send.time, end, None);
         }
