@@ -89,6 +89,7 @@ fn running_the_command_and_testing_one_package_use_the_features_of_the_workspace
         "--edges=no-dev",
         "-pbroker-core",
         "-psim-check",
+        "-psim-drill",
         "-psim-engine",
         "-psim-init",
         "-psim-command",

@@ -1,0 +1,252 @@
+//! Turns a failure into an ordinary scenario.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim_history::verdict::Check;
+use sim_scenario::scenario::measures::{Aggregate, Quantity};
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::{CommitMode, Expectation, Measure, Scenario};
+use sim_scenario::toml_file::error::ScenarioError;
+
+use crate::failure::Failure;
+use crate::faults::{Script, UNREPLICATED};
+use crate::kind::Kind;
+use crate::load;
+use crate::results::Load;
+use crate::timing::{Timeouts, has_short_retention, usual_delay};
+
+/// Groups form within this time, apart from `group.initial.rebalance.delay.ms`.
+const START_UP: Duration = Duration::from_secs(12);
+/// Normal lag and latency are measured for this long before the failure.
+const CALM: Duration = Duration::from_secs(10);
+/// The load goes on for this long after the failure.
+const AFTERMATH: Duration = Duration::from_secs(25);
+
+/// The scenario from which all cases derive: without faults, and with a steady load on every topic.
+pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>) -> Scenario {
+    let mut base = Scenario {
+        faults: Vec::new(),
+        nemesis: None,
+        failure: None,
+        compare: None,
+        cases: None,
+        expect: Expectation::Pass,
+        at_least: BTreeMap::new(),
+        warm_start: true,
+        warm_up: START_UP + Duration::from_millis(scenario.cluster.config.group_initial_rebalance_delay_ms),
+        ..scenario.clone()
+    };
+    load::make_steady(&mut base);
+    if (&base.producers, &base.consumers, &base.workers)
+        != (&scenario.producers, &scenario.consumers, &scenario.workers)
+    {
+        notes.push("schedules were ignored: all clients ran throughout, and producers at their mean rates".into());
+    }
+    let unwritten = load::add_missing_producers(&mut base);
+    if !unwritten.is_empty() {
+        base.assumed
+            .push("topics without a producer are written with Kafka's defaults, such as acks=all".into());
+    }
+    // Brokers enforce retention every five minutes, and a real failure can come at any point of that cycle.
+    if base.topics.iter().any(has_short_retention) {
+        let interval = &mut base.cluster.config.log_retention_check_interval_ms;
+        *interval = (*interval).min(CALM.as_millis() as u64);
+    }
+    let first_fault = scenario
+        .faults
+        .iter()
+        .map(|fault| fault.at)
+        .min()
+        .unwrap_or(Duration::MAX);
+    base.measures.clear();
+    for measure in &scenario.measures {
+        if measure.below.is_none() && measure.above.is_none() {
+            continue;
+        }
+        if measure.from > first_fault || measure.until.is_some_and(|until| until < scenario.duration) {
+            notes.push(format!(
+                "{measure} was not judged, since its period belongs to the file's own timeline"
+            ));
+        } else {
+            base.measures.push(Measure {
+                from: base.warm_up,
+                until: None,
+                ..measure.clone()
+            });
+        }
+    }
+    base
+}
+
+/// When the failure begins.
+pub(crate) fn start(base: &Scenario) -> Duration {
+    base.warm_up + CALM
+}
+
+/// The start-up and the calm time of `base`, which show its layout and its latencies.
+pub(crate) fn calm(base: &Scenario, load: Load) -> Result<Scenario, ScenarioError> {
+    let mut scenario = base.clone();
+    if load == Load::Probe {
+        load::make_probing(&mut scenario);
+    }
+    scenario.measures.clear();
+    // `warm_start` waits for at most half of the duration.
+    finish(scenario, "calm", base.warm_up * 2)
+}
+
+pub(crate) struct Case {
+    pub scenario: Scenario,
+    pub failure: Failure,
+    /// A probing load that needed no change is the full one.
+    pub load: Load,
+    /// The checks that the user forbids, and how many of the first measures are the user's.
+    pub own_forbid: Vec<String>,
+    pub own_measures: usize,
+}
+
+impl Case {
+    pub fn new(
+        base: &Scenario,
+        failure: &Failure,
+        load: Load,
+        name: &str,
+        busy: &BTreeSet<String>,
+    ) -> Result<Case, ScenarioError> {
+        let kind = failure.kind;
+        let start = start(base);
+        let mut scenario = with_load(base, kind, load);
+        let load = if scenario.producers == base.producers {
+            Load::Full
+        } else {
+            Load::Probe
+        };
+        match kind {
+            Kind::HotKey => load::heat_a_key(&mut scenario, base.warm_up),
+            Kind::DoubleLoad => load::double(&mut scenario, base.warm_up),
+            _ => {}
+        }
+        if load == Load::Probe || kind.is_severe() {
+            scenario.measures.clear();
+            scenario.at_most.clear();
+        }
+        if kind.tests_capacity() {
+            scenario
+                .measures
+                .retain(|measure| measure.quantity != Quantity::Recovery);
+        }
+        let script = Script::of(failure, &scenario, start, busy);
+        let aftermath = if kind.tests_capacity() {
+            Duration::ZERO
+        } else {
+            AFTERMATH
+        };
+        scenario.faults = script.faults;
+        scenario.teaches = format!("What happens when {} {}.", failure.target(), kind.verb());
+        let own_measures = scenario.measures.len();
+        let own_forbid = if kind.is_severe() {
+            Vec::new()
+        } else {
+            scenario.forbid.clone()
+        };
+        require_survival(&mut scenario, kind);
+        Ok(Case {
+            scenario: finish(scenario, name, script.end + aftermath)?,
+            failure: failure.clone(),
+            load,
+            own_forbid,
+            own_measures,
+        })
+    }
+}
+
+/// The loads under which a kind of failure is tried. Bounds on lag or latency mean nothing under a probing load.
+pub(crate) fn loads(base: &Scenario, kind: Kind, wants_full: bool) -> &'static [Load] {
+    let has_bounds = !base.measures.is_empty() || !base.at_most.is_empty();
+    if kind.tests_capacity() {
+        &[Load::Full]
+    } else if (wants_full || has_bounds)
+        && !kind.is_severe()
+        && with_load(base, kind, Load::Probe).producers != base.producers
+    {
+        &[Load::Probe, Load::Full]
+    } else {
+        &[Load::Probe]
+    }
+}
+
+fn with_load(base: &Scenario, kind: Kind, load: Load) -> Scenario {
+    let mut scenario = base.clone();
+    if load == Load::Probe {
+        load::make_probing(&mut scenario);
+        if matches!(
+            kind,
+            Kind::BrokerCrash
+                | Kind::ZoneCrash
+                | Kind::ControllerCrash
+                | Kind::DiskLoss
+                | Kind::BrokerCut
+                | Kind::ZoneCut
+        ) {
+            load::aim_at(&mut scenario, start(base), UNREPLICATED);
+        }
+    }
+    scenario
+}
+
+/// States the drill's criteria in the scenario, so that `replay` and `confirm` fail where a cell does.
+fn require_survival(scenario: &mut Scenario, kind: Kind) {
+    let mut checks = vec![
+        Check::LostWrite,
+        Check::Duplicate,
+        Check::NonmonotonicSend,
+        Check::PollSkip,
+        Check::DeletedUnread,
+    ];
+    if kind.hits_consumers() {
+        checks.push(Check::SkippedProcessing);
+    }
+    for check in checks {
+        let id = check.id().to_owned();
+        if !scenario.forbid.contains(&id) && !scenario.allow.contains(&id) && !scenario.at_most.contains_key(&check) {
+            scenario.forbid.push(id);
+        }
+    }
+    if kind.tests_capacity() {
+        return;
+    }
+    let failover = Timeouts::of(scenario).failover(kind);
+    let mut bounds = BTreeMap::from([((Quantity::PublishLatency, None), failover)]);
+    for workers in scenario
+        .workers
+        .iter()
+        .filter(|workers| workers.commit != CommitMode::None)
+    {
+        bounds.insert(
+            (Quantity::TimeLag, Some(workers.group.clone())),
+            failover + usual_delay(workers),
+        );
+    }
+    for ((quantity, of), bound) in bounds {
+        scenario.measures.push(Measure {
+            quantity,
+            of,
+            below: Some(bound.as_millis() as f64),
+            above: None,
+            from: scenario.warm_up,
+            until: None,
+            aggregate: Some(Aggregate::Max),
+            sustained: None,
+        });
+    }
+}
+
+/// Reads the scenario back from its text, which validates it and makes the kept file repeat the trial.
+fn finish(mut scenario: Scenario, name: &str, duration: Duration) -> Result<Scenario, ScenarioError> {
+    scenario.duration = duration;
+    // A short `settle` was chosen for the file's own faults.
+    scenario.settle = scenario.settle.max(Duration::from_secs(180));
+    scenario.wait_for_timers = true;
+    scenario.limits.sim_time = (duration + scenario.settle) * 2;
+    Ok(parse(name, name, &scenario.write().to_string())?.scenario)
+}

@@ -1,0 +1,113 @@
+//! The kinds of failure.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Kind {
+    NoFailure,
+    BrokerCrash,
+    BrokerFreeze,
+    BrokerCut,
+    DiskLoss,
+    ZoneCrash,
+    ZoneCut,
+    ControllerCrash,
+    RollingRestart,
+    LostResponses,
+    ConsumerCrash,
+    ConsumerHang,
+    Redeploy,
+    HotKey,
+    DoubleLoad,
+    PartialCut,
+    TwoBrokers,
+    ControllerAndBroker,
+    DegradedRestart,
+    LagAndCrash,
+    LagAndDiskLoss,
+    PowerLoss,
+}
+
+/// Each kind with its name on the command line and in JSON, and with what happens to the part that fails.
+const KINDS: [(Kind, &str, &str); 22] = [
+    (Kind::NoFailure, "no-failure", "fails"),
+    (Kind::BrokerCrash, "broker-crash", "crashes"),
+    (Kind::BrokerFreeze, "broker-freeze", "freezes"),
+    (Kind::BrokerCut, "broker-cut", "is cut off"),
+    (Kind::DiskLoss, "disk-loss", "loses its disk"),
+    (Kind::ZoneCrash, "zone-crash", "crashes"),
+    (Kind::ZoneCut, "zone-cut", "is cut off"),
+    (Kind::ControllerCrash, "controller-crash", "crashes"),
+    (Kind::RollingRestart, "rolling-restart", "restart in turn"),
+    (Kind::LostResponses, "lost-responses", "are lost"),
+    (Kind::ConsumerCrash, "consumer-crash", "dies"),
+    (Kind::ConsumerHang, "consumer-hang", "hangs"),
+    (Kind::Redeploy, "redeploy", "are redeployed"),
+    (Kind::HotKey, "hot-key", "gets hot"),
+    (Kind::DoubleLoad, "double-load", "doubles"),
+    (Kind::PartialCut, "partial-cut", "reaches only clients"),
+    (Kind::TwoBrokers, "two-brokers", "crash"),
+    (Kind::ControllerAndBroker, "controller-and-broker", "crash"),
+    (Kind::DegradedRestart, "degraded-restart", "is down in a restart"),
+    (Kind::LagAndCrash, "lag-and-crash", "crashes"),
+    (Kind::LagAndDiskLoss, "lag-and-disk-loss", "loses its disk"),
+    (Kind::PowerLoss, "power-loss", "lose power"),
+];
+
+impl Kind {
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        KINDS.iter().map(|(_, name, _)| *name)
+    }
+
+    pub fn name(self) -> &'static str {
+        KINDS[self as usize].1
+    }
+
+    pub(crate) fn verb(self) -> &'static str {
+        KINDS[self as usize].2
+    }
+
+    /// Whether it exceeds what a cluster is usually built to survive. Such a failure never fails a drill.
+    pub(crate) fn is_severe(self) -> bool {
+        self >= Kind::PartialCut
+    }
+
+    pub(crate) fn hits_consumers(self) -> bool {
+        matches!(self, Kind::ConsumerCrash | Kind::ConsumerHang | Kind::Redeploy)
+    }
+
+    /// Whether it injects no fault, and only asks whether clients keep up.
+    pub(crate) fn tests_capacity(self) -> bool {
+        matches!(self, Kind::NoFailure | Kind::HotKey | Kind::DoubleLoad)
+    }
+
+    pub(crate) fn hits_servers(self) -> bool {
+        !self.hits_consumers() && !self.tests_capacity() && self != Kind::LostResponses
+    }
+
+    /// Whether connections stay open, so that clients notice it only by their request timeouts.
+    pub(crate) fn is_silent(self) -> bool {
+        matches!(
+            self,
+            Kind::BrokerFreeze | Kind::BrokerCut | Kind::ZoneCut | Kind::PartialCut
+        )
+    }
+
+    pub(crate) fn has_lagging_followers(self) -> bool {
+        matches!(self, Kind::LagAndCrash | Kind::LagAndDiskLoss)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::KINDS;
+
+    #[test]
+    fn flags_and_json_have_the_same_names() {
+        for (kind, ..) in KINDS {
+            assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
+        }
+    }
+}

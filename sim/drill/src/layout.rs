@@ -1,0 +1,266 @@
+//! Where replicas and voters are, and which brokers must fail so that every role is tried.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::config::ProducerConfig;
+use broker_core::protocol::{CoordinatorType, NewTopic};
+use broker_core::types::TopicName;
+use broker_core::{group, transaction};
+use reports_html::timeline::Timeline;
+use sim_scenario::scenario::{Cluster, InternalTopic, Scenario, Topic};
+
+pub(crate) const OFFSETS: &str = TopicName::CONSUMER_OFFSETS;
+pub(crate) const TRANSACTIONS: &str = TopicName::TRANSACTION_STATE;
+pub(crate) const SHARE_STATE: &str = TopicName::SHARE_GROUP_STATE;
+
+/// Writes the replicas that a trial had into its scenario, so that every later trial has the same, on Kafka too.
+pub(crate) fn pin(scenario: &mut Scenario, timeline: &Timeline) {
+    let id = |node: &usize| timeline.nodes[*node].name.strip_prefix("broker ")?.parse::<u32>().ok();
+    let mut placed: BTreeMap<&str, BTreeMap<u32, Vec<u32>>> = BTreeMap::new();
+    for state in &timeline.leaders {
+        if let Some((topic, index)) = timeline.partitions[state.partition].rsplit_once('/')
+            && let Ok(index) = index.parse()
+        {
+            let replicas = state.replicas.iter().filter_map(id).collect();
+            placed.entry(topic).or_default().insert(index, replicas);
+        }
+    }
+    let mut replicas_of = |topic: &str| Vec::from_iter(placed.remove(topic).unwrap_or_default().into_values());
+    for topic in &mut scenario.topics {
+        topic.replicas = replicas_of(&topic.name);
+    }
+    for name in [OFFSETS, TRANSACTIONS, SHARE_STATE] {
+        let replicas = replicas_of(name);
+        if !replicas.is_empty() {
+            internal_topic(scenario, name).replicas = replicas;
+        }
+    }
+}
+
+pub(crate) fn internal_topic<'a>(scenario: &'a mut Scenario, name: &str) -> &'a mut InternalTopic {
+    let topics = &mut scenario.internal_topics;
+    let index = topics
+        .iter()
+        .position(|topic| topic.name == name)
+        .unwrap_or(topics.len());
+    if index == topics.len() {
+        let coordinator = match name {
+            OFFSETS => CoordinatorType::Group,
+            TRANSACTIONS => CoordinatorType::Transaction,
+            _ => CoordinatorType::Share,
+        };
+        let mut topic = InternalTopic::blank(&scenario.cluster);
+        topic.name = name.to_owned();
+        topic.config = NewTopic::internal(coordinator, &scenario.cluster.config).config;
+        topics.push(topic);
+    }
+    &mut topics[index]
+}
+
+/// The partitions of a topic on which a client depends.
+#[derive(Clone, Copy)]
+pub(crate) struct Replicated<'a> {
+    pub topic: &'a str,
+    pub factor: u32,
+    pub min_isr: u32,
+    /// Empty if the controller places them. A cure that has raised `factor` adds replicas that are not listed.
+    pub partitions: &'a [Vec<u32>],
+}
+
+impl<'a> Replicated<'a> {
+    pub fn of(topic: &'a Topic) -> Replicated<'a> {
+        Replicated {
+            topic: &topic.name,
+            factor: topic.replication_factor.into(),
+            min_isr: topic.config.min_insync_replicas,
+            partitions: &topic.replicas,
+        }
+    }
+
+    /// A whole internal topic.
+    pub fn internal(scenario: &'a Scenario, topic: &'static str) -> Replicated<'a> {
+        let config = &scenario.cluster.config;
+        let (factor, min_isr) = match topic {
+            OFFSETS => (config.offsets_topic_replication_factor, config.min_insync_replicas),
+            TRANSACTIONS => (
+                config.transaction_state_log_replication_factor,
+                config.transaction_state_log_min_isr,
+            ),
+            _ => (
+                config.share_coordinator_state_topic_replication_factor,
+                config.share_coordinator_state_topic_min_isr.into(),
+            ),
+        };
+        let declared = scenario.internal_topics.iter().find(|declared| declared.name == topic);
+        Replicated {
+            topic,
+            factor: factor.into(),
+            min_isr: declared.map_or(min_isr, |declared| declared.config.min_insync_replicas),
+            partitions: declared.map_or(&[], |declared| &declared.replicas),
+        }
+    }
+
+    /// The partition of a group's coordinator.
+    pub fn offsets(scenario: &'a Scenario, group: &str) -> Replicated<'a> {
+        let index = group::partition_for(&group.into(), scenario.cluster.config.offsets_topic_num_partitions);
+        Replicated::internal(scenario, OFFSETS).only(index.0 as usize)
+    }
+
+    /// The partition of a producer's transaction coordinator.
+    pub fn transactions(scenario: &'a Scenario, producer: &ProducerConfig) -> Option<Replicated<'a>> {
+        let id = producer.transactional_id.as_deref()?;
+        let index =
+            transaction::partition_for(&id.into(), scenario.cluster.config.transaction_state_log_num_partitions);
+        Some(Replicated::internal(scenario, TRANSACTIONS).only(index.0 as usize))
+    }
+
+    fn only(self, index: usize) -> Replicated<'a> {
+        let partitions = self.partitions.get(index..=index).unwrap_or_default();
+        Replicated { partitions, ..self }
+    }
+
+    /// The most replicas that one partition has on these brokers.
+    pub fn most_on(&self, brokers: &[u32]) -> u32 {
+        let counts = self.partitions.iter().map(|replicas| count_on(replicas, brokers));
+        counts.max().unwrap_or(1)
+    }
+
+    /// Whether a partition takes writes without this many of its replicas.
+    pub fn tolerates(&self, down: u32) -> bool {
+        self.factor.saturating_sub(down) >= self.min_isr.clamp(1, self.factor)
+    }
+}
+
+fn count_on(replicas: &[u32], brokers: &[u32]) -> u32 {
+    replicas.iter().filter(|replica| brokers.contains(replica)).count() as u32
+}
+
+/// Nodes that fail together.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Domain {
+    pub brokers: Vec<u32>,
+    pub zone: Option<String>,
+}
+
+impl Domain {
+    pub fn of(brokers: &[u32]) -> Domain {
+        Domain {
+            brokers: brokers.to_vec(),
+            zone: None,
+        }
+    }
+
+    pub fn zone(cluster: &Cluster, zone: &str) -> Domain {
+        let mut brokers = cluster.initial_ids();
+        brokers.retain(|id| cluster.zone_of(*id) == Some(zone));
+        Domain {
+            brokers,
+            zone: Some(zone.to_owned()),
+        }
+    }
+
+    /// How many voters of the metadata quorum it has.
+    pub fn voters(&self, scenario: &Scenario) -> u32 {
+        let dedicated = scenario.cluster.dedicated_controllers;
+        if dedicated == 0 {
+            return count_on(&scenario.cluster.voter_ids(), &self.brokers);
+        }
+        let zones = (1..=dedicated).filter_map(|number| scenario.zone_of(&format!("controller {number}")));
+        zones.filter(|zone| Some(*zone) == self.zone.as_deref()).count() as u32
+    }
+}
+
+/// Whether the metadata quorum has a majority without this many voters.
+pub(crate) fn has_quorum(cluster: &Cluster, down: u32) -> bool {
+    down * 2 < cluster.dedicated_controllers + cluster.combined_controllers
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Role<'a> {
+    Voters(u32),
+    ShareState(usize),
+    Replicas {
+        topic: &'a str,
+        /// The group that loses its coordinator for good with these replicas.
+        group: Option<&'a str>,
+        count: u32,
+        factor: usize,
+        has_leader: bool,
+        keeps_quorum: bool,
+    },
+}
+
+/// Few of the domains, which between them have every role that any of them has.
+pub(crate) fn cover(scenario: &Scenario, domains: &[Domain]) -> Vec<Domain> {
+    let used = used_partitions(scenario);
+    let mut untried = Vec::from_iter(domains.iter().map(|domain| roles(scenario, &used, domain)));
+    let mut chosen = BTreeSet::new();
+    while let Some(best) = (0..domains.len()).rev().max_by_key(|index| untried[*index].len())
+        && !untried[best].is_empty()
+    {
+        let tried = std::mem::take(&mut untried[best]);
+        for roles in &mut untried {
+            roles.retain(|role| !tried.contains(role));
+        }
+        chosen.insert(best);
+    }
+    chosen.into_iter().map(|index| domains[index].clone()).collect()
+}
+
+/// The topics, and the partitions of coordinators, each with the group that it serves.
+fn used_partitions(scenario: &Scenario) -> Vec<(Replicated<'_>, Option<&str>)> {
+    let mut used = Vec::from_iter(scenario.topics.iter().map(|topic| (Replicated::of(topic), None)));
+    used.push((Replicated::internal(scenario, SHARE_STATE), None));
+    for workers in &scenario.workers {
+        let group = Some(workers.group.as_str());
+        used.push((Replicated::offsets(scenario, &workers.group), group));
+        used.extend(Replicated::transactions(scenario, &workers.producer_of(1)).map(|partition| (partition, group)));
+    }
+    for producers in &scenario.producers {
+        let group = Some(producers.name.as_str());
+        used.extend(Replicated::transactions(scenario, &producers.config_of(1)).map(|partition| (partition, group)));
+    }
+    used
+}
+
+fn roles<'a>(scenario: &Scenario, used: &[(Replicated<'a>, Option<&'a str>)], domain: &Domain) -> BTreeSet<Role<'a>> {
+    let voters = domain.voters(scenario);
+    let mut roles = BTreeSet::new();
+    if voters > 0 {
+        roles.insert(Role::Voters(voters));
+    }
+    for (replicated, group) in used {
+        // Only some partitions of the share state are used, and their keys have random topic ids.
+        let is_unpredictable = replicated.topic == SHARE_STATE && !replicated.tolerates(1);
+        for (index, replicas) in replicated.partitions.iter().enumerate() {
+            let count = count_on(replicas, &domain.brokers);
+            if count == 0 {
+                continue;
+            }
+            if is_unpredictable {
+                roles.insert(Role::ShareState(index));
+            }
+            roles.insert(Role::Replicas {
+                topic: replicated.topic,
+                group: if replicated.tolerates(count) { None } else { *group },
+                count,
+                factor: replicas.len(),
+                has_leader: domain.brokers.contains(&replicas[0]),
+                keeps_quorum: has_quorum(&scenario.cluster, voters),
+            });
+        }
+    }
+    roles
+}
+
+/// The two brokers that most often are a partition's leader and its first follower.
+pub(crate) fn closest_pair(scenario: &Scenario) -> Option<Domain> {
+    let mut shared: BTreeMap<[u32; 2], u32> = BTreeMap::new();
+    for replicas in scenario.topics.iter().flat_map(|topic| &topic.replicas) {
+        if let [leader, follower, ..] = replicas[..] {
+            *shared.entry([leader.min(follower), leader.max(follower)]).or_default() += 1;
+        }
+    }
+    let (pair, _) = shared.into_iter().max_by_key(|(_, partitions)| *partitions)?;
+    Some(Domain::of(&pair))
+}

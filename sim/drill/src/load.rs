@@ -1,0 +1,149 @@
+//! The load of a drill's trials.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::config::AcksSetting;
+use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario};
+
+/// A probing load sends at least this many records a second to each partition, and to each topic.
+const PARTITION_RATE: f64 = 0.4;
+const TOPIC_RATE: f64 = 2.0;
+/// A heavier load is scaled down to this many records, and bytes, a second, as far as those minimums allow.
+const TOTAL_RATE: f64 = 500.0;
+const TOTAL_BYTES: f64 = 500_000.0;
+/// With this many keys or records for each partition, 3 partitions in 10,000 get none.
+const PER_PARTITION: u32 = 8;
+
+/// Makes all clients run throughout, and gives each producer its mean rate.
+pub(crate) fn make_steady(scenario: &mut Scenario) {
+    for producers in &mut scenario.producers {
+        let end = producers.stop.unwrap_or(scenario.duration).min(scenario.duration);
+        if !producers.schedule.is_empty() && end > producers.start {
+            let seconds = (end - producers.start).as_secs_f64() * f64::from(producers.count);
+            producers.rate = producers.records(producers.start, end) / seconds;
+        }
+        producers.schedule.clear();
+        producers.rate_file = None;
+        producers.start = Duration::ZERO;
+        producers.stop = None;
+        producers.keys.start = None;
+        producers.keys.stop = None;
+    }
+    for consumers in &mut scenario.consumers {
+        consumers.start = Duration::ZERO;
+        consumers.schedule.clear();
+    }
+    for workers in &mut scenario.workers {
+        workers.start = Duration::ZERO;
+        workers.stagger = Duration::ZERO;
+        workers.stop = None;
+    }
+}
+
+/// Adds a producer with Kafka's defaults for each topic that nothing writes to. Returns those topics.
+pub(crate) fn add_missing_producers(scenario: &mut Scenario) -> Vec<String> {
+    let mut written = BTreeSet::from_iter(scenario.workers.iter().flat_map(|workers| workers.outputs()));
+    written.extend(
+        scenario
+            .producers
+            .iter()
+            .flat_map(|group| &group.topics)
+            .map(String::as_str),
+    );
+    let topics = scenario.topics.iter().map(|topic| topic.name.clone());
+    let missing = Vec::from_iter(topics.filter(|topic| !written.contains(topic.as_str())));
+    for topic in &missing {
+        let name = format!("drill-{topic}");
+        if let Some(authorizer) = &mut scenario.authorizer {
+            authorizer.super_users.push(name.clone());
+        }
+        scenario.producers.push(ProducerGroup {
+            name,
+            topics: vec![topic.clone()],
+            rate: TOPIC_RATE,
+            keys: Keys::Uniform { count: 1_000 }.into(),
+            ..ProducerGroup::blank(&[])
+        });
+    }
+    missing
+}
+
+/// Makes the load light, but such that every partition gets a record every few seconds.
+pub(crate) fn make_probing(scenario: &mut Scenario) {
+    let mut share: f64 = 1.0;
+    let mut records = 0.0;
+    let mut bytes = 0.0;
+    for producers in &scenario.producers {
+        let rate = producers.rate * f64::from(producers.count);
+        records += rate;
+        bytes += rate * f64::from(producers.record_size);
+        share = share.min(TOTAL_RATE / records).min(TOTAL_BYTES / bytes);
+    }
+    let mut largest_rise: f64 = 1.0;
+    for (partitions, producers) in with_partitions(scenario) {
+        let least = per_producer(producers, TOPIC_RATE.max(PARTITION_RATE * f64::from(partitions)));
+        let rate = least.max(producers.rate * share);
+        largest_rise = largest_rise.max(rate / producers.rate);
+        producers.rate = rate;
+        let enough = u64::from(partitions * PER_PARTITION);
+        if partitions > 1 && !matches!(producers.keys.distribution, Keys::Uniform { count } if count >= enough) {
+            producers.keys.distribution = Keys::Uniform { count: enough * 100 };
+        }
+    }
+    // The added records must not overload readers that keep up with the real ones.
+    for workers in &mut scenario.workers {
+        workers.processing = workers.processing.div_f64(largest_rise);
+    }
+    for consumers in &mut scenario.consumers {
+        consumers.processing = consumers.processing.div_f64(largest_rise);
+    }
+}
+
+/// Makes the producers that do not wait for followers send to each partition within a window.
+pub(crate) fn aim_at(scenario: &mut Scenario, start: Duration, window: Duration) {
+    for (partitions, producers) in with_partitions(scenario) {
+        let rate = per_producer(producers, f64::from(partitions * PER_PARTITION) / window.as_secs_f64());
+        if producers.config.acks != AcksSetting::All && producers.rate < rate {
+            producers.schedule.push(RateChange {
+                length: Some(window),
+                ..RateChange::step(start, rate)
+            });
+        }
+    }
+}
+
+/// Gives half of each keyed producer's records to one key.
+pub(crate) fn heat_a_key(scenario: &mut Scenario, start: Duration) {
+    for producers in &mut scenario.producers {
+        if let Keys::Uniform { count } | Keys::Zipf { count, .. } = producers.keys.distribution {
+            producers.keys.distribution = Keys::Hot { count, share: 0.5 };
+            producers.keys.start = Some(start);
+        }
+    }
+}
+
+pub(crate) fn double(scenario: &mut Scenario, start: Duration) {
+    for producers in &mut scenario.producers {
+        producers.schedule.push(RateChange::step(start, producers.rate * 2.0));
+    }
+}
+
+/// The partitions of the largest of these topics.
+pub(crate) fn most_partitions(scenario: &Scenario, topics: &[String]) -> u32 {
+    let named = scenario.topics.iter().filter(|topic| topics.contains(&topic.name));
+    named.map(|topic| topic.partitions).max().unwrap_or(1)
+}
+
+fn with_partitions(scenario: &mut Scenario) -> impl Iterator<Item = (u32, &mut ProducerGroup)> {
+    let sizes = BTreeMap::from_iter(scenario.topics.iter().map(|topic| (&topic.name, topic.partitions)));
+    scenario.producers.iter_mut().map(move |producers| {
+        let most = producers.topics.iter().filter_map(|topic| sizes.get(topic)).max();
+        (most.copied().unwrap_or(1), producers)
+    })
+}
+
+/// The rate of each producer at which the group sends `topic_rate` to each of its topics.
+fn per_producer(producers: &ProducerGroup, topic_rate: f64) -> f64 {
+    topic_rate * producers.topics.len() as f64 / f64::from(producers.count)
+}

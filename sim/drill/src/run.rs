@@ -1,0 +1,301 @@
+//! Runs a drill: the failures, then their cures.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim_engine::runner::Outcome;
+use sim_engine::sweep::identity;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::toml_file::error::ScenarioError;
+
+use crate::case::{self, Case};
+use crate::cure::applied;
+use crate::failure::{self, Failure};
+use crate::judge::{judge, latencies};
+use crate::kind::Kind;
+use crate::layout;
+use crate::load::most_partitions;
+use crate::results::{Load, Results, Row, Subject};
+use crate::stored::SCHEMA_VERSION;
+use crate::treatment::Treatment;
+
+/// A cure can uncover another weakness, which is then cured too, in up to this many reruns.
+const ROUNDS: usize = 4;
+
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    pub seed: u64,
+    /// The names of the kinds to try; all, if it is empty.
+    pub only: Vec<String>,
+    pub skip: Vec<String>,
+    pub every_broker: bool,
+    pub full_load: bool,
+    pub no_cures: bool,
+}
+
+/// What trials are run for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// The outcome needs a timeline, and no files are kept.
+    Layout,
+    /// No files are kept.
+    Calm,
+    Failures,
+    Cures,
+}
+
+/// Runs each scenario with the drill's seed, and passes on its index and its outcome, which has a record.
+pub type Trials<'a> = &'a mut dyn FnMut(Purpose, Vec<&Scenario>, &mut dyn FnMut(usize, &Outcome));
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DrillError {
+    #[error(
+        "a drill needs to see inside its clients, but this scenario is judged from the wire\n  hint: remove its programs, pipelines, `value` templates and `evidence`; for real programs, use `trial hunt FILE --exec`"
+    )]
+    FromWire,
+    #[error("the scenario has no topic\n  hint: add `[[topics]]`, or import your cluster with `trial init --from`")]
+    NoTopics,
+    #[error("the cluster does not create its topics even without a failure\n  hint: find out why with `trial run`")]
+    NoLayout,
+    #[error("no selected kind of failure applies to this scenario\n  hint: leave out `--only` or `--skip`")]
+    NothingSelected,
+    #[error("failed to derive a trial from the scenario:\n{}", .0.render(false))]
+    Case(#[from] ScenarioError),
+}
+
+/// A finished drill.
+#[non_exhaustive]
+pub struct Drill {
+    pub results: Results,
+    /// The text of the user's scenario with the verified cures for single failures, if there are any.
+    pub cured: Option<String>,
+}
+
+/// A row that is yet to be tried.
+struct Planned {
+    number: usize,
+    name: String,
+    failure: Failure,
+    load: Load,
+}
+
+impl Drill {
+    /// `shard` is `(m, n)`, for every nth failure from the mth on.
+    pub fn run(
+        scenario: &Scenario,
+        options: &Options,
+        shard: Option<(u16, u16)>,
+        trials: Trials<'_>,
+    ) -> Result<Drill, DrillError> {
+        let scenario = &*scenario.case(options.seed);
+        if scenario.is_judged_from_wire() {
+            return Err(DrillError::FromWire);
+        }
+        if scenario.topics.is_empty() {
+            return Err(DrillError::NoTopics);
+        }
+        let mut notes = Vec::new();
+        let mut base = case::base(scenario, &mut notes);
+        base.seeds = options.seed..options.seed + 1;
+        survey(&mut base, &mut notes, trials)?;
+        let mut planned = plan(&base, options, &mut notes);
+        let planned_rows = planned.len();
+        if planned.is_empty() {
+            return Err(DrillError::NothingSelected);
+        }
+        if let Some((number, count)) = shard {
+            planned.retain(|row| row.number % usize::from(count) + 1 == usize::from(number));
+        }
+
+        let mut cases = Vec::new();
+        for row in &planned {
+            cases.push(case_of(&base, row, &row.name, trials)?);
+        }
+        let mut treatments = Vec::new();
+        for (row, planned) in judged(Purpose::Failures, &cases, trials).into_iter().zip(&planned) {
+            let row = Row {
+                number: planned.number,
+                ..row
+            };
+            treatments.push(Treatment::new(&base, &planned.failure, row));
+        }
+        if !options.no_cures {
+            for _ in 0..ROUNDS {
+                rerun(&base, &planned, &mut treatments, trials);
+            }
+        }
+        let single = treatments.iter().filter(|treatment| !treatment.kind().is_severe());
+        let cured = applied(scenario, single.flat_map(Treatment::verified));
+        let results = Results {
+            schema_version: SCHEMA_VERSION,
+            build: identity::build().to_owned(),
+            key: identity::hash([base.write().to_string().as_str(), &format!("{options:?}")]),
+            seed: options.seed,
+            planned_rows,
+            shard,
+            assumed: base.assumed.clone(),
+            notes,
+            rows: priced(&base, treatments, trials),
+            ..Results::default()
+        };
+        let cured = (cured != *scenario && shard.is_none()).then(|| cured.write().concise());
+        Ok(Drill { results, cured })
+    }
+}
+
+/// Pins the replicas where the controller puts them, and notes what gets no records.
+fn survey(base: &mut Scenario, notes: &mut Vec<String>, trials: Trials<'_>) -> Result<(), DrillError> {
+    trials(
+        Purpose::Layout,
+        vec![&case::calm(base, Load::Probe)?],
+        &mut |_, outcome| {
+            if let Some(timeline) = &outcome.timeline {
+                layout::pin(base, timeline);
+            }
+            for topic in base
+                .topics
+                .iter()
+                .filter(|topic| !outcome.details.account.topics.contains_key(&topic.name))
+            {
+                notes.push(format!(
+                    "{} is judged only where a worker happened to write to it",
+                    topic.name
+                ));
+            }
+        },
+    );
+    if base.topics.iter().any(|topic| topic.replicas.is_empty()) {
+        return Err(DrillError::NoLayout);
+    }
+    Ok(())
+}
+
+fn plan(base: &Scenario, options: &Options, notes: &mut Vec<String>) -> Vec<Planned> {
+    let mut planned = Vec::new();
+    for failure in failure::derive(base, options.every_broker, notes) {
+        let kind = failure.kind.name().to_owned();
+        if options.skip.contains(&kind) || !(options.only.is_empty() || options.only.contains(&kind)) {
+            continue;
+        }
+        let name = match (&failure.domain.zone, &failure.domain.brokers[..]) {
+            (Some(zone), _) => reports::escape::file_name(&format!("{kind}-{zone}")),
+            (None, [broker]) => format!("{kind}-{broker}"),
+            (None, _) => kind,
+        };
+        for (load, suffix) in case::loads(base, failure.kind, options.full_load)
+            .iter()
+            .zip(["", "-full-load"])
+        {
+            planned.push(Planned {
+                number: planned.len(),
+                name: format!("{name}{suffix}"),
+                failure: failure.clone(),
+                load: *load,
+            });
+        }
+    }
+    for (flag, kinds) in [("tried only", &options.only), ("skipped", &options.skip)] {
+        if !kinds.is_empty() {
+            notes.push(format!("{flag} {}", kinds.join(", ")));
+        }
+    }
+    planned
+}
+
+fn case_of(base: &Scenario, planned: &Planned, name: &str, trials: Trials<'_>) -> Result<Case, ScenarioError> {
+    let mut members: BTreeMap<&str, u32> = BTreeMap::new();
+    for workers in &base.workers {
+        *members.entry(&workers.group).or_default() += workers.count;
+    }
+    let mut busy = BTreeSet::new();
+    // The failure of an idle member tests nothing. A calm trial begins as the case will, and shows who has work.
+    if matches!(planned.failure.kind, Kind::ConsumerCrash | Kind::ConsumerHang)
+        && base
+            .workers
+            .iter()
+            .any(|workers| members[&*workers.group] > most_partitions(base, &workers.topics))
+    {
+        trials(
+            Purpose::Calm,
+            vec![&case::calm(base, planned.load)?],
+            &mut |_, outcome| {
+                let bands = outcome
+                    .record
+                    .iter()
+                    .flat_map(|record| &record.groups)
+                    .flat_map(|group| &group.owners);
+                let start = case::start(base).as_secs_f64();
+                busy.extend(
+                    bands
+                        .filter(|band| (band.from..band.to).contains(&start))
+                        .map(|band| band.owner.clone()),
+                );
+            },
+        );
+    }
+    Case::new(base, &planned.failure, planned.load, name, &busy)
+}
+
+fn judged(purpose: Purpose, cases: &[Case], trials: Trials<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let scenarios = cases.iter().map(|case| &case.scenario).collect();
+    trials(purpose, scenarios, &mut |index, outcome| {
+        rows.push(judge(&cases[index], outcome))
+    });
+    rows
+}
+
+/// Reruns each failure that has untried cures. All cures for one failure share a trial.
+fn rerun(base: &Scenario, planned: &[Planned], treatments: &mut [Treatment], trials: Trials<'_>) {
+    let mut cases = Vec::new();
+    let mut treated = Vec::new();
+    for (treatment, planned) in treatments.iter_mut().zip(planned) {
+        // A cure that contradicts other settings is not tried, and so not suggested.
+        if let Some(cured) = treatment.next_scenario(base)
+            && let Ok(case) = case_of(&cured, planned, &format!("{}-cured", planned.name), trials)
+        {
+            cases.push(case);
+            treated.push((treatment, cured));
+        }
+    }
+    for (row, (treatment, cured)) in judged(Purpose::Cures, &cases, trials).into_iter().zip(treated) {
+        treatment.take_rerun(&cured, row);
+    }
+}
+
+/// Finishes the rows, with the latency that their cures cost while nothing fails.
+fn priced(base: &Scenario, treatments: Vec<Treatment>, trials: Trials<'_>) -> Vec<Row> {
+    let mut scenarios = Vec::new();
+    let mut index_of = |cured: &Scenario| {
+        let calm = case::calm(cured, Load::Probe).ok()?;
+        if !scenarios.contains(&calm) {
+            scenarios.push(calm.clone());
+        }
+        scenarios.iter().position(|known| *known == calm)
+    };
+    let mut pairs = Vec::new();
+    for treatment in &treatments {
+        let cured = applied(base, treatment.verified());
+        pairs.push(if cured == *base {
+            None
+        } else {
+            index_of(base).zip(index_of(&cured))
+        });
+    }
+    let mut medians: BTreeMap<(usize, Subject), f64> = BTreeMap::new();
+    trials(Purpose::Calm, scenarios.iter().collect(), &mut |index, outcome| {
+        for (subject, latency) in outcome.record.iter().flat_map(|record| latencies(base, record)) {
+            medians.insert((index, subject), latency.quantile(0.5));
+        }
+    });
+    let mut rows = Vec::new();
+    for (treatment, pair) in treatments.into_iter().zip(pairs) {
+        rows.push(treatment.finish(|subject| {
+            let median = |index| medians.get(&(index, subject.clone())).copied();
+            pair.and_then(|(before, after)| median(before).zip(median(after)))
+        }));
+    }
+    rows
+}

@@ -1,0 +1,129 @@
+//! How long a failover may take, by the scenario's timeouts.
+
+use core::time::Duration;
+
+use broker_core::config::{BrokerConfig, ConsumerConfig, GroupProtocol, ProducerConfig};
+use sim_scenario::scenario::{CommitMode, Scenario, Topic, WorkerGroup, WorkerProgram};
+
+use crate::kind::Kind;
+
+/// For backoffs, reconnections and rebalances.
+const MARGIN: Duration = Duration::from_secs(10);
+/// A fault outlasts the failover by this, which is time for each partition to get a record.
+pub(crate) const OUTLAST: Duration = Duration::from_secs(20);
+/// A longer outage counts as lasting, even if a timeout would end it.
+const LONGEST: Duration = Duration::from_secs(600);
+
+/// The longest timeouts of any client or broker.
+pub(crate) struct Timeouts {
+    pub broker_session: Duration,
+    /// The time until a leader drops a silent follower from the ISR.
+    pub replica_lag: Duration,
+    election: Duration,
+    request: Duration,
+    member_session: Duration,
+    poll: Duration,
+    transaction: Duration,
+}
+
+impl Timeouts {
+    pub fn of(scenario: &Scenario) -> Timeouts {
+        let config = &scenario.cluster.config;
+        let consumers = scenario.consumers.iter().map(|group| &group.config);
+        let consumers = consumers.chain(scenario.workers.iter().map(|group| &group.consumer));
+        let producers = scenario.producers.iter().map(|group| &group.config);
+        let producers = producers.chain(scenario.workers.iter().map(|group| &group.producer));
+        let requests = producers.clone().map(|config| config.request_timeout_ms);
+        let transactional = producers.filter(|config| config.transactional_id.is_some());
+        let workers = || scenario.workers.iter();
+        Timeouts {
+            broker_session: Duration::from_millis(config.broker_session_timeout_ms),
+            replica_lag: Duration::from_millis(config.replica_lag_time_max_ms).min(LONGEST) * 3 / 2,
+            election: election(config),
+            request: longest(requests.chain(consumers.map(|config| config.request_timeout_ms))),
+            member_session: longest(workers().map(|group| session_timeout_ms(scenario, group))),
+            poll: longest(workers().map(|group| group.consumer.max_poll_interval_ms)),
+            transaction: longest(transactional.map(|config| config.transaction_timeout_ms)),
+        }
+    }
+
+    /// The same with Kafka's defaults.
+    pub fn defaults(&self) -> Timeouts {
+        let broker = BrokerConfig::default();
+        let consumer = ConsumerConfig::default();
+        let transaction = Duration::from_millis(ProducerConfig::default().transaction_timeout_ms);
+        Timeouts {
+            broker_session: Duration::from_millis(broker.broker_session_timeout_ms),
+            replica_lag: self.replica_lag,
+            election: election(&broker),
+            request: Duration::from_millis(consumer.request_timeout_ms),
+            member_session: Duration::from_millis(consumer.session_timeout_ms),
+            poll: Duration::from_millis(consumer.max_poll_interval_ms),
+            transaction: self.transaction.min(transaction),
+        }
+    }
+
+    /// The longest outage that these timeouts explain.
+    pub fn failover(&self, kind: Kind) -> Duration {
+        // A new controller starts every broker's session afresh.
+        let fencing = self.election + self.broker_session * 2;
+        let explained = match kind {
+            // The request for new metadata can go to the silent broker too.
+            _ if kind.is_silent() => fencing + self.request * 2,
+            _ if kind.has_lagging_followers() => self.replica_lag + OUTLAST + fencing,
+            Kind::RollingRestart | Kind::DegradedRestart => self.broker_session,
+            Kind::ConsumerCrash | Kind::Redeploy => self.member_session.max(self.transaction + MARGIN),
+            // A static member does not leave its group, so its session must expire too.
+            Kind::ConsumerHang => (self.poll + self.member_session).max(self.transaction + MARGIN),
+            _ => fencing,
+        };
+        (explained + MARGIN).min(LONGEST)
+    }
+}
+
+fn longest(milliseconds: impl Iterator<Item = u64>) -> Duration {
+    Duration::from_millis(milliseconds.max().unwrap_or(0))
+}
+
+fn election(config: &BrokerConfig) -> Duration {
+    Duration::from_millis(config.controller_quorum_fetch_timeout_ms)
+        + Duration::from_millis(config.controller_quorum_election_timeout_ms) * 2
+}
+
+fn session_timeout_ms(scenario: &Scenario, workers: &WorkerGroup) -> u64 {
+    let broker = &scenario.cluster.config;
+    // A group's own configs can raise its timeout up to the broker's maximum.
+    let has_configs = scenario.groups.iter().any(|group| group.name == workers.group);
+    match workers.consumer.group_protocol {
+        _ if workers.is_share() && has_configs => broker.group_share_max_session_timeout_ms,
+        _ if workers.is_share() => broker.group_share_session_timeout_ms,
+        GroupProtocol::Classic => workers.consumer.session_timeout_ms,
+        GroupProtocol::Consumer if has_configs => broker.group_consumer_max_session_timeout_ms,
+        GroupProtocol::Consumer => broker.group_consumer_session_timeout_ms,
+    }
+}
+
+/// Whether retention may delete a record during a failure.
+pub(crate) fn has_short_retention(topic: &Topic) -> bool {
+    let time = topic.config.retention_ms.get().map(Duration::from_millis);
+    time.is_some_and(|time| time <= LONGEST) || topic.config.retention_bytes.get().is_some()
+}
+
+/// How long a record can stay uncommitted in a healthy group.
+pub(crate) fn usual_delay(workers: &WorkerGroup) -> Duration {
+    let commit = match workers.commit {
+        CommitMode::Auto | CommitMode::AsyncPool { .. } => {
+            Duration::from_millis(workers.consumer.auto_commit_interval_ms)
+        }
+        _ => workers
+            .transactions
+            .as_ref()
+            .map_or(Duration::ZERO, |transactions| transactions.duration),
+    };
+    let retries = match workers.program {
+        WorkerProgram::RetryTopic { backoff, .. } => backoff,
+        WorkerProgram::BlockingRetry { backoff, attempts, .. } => backoff * attempts,
+        _ => Duration::ZERO,
+    };
+    (commit + retries + workers.processing).min(LONGEST)
+}
