@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 #![expect(missing_docs, reason = "its items are public only for `sim-command`")]
 
+mod baseline;
 mod case;
 mod causes;
 mod cure;
