@@ -13,7 +13,8 @@
 
 mod error;
 pub mod index;
-mod page;
+#[doc(hidden)]
+pub mod page;
 mod perfetto;
 mod series;
 pub mod text;

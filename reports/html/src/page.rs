@@ -60,6 +60,11 @@ pub(crate) fn index(title: &str, body: &str) -> String {
     document(title, INDEX_STYLES, body)
 }
 
+/// The page of a drill, around its markup.
+pub fn drill(title: &str, body: &str) -> String {
+    document(title, files!["base.css", "index.css", "drill.css"], body)
+}
+
 fn document(title: &str, styles: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -72,7 +77,7 @@ fn document(title: &str, styles: &str, body: &str) -> String {
 }
 
 /// Percent-encodes a relative path, or the content of a data URL.
-pub(crate) fn href(text: &str) -> String {
+pub fn href(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"/.-_~=,".contains(&byte) {

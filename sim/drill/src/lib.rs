@@ -20,6 +20,7 @@ mod judge;
 mod kind;
 mod layout;
 mod load;
+pub mod output;
 pub mod results;
 mod run;
 pub mod stored;

@@ -1,0 +1,72 @@
+//! The results as JUnit XML, and as annotations for GitHub Actions.
+
+use std::io;
+use std::path::Path;
+
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use reports::escape::{github_data, github_property, printable};
+
+use super::words;
+use crate::results::{Load, Results, Row};
+
+/// A test case for each failure. `folder` has the drill's trials.
+pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
+    let mut suite = TestSuite::new("drill");
+    for row in &results.rows {
+        let harmed = row.cells.iter().filter(|cell| cell.harm().is_some());
+        let mut lines = Vec::from_iter(harmed.map(|cell| printable(&words::cell(cell))));
+        let mut status = match failure(results, row) {
+            Some(message) => unsuccessful(&message),
+            // A severe failure that does harm neither fails the drill nor counts as survived.
+            None if row.kind.is_severe() && (!lines.is_empty() || row.inconclusive.is_some()) => {
+                TestCaseStatus::skipped()
+            }
+            None => TestCaseStatus::success(),
+        };
+        lines.push(printable(&words::replay(results, row, folder)));
+        status.set_description(lines.join("\n"));
+        let load = if row.load == Load::Probe { " (probing load)" } else { "" };
+        let mut case = TestCase::new(printable(&(row.title() + load)), status);
+        case.set_classname(printable(&results.file))
+            .set_system_out(lines.join("\n"));
+        suite.add_test_case(case);
+    }
+    if results.missing_rows() > 0 {
+        suite.add_test_case(TestCase::new("all shards", unsuccessful("shards are missing")));
+    }
+    let mut report = Report::new("trial");
+    report.add_test_suite(suite).to_string().map_err(io::Error::other)
+}
+
+fn unsuccessful(message: &str) -> TestCaseStatus {
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+    status.set_message(printable(message));
+    status
+}
+
+pub fn annotations(results: &Results) -> String {
+    let mut text = String::new();
+    for row in &results.rows {
+        if let Some(message) = failure(results, row) {
+            let file = github_property(&results.file);
+            let title = github_property(&row.title());
+            text += &format!("::error file={file},line=1,title={title}::{}\n", github_data(&message));
+        }
+    }
+    text
+}
+
+/// Why a row keeps the drill from passing.
+fn failure(results: &Results, row: &Row) -> Option<String> {
+    let failing = Vec::from_iter(row.cells.iter().filter(|cell| results.is_failing(row, cell)));
+    match &failing[..] {
+        [] if row.kind.is_severe() => None,
+        [] => Some(format!("inconclusive: {}", row.inconclusive.as_ref()?)),
+        [cell] => Some(words::cell(cell)),
+        [cell, others @ ..] => Some(format!(
+            "{}; also {}",
+            words::cell(cell),
+            words::names(others.iter().map(|cell| &cell.subject), 100)
+        )),
+    }
+}

@@ -1,0 +1,29 @@
+//! Renders results for the terminal, the browser and CI. All formats have the same tables and weaknesses.
+
+mod ci;
+mod page;
+mod tables;
+mod text;
+mod weaknesses;
+mod words;
+
+use std::io;
+use std::path::Path;
+
+use reports::whole;
+use reports_html::index;
+
+use crate::results::Results;
+use crate::stored;
+
+pub use ci::{annotations, junit};
+pub use text::{markdown, terminal};
+
+/// Writes `drill.json`, `drill.md` and `index.html`.
+pub fn save(results: &Results, folder: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(folder)?;
+    let json = serde_json::to_string(results)? + "\n";
+    whole::write(&folder.join(stored::FILE), json.as_bytes())?;
+    whole::write(&folder.join("drill.md"), markdown(results).as_bytes())?;
+    whole::write(&folder.join(index::FILE), page::page(results).as_bytes())
+}

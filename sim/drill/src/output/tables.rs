@@ -1,0 +1,158 @@
+//! The tables of failures, in which alike cells share a line.
+
+use std::collections::BTreeSet;
+
+use reports::account::Amount;
+use reports::numbers::thousands;
+use reports::table::{self, Table};
+
+use super::weaknesses::{Weakness, numbers, ranked, worst_of_severe};
+use super::words;
+use crate::kind::Kind;
+use crate::results::{Cell, Figures, Harm, Load, Results, Row, Subject};
+
+const HEAD: [&str; 9] = [
+    "failure",
+    "who",
+    "result",
+    "lost",
+    "duplicated",
+    "reordered",
+    "unavailable",
+    "peak lag",
+    "recovery",
+];
+
+/// What the cells of one line have in common.
+#[derive(PartialEq, Eq)]
+struct Likeness {
+    harm: Option<Harm>,
+    is_known: bool,
+    weaknesses: BTreeSet<usize>,
+    kind: Option<Kind>,
+    load: Option<Load>,
+    row: Option<usize>,
+}
+
+type Line<'a> = Vec<(&'a Row, &'a Cell)>;
+
+/// The single failures, worst first. With `is_verbose`, no line has more than one failure.
+pub(super) fn single(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Table {
+    let unharmed = results.cells().filter(|(_, cell)| cell.harm().is_none());
+    let mut lines: Vec<(Likeness, Line<'_>)> = Vec::new();
+    for (row, cell) in ranked(results)
+        .into_iter()
+        .chain(unharmed)
+        .filter(|(row, _)| !row.kind.is_severe())
+    {
+        let is_repeated = row.load == Load::Probe
+            && results
+                .rows
+                .iter()
+                .any(|other| other.load == Load::Full && other.kind == row.kind);
+        if is_repeated && cell.harm().is_none() && !is_verbose {
+            continue;
+        }
+        let likeness = Likeness {
+            harm: cell.harm(),
+            is_known: cell.is_known,
+            weaknesses: numbers(all, [cell]),
+            kind: cell.causes.is_empty().then(|| family(row.kind)),
+            load: is_repeated.then_some(row.load),
+            row: (is_verbose || row.inconclusive.is_some()).then_some(row.number),
+        };
+        match lines.iter_mut().find(|(known, _)| *known == likeness) {
+            Some((_, line)) => line.push((row, cell)),
+            None => lines.push((likeness, vec![(row, cell)])),
+        }
+    }
+    table(results, all, lines.into_iter().map(|(_, line)| line), is_verbose)
+}
+
+/// The worst cells of each kind of severe failure.
+pub(super) fn severe(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Table {
+    let mut lines = worst_of_severe(results);
+    lines.sort_by_key(|line| std::cmp::Reverse(line[0].1.harm()));
+    table(results, all, lines.into_iter(), is_verbose)
+}
+
+/// The kind that stands for all whose failover waits for the same timeout.
+fn family(kind: Kind) -> Kind {
+    match kind {
+        Kind::DiskLoss | Kind::ZoneCrash | Kind::ControllerCrash => Kind::BrokerCrash,
+        Kind::Redeploy | Kind::LostResponses => Kind::RollingRestart,
+        _ if kind.is_silent() => Kind::BrokerFreeze,
+        _ if kind.tests_capacity() => Kind::NoFailure,
+        _ => kind,
+    }
+}
+
+fn table<'a>(
+    results: &Results,
+    all: &[Weakness<'_>],
+    lines: impl Iterator<Item = Line<'a>>,
+    is_verbose: bool,
+) -> Table {
+    let mut table = Table::new(HEAD, 3);
+    for line in lines {
+        let (row, cell) = line[0];
+        let mut rows = Vec::from_iter(line.iter().map(|(row, _)| *row));
+        rows.dedup_by_key(|row| row.number);
+        let probed = if rows.iter().any(|row| row.load == Load::Probe) {
+            "*"
+        } else {
+            ""
+        };
+        let subjects = BTreeSet::from_iter(line.iter().map(|(_, cell)| &cell.subject));
+        let who = match cell.harm() {
+            Some(_) => words::names(subjects, if is_verbose { 60 } else { 16 }),
+            None if rows.iter().flat_map(|row| &row.cells).any(|cell| cell.harm().is_some()) => "all others".to_owned(),
+            None => "all".to_owned(),
+        };
+        let mut result = match cell.harm() {
+            Some(harm) if cell.is_known && !row.kind.is_severe() => format!("known {}", words::harm(harm)),
+            Some(harm) => words::harm(harm).to_owned(),
+            None if row.inconclusive.is_some() => "untested".to_owned(),
+            None => "ok".to_owned(),
+        };
+        // A severe failure also hits every weakness that a single one does.
+        let mut causes = numbers(all, line.iter().map(|(_, cell)| *cell));
+        if causes.iter().any(|number| all[number - 1].is_severe()) {
+            causes.retain(|number| all[number - 1].is_severe());
+        }
+        if !causes.is_empty() {
+            result += &format!(" [{}]", Vec::from_iter(causes.iter().map(usize::to_string)).join(","));
+        }
+        let mut texts = vec![
+            table::Cell::new(words::failures(&rows, if is_verbose { 60 } else { 32 }) + probed),
+            table::Cell::new(who),
+            table::Cell::new(result).bad_if(results.is_failing(row, cell)),
+        ];
+        texts.extend(figures(&line).map(|text| table::Cell::new(text.as_deref().unwrap_or("-"))));
+        table.rows.push(texts);
+    }
+    table
+}
+
+/// The worst of each figure in a line.
+fn figures(line: &Line<'_>) -> [Option<String>; 6] {
+    let counted = line.iter().filter(|(_, cell)| cell.subject != Subject::Cluster);
+    let Some(worst) = counted.map(|(_, cell)| cell.figures).reduce(Figures::worst) else {
+        return Default::default();
+    };
+    let count = |amount: Amount| Some(amount.to_string());
+    let is_lasting = line.iter().any(|(_, cell)| words::is_lasting(cell));
+    let at_least = if worst.is_unrecovered { ">" } else { "" };
+    [
+        count(worst.lost),
+        count(worst.duplicated),
+        count(worst.reordered),
+        if is_lasting {
+            Some("until back".to_owned())
+        } else {
+            worst.unavailable.map(words::seconds)
+        },
+        worst.peak_lag.map(thousands),
+        worst.recovery.map(|time| format!("{at_least}{}", words::seconds(time))),
+    ]
+}

@@ -1,0 +1,84 @@
+//! The results as plain text and as Markdown.
+
+use std::path::Path;
+
+use reports::escape;
+
+use super::weaknesses::{ranked, weaknesses};
+use super::{tables, words};
+use crate::results::Results;
+
+const COLUMNS: usize = 120;
+/// The most lines of single failures, and the most weaknesses, that a terminal gets by default.
+const SHOWN: usize = 16;
+
+/// `folder` has the drill's trials.
+pub fn terminal(results: &Results, folder: Option<&Path>, is_verbose: bool) -> String {
+    let shown = if is_verbose { usize::MAX } else { SHOWN };
+    let all = weaknesses(results);
+    // One table aligns both parts.
+    let mut table = tables::single(results, &all, is_verbose);
+    let is_abridged = table.rows.len() > shown || all.len() > shown;
+    table.rows.truncate(shown);
+    let single = table.rows.len();
+    table.rows.extend(tables::severe(results, &all, is_verbose).rows);
+    let mut lines = table.lines();
+    if table.rows.len() > single {
+        lines.insert(single + 1, format!("{}:", words::SEVERE));
+    }
+    lines.push(String::new());
+    for (number, weakness) in (1..).zip(&all).take(shown) {
+        let sentences = weakness.sentences(&all).join(" ");
+        lines.extend(wrapped(&format!("[{number}] {}. {sentences}", weakness.title(40))));
+    }
+    if is_abridged {
+        lines.push("note: there is more; `--verbose` prints it all".to_owned());
+    }
+    for (label, remark) in words::remarks(results) {
+        lines.extend(wrapped(&format!("{label}: {remark}")));
+    }
+    lines.push(String::new());
+    lines.push(escape::terminal(&words::headline(results)));
+    if let (true, Some(folder), Some((row, _))) = (results.has_failed(), folder, ranked(results).first()) {
+        lines.push(escape::terminal(&words::replay(results, row, folder)));
+    }
+    lines.join("\n")
+}
+
+fn wrapped(text: &str) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in escape::terminal(text).split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.len() < COLUMNS => *line += &format!(" {word}"),
+            Some(_) => lines.push(format!("    {word}")),
+            None => lines.push(word.to_owned()),
+        }
+    }
+    lines
+}
+
+pub fn markdown(results: &Results) -> String {
+    let all = weaknesses(results);
+    let mut text = format!(
+        "## trial drill {}\n\n{}, seed {}\n\n{}\n",
+        escape::markdown(&words::headline(results)),
+        escape::markdown_code(&results.file),
+        results.seed,
+        tables::single(results, &all, false).markdown()
+    );
+    let severe = tables::severe(results, &all, false);
+    if !severe.rows.is_empty() {
+        text += &format!("{}:\n\n{}\n", words::SEVERE, severe.markdown());
+    }
+    for (number, weakness) in (1..).zip(&all) {
+        let title = escape::markdown(&weakness.title(200));
+        text += &format!(
+            "{number}. **{title}.** {}\n",
+            escape::markdown(&weakness.sentences(&all).join(" "))
+        );
+    }
+    for (label, remark) in words::remarks(results) {
+        text += &format!("\n**{label}:** {}\n", escape::markdown(&remark));
+    }
+    text
+}
