@@ -15,6 +15,7 @@ mod columns;
 mod confirm;
 mod diagnose;
 mod doctor;
+mod drill;
 mod exit;
 mod explain;
 mod filter;
@@ -121,6 +122,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         Verb::Shrink(args) => diagnose::shrink(args, &host),
         Verb::Why(args) => diagnose::why(args, &host),
         Verb::Confirm(args) => confirm::confirm(args, &host),
+        Verb::Drill(args) => drill::drill(args, &host),
         Verb::Hunt(args) => hunt::hunt(args, &host),
         Verb::Serve(args) => live::serve(args, &host),
         Verb::Exec(args) => live::exec(args, &host),
@@ -132,6 +134,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         } => catalogue::list(&args::places(paths, *shipped), filters),
         Verb::Report(args) => report::report(args),
         Verb::Acls { folder } => acls::acls(folder),
+        Verb::Merge(args) if args.folders.iter().any(|folder| drill::is_drill(folder)) => drill::merge(args, &host),
         Verb::Merge(args) => merge::merge(args, &host),
         Verb::Completions { shell } => {
             clap_complete::generate(*shell, &mut CommandLine::command(), "trial", &mut std::io::stdout());

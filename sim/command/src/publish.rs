@@ -8,6 +8,8 @@ use reports::escape::terminal;
 use reports::run::RunSummary;
 use reports::whole;
 use reports_html::index;
+use sim_drill::output;
+use sim_drill::results::Results;
 
 use super::Host;
 use super::args::{Profile, PublishArgs};
@@ -68,28 +70,45 @@ impl Publish {
             self.at(folder, summary.save(folder))?;
             self.at(folder, index::draw(folder, summary).map(drop).map_err(io::Error::other))?;
         }
+        let mut markdown = String::new();
+        let mut annotations = summary.annotations();
+        if let Some(comparison) = &self.comparison {
+            markdown = comparison.markdown() + "\n";
+            annotations.extend(comparison.annotations());
+        }
+        let junit = || reports::run::junit(summary).map_err(io::Error::other);
+        self.write_for_ci(junit, &(markdown + &summary.markdown()), &annotations, voice)
+    }
+
+    /// The same for a drill.
+    pub fn write_drill(&self, results: &Results, voice: &mut Voice) -> Result<(), PublishError> {
+        if let Some(folder) = &self.folder {
+            self.at(folder, output::save(results, folder))?;
+        }
+        let junit = || output::junit(results, self.folder.as_deref().unwrap_or(Path::new("")));
+        self.write_for_ci(junit, &output::markdown(results), &output::annotations(results), voice)
+    }
+
+    fn write_for_ci(
+        &self,
+        junit: impl FnOnce() -> io::Result<String>,
+        markdown: &str,
+        annotations: &str,
+        voice: &mut Voice,
+    ) -> Result<(), PublishError> {
         if let Some(path) = &self.junit {
-            let xml = reports::run::junit(summary).map_err(io::Error::other);
-            self.at(
-                path,
-                xml.and_then(|xml| with_folder(path, |path| whole::write(path, xml.as_bytes()))),
-            )?;
+            self.at(path, with_folder(path, |path| whole::write(path, junit()?.as_bytes())))?;
         }
         if let Some(path) = &self.markdown {
             // The page of a job is one file for all of its steps.
             let append = |path: &Path| {
                 let mut page = OpenOptions::new().create(true).append(true).open(path)?;
-                if let Some(comparison) = &self.comparison {
-                    writeln!(page, "{}", comparison.markdown())?;
-                }
-                page.write_all(summary.markdown().as_bytes())
+                page.write_all(markdown.as_bytes())
             };
             self.at(path, with_folder(path, append))?;
         }
-        let mut annotations = summary.annotations();
-        annotations.extend(self.comparison.iter().flat_map(Comparison::annotations));
         if self.annotations && !annotations.is_empty() {
-            voice.workflow_commands(&annotations);
+            voice.workflow_commands(annotations);
         }
         Ok(())
     }

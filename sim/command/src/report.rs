@@ -17,6 +17,7 @@ use sim_engine::sweep::keep::{meaning, report_line};
 
 use super::args::ReportArgs;
 use super::bands::Bands;
+use super::drill;
 use super::exit::Exit;
 use super::voice::Voice;
 
@@ -107,6 +108,9 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             "note: {} stored without events; `trial replay --out` records them",
             counted(without_events, "trial")
         ));
+    }
+    if drill::is_drill(folder) && !has_summary {
+        return Ok(exit.or_worse(drill::redraw(folder, voice)));
     }
     match &mut summary {
         Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),

@@ -7,7 +7,7 @@ use crate::exit::Exit;
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Write a scenario", &["init", "lint", "list", "explain"]),
-    ("Run trials", &["run", "hunt", "capacity"]),
+    ("Run trials", &["run", "drill", "hunt", "capacity"]),
     ("Understand a failure", &["replay", "shrink", "why", "confirm"]),
     ("Serve a cluster to your own tests", &["serve", "fault"]),
     ("Use stored results", &["report", "merge", "acls"]),
@@ -23,6 +23,7 @@ Examples:
   trial init                                  write scenario.toml, to edit
   trial run scenario.toml --trials 100        run it with 100 seeds
   trial replay scenario.toml --seed 7         look into one of them
+  trial drill scenario.toml                   find which failures it survives
 
   trial init --exec -- python3 service.py     write a scenario for your service
   trial run scenario.toml --exec              run the service once

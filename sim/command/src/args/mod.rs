@@ -1,6 +1,7 @@
 //! Command-line arguments.
 
 pub mod diagnose;
+pub mod drill;
 mod help;
 pub mod hunt;
 pub mod live;
@@ -28,6 +29,7 @@ use sim_scenario::toml_file::assignment::Assignment;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 
 use diagnose::{ConfirmArgs, ShrinkArgs, WhyArgs};
+use drill::DrillArgs;
 use hunt::HuntArgs;
 use live::{ExecArgs, FaultArgs, ServeArgs};
 
@@ -121,6 +123,8 @@ pub enum Verb {
     Init(InitArgs),
     /// Run scenario files or folders; with `--exec`, run their real programs too
     Run(RunArgs),
+    /// Find which standard failures a cluster survives, and verify a cure for each weakness
+    Drill(DrillArgs),
     /// Repeat one trial from its seed or its recording, and print what happened
     Replay(ReplayArgs),
     /// Reduce a failed trial to a small scenario file that fails in the same way
@@ -137,7 +141,7 @@ pub enum Verb {
     Exec(ExecArgs),
     /// Start or end a fault in a running cluster, or print its state
     Fault(FaultArgs),
-    /// Combine the results of a run or hunt that was split with `--shard`
+    /// Combine the results of a run, drill or hunt that was split with `--shard`
     Merge(MergeArgs),
     /// Regenerate the HTML reports of a stored run, and export its metrics and events
     Report(ReportArgs),

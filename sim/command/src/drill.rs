@@ -1,0 +1,256 @@
+//! `trial drill`, and `trial merge` of its shards.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use reports::escape::{terminal, terminal_lines};
+use reports::numbers::counted;
+use reports::whole;
+use sim_drill::results::Results;
+use sim_drill::{Drill, DrillError, Options, Purpose, output, stored};
+use sim_engine::runner::{Outcome, Wanted};
+use sim_engine::sweep::engine::{Engine, Job};
+use sim_engine::sweep::executor::Trouble;
+use sim_engine::sweep::keep::{Store, copy_trial};
+use sim_engine::sweep::tally::Tally;
+use sim_scenario::scenario::Scenario;
+
+use crate::args::drill::DrillArgs;
+use crate::args::{MergeArgs, Profile};
+use crate::exit::Exit;
+use crate::plan::{CI_FOLDER, PlanError, load_simulated, threads, variable_seed};
+use crate::progress::Progress;
+use crate::publish::Publish;
+use crate::shard::Shard;
+use crate::voice::Voice;
+use crate::watchdog::Watchdog;
+use crate::{Host, wall};
+
+const CURED_FILE: &str = "cured.toml";
+
+pub fn drill(args: &DrillArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(args.json, args.quiet);
+    let result = run(args, host, &mut voice);
+    end(result, voice)
+}
+
+fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
+    let scenario = match load_simulated(&args.file, &args.overrides) {
+        Err(PlanError::NeedsExec(_)) => return Err(refusal(DrillError::FromWire)),
+        loaded => loaded?.scenario,
+    };
+    let seed = match args.seed {
+        None => variable_seed(host.seed_variable.as_deref())?,
+        given => given,
+    };
+    let mut options = Options::default();
+    options.seed = seed.map_or(scenario.seeds.start, |seed| seed.0);
+    options.only.clone_from(&args.only);
+    options.skip.clone_from(&args.skip);
+    options.every_broker = args.every_broker;
+    options.full_load = args.full_load;
+    options.no_cures = args.no_cures;
+    let store = match (&args.out, args.profile) {
+        (Some(out), _) => Store::at(out),
+        (None, Some(Profile::Ci)) => Store::at(Path::new(CI_FOLDER)),
+        (None, None) => Store::by_time(wall::now),
+    };
+    let store = store.indexed().with_plots(false);
+    store.prepare()?;
+
+    let mut trials = Trials {
+        args,
+        host,
+        store: &store,
+        seed: options.seed,
+        troubles: Vec::new(),
+    };
+    let shard = args.shard.map(Shard::numbers);
+    let drill = Drill::run(&scenario, &options, shard, &mut |purpose, scenarios, each| {
+        trials.run(purpose, scenarios, each, voice)
+    });
+    let Drill { mut results, cured, .. } = drill.map_err(refusal)?;
+    results.file = args.file.to_string_lossy().into_owned();
+    if let Some(baseline) = &args.baseline {
+        results.compare(baseline);
+    }
+    let folder = store.folder()?;
+    let publish = Publish::new(&args.publish, Some(&folder), args.profile, host);
+    let mut exit = conclude(&results, &publish, args.verbose, voice);
+    if let Some(text) = cured {
+        let path = folder.join(CURED_FILE);
+        match whole::write(&path, text.as_bytes()) {
+            Ok(()) => voice.say(terminal(&format!("with the cures: {}", path.display()))),
+            Err(error) => trials
+                .troubles
+                .push(Trouble::Internal(format!("failed to write {CURED_FILE}: {error}"))),
+        }
+    }
+    for trouble in trials.troubles {
+        voice.report(terminal(&format!("error: {trouble}")));
+        exit = exit.or_worse(Exit::Internal);
+    }
+    Ok(exit)
+}
+
+/// Gives the drill's scenarios to the sweep engine.
+struct Trials<'a> {
+    args: &'a DrillArgs,
+    host: &'a Host,
+    store: &'a Store,
+    seed: u64,
+    troubles: Vec<Trouble>,
+}
+
+impl Trials<'_> {
+    fn run(
+        &mut self,
+        purpose: Purpose,
+        scenarios: Vec<&Scenario>,
+        each: &mut dyn FnMut(usize, &Outcome),
+        voice: &mut Voice,
+    ) {
+        let count = scenarios.len();
+        let keep = matches!(purpose, Purpose::Failures | Purpose::Cures);
+        if count == 0 {
+            return;
+        }
+        if keep {
+            let cures = if purpose == Purpose::Cures {
+                " again, with cures"
+            } else {
+                ""
+            };
+            voice.remark(format!("trying {}{cures}", counted(count as u64, "failure")));
+            voice.flush();
+        }
+        let has_bar = voice.terminal && self.args.profile.is_none();
+        let progress = Mutex::new(Progress::new(Some(count as u64), has_bar, voice.is_quiet()));
+        let watchdog = Watchdog::new(self.args.wall_limit);
+        let engine = Engine {
+            scenarios: scenarios.clone(),
+            executor: &self.host.simulator,
+            around: &|job, execute| {
+                let watched = watchdog.watch(scenarios[job.scenario], job.seed, false);
+                // Events would double the cost of a trial, and a replay records them.
+                execute(Wanted {
+                    gauge: Some(&watched.gauge),
+                    timeline: false,
+                    ..job.wanted()
+                })
+            },
+            evidence: |_| String::new(),
+            threads: threads(self.args.jobs),
+            store: self.store,
+            per_signature: 0,
+            at_most: 0,
+            keeps_expected: false,
+            keeps_all: false,
+            is_last: &|_, _| false,
+        };
+        if purpose == Purpose::Layout {
+            return each(0, &engine.executor.outcome(scenarios[0], self.seed, Wanted::files()));
+        }
+        let seed = self.seed;
+        let jobs = (0..count).map(|scenario| Job {
+            scenario,
+            seed,
+            keep,
+            returns_record: true,
+            ..Job::default()
+        });
+        let swept = watchdog.patrolled(&progress, || {
+            engine.sweep(vec![Tally::default(); count], jobs, |job, finished, _| {
+                each(job.scenario, &finished.outcome);
+                let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+                progress.trial(&scenarios[job.scenario].name, &finished.outcome, finished.wall);
+            })
+        });
+        progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
+        self.troubles.extend(swept.troubles);
+    }
+}
+
+pub fn is_drill(folder: &Path) -> bool {
+    folder.join(stored::FILE).is_file()
+}
+
+/// At least one of the folders must have a drill.
+pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(false, false);
+    let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
+    let result = merged(args).map(|whole| conclude(&whole, &publish, args.verbose, &mut voice));
+    end(result, voice)
+}
+
+fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
+    let mut whole: Option<Results> = None;
+    let mut trials: Vec<(&PathBuf, String)> = Vec::new();
+    for folder in args
+        .folders
+        .iter()
+        .filter(|folder| args.shards.is_none() || is_drill(folder))
+    {
+        let shard = Results::load(folder).map_err(refusal)?;
+        trials.extend(
+            shard
+                .rows
+                .iter()
+                .flat_map(|row| row.folders())
+                .map(|trial| (folder, trial.clone())),
+        );
+        match &mut whole {
+            Some(whole) => whole.merge(shard, folder).map_err(refusal)?,
+            None => whole = Some(shard),
+        }
+    }
+    if let Some(out) = &args.out {
+        for (folder, trial) in trials.iter().filter(|(folder, trial)| folder.join(trial).is_dir()) {
+            copy_trial(&folder.join(trial), &out.join(trial))?;
+        }
+    }
+    let mut whole = whole.expect("a folder has a drill");
+    whole.shard = None;
+    Ok(whole)
+}
+
+/// Draws the page of a stored drill again.
+pub fn redraw(folder: &Path, voice: &mut Voice) -> Exit {
+    let results = Results::load(folder).map_err(refusal);
+    match results.and_then(|results| output::save(&results, folder).map_err(refusal)) {
+        Ok(()) => Exit::AsExpected,
+        Err(error) => report(&error, voice),
+    }
+}
+
+fn conclude(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut Voice) -> Exit {
+    voice.json(results);
+    voice.say(output::terminal(results, publish.folder.as_deref(), is_verbose));
+    if let Err(error) = publish.write_drill(results, voice) {
+        voice.report(format!("error: {error}"));
+        return Exit::Internal;
+    }
+    if let Some(line) = publish.index_line() {
+        voice.say(line);
+    }
+    match (results.has_failed(), results.is_inconclusive()) {
+        (true, _) => Exit::Violation,
+        (false, true) => Exit::Inconclusive,
+        (false, false) => Exit::AsExpected,
+    }
+}
+
+fn refusal(error: impl ToString) -> PlanError {
+    PlanError::Host(io::Error::other(terminal_lines(&error.to_string())))
+}
+
+fn report(error: &PlanError, voice: &mut Voice) -> Exit {
+    voice.report(error.render(voice.terminal));
+    error.exit()
+}
+
+fn end(result: Result<Exit, PlanError>, mut voice: Voice) -> Exit {
+    let exit = result.unwrap_or_else(|error| report(&error, &mut voice));
+    voice.end(exit)
+}
