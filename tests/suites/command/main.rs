@@ -22,6 +22,7 @@ mod ci;
 mod confirm;
 mod counts;
 mod diagnosis;
+mod drills;
 mod earlier;
 mod endings;
 mod figures;
@@ -88,6 +89,7 @@ fn main() -> ExitCode {
         ci::TESTS,
         confirm::TESTS,
         hunts::TESTS,
+        drills::TESTS,
         earlier::TESTS,
         judging::TESTS,
         released::TESTS,

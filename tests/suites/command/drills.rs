@@ -1,0 +1,236 @@
+//! `trial drill`.
+
+use serde_json::Value;
+
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    each_planted_weakness_gets_its_cause_and_a_verified_cure,
+    a_sound_cluster_passes_its_drill,
+    #[ignore = "long"]
+    drills_give_the_same_answers_in_ten_seeds,
+    a_cell_replays_and_its_cured_file_passes,
+    a_cure_that_does_not_work_is_not_suggested,
+    a_failure_that_was_not_tested_is_not_green,
+    a_drill_fails_only_for_what_is_worse_than_its_baseline,
+    the_shards_of_a_drill_merge_into_the_whole,
+    a_stored_drill_opens_and_a_damaged_one_is_refused,
+    names_stay_text_in_the_outputs_of_a_drill,
+    a_drill_refuses_what_it_cannot_judge,
+];
+
+const ACKS_1: &str = "--set producers.0.config.acks=1";
+const STORED: &str = include_str!("drills/drill.v1.json");
+
+fn place(name: &str) -> Place {
+    let place = Place::new(&format!("drill-{name}"));
+    place.write("sound.toml", include_str!("drills/sound.toml"));
+    place
+}
+
+fn drill(place: &Place, arguments: &str) -> Said {
+    place.real(&format!("drill sound.toml {arguments}"))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn cells(results: &Value) -> impl Iterator<Item = &Value> {
+    items(&results["rows"]).flat_map(|row| items(&row["cells"]))
+}
+
+fn find_planted(place: &Place, seed: u64) {
+    for line in include_str!("drills/planted.txt").lines().skip(1) {
+        let [kind, subject, harm, cause, exit, keys] = Vec::from_iter(line.split('|').map(str::trim))[..] else {
+            panic!("{line}");
+        };
+        let sets: String = keys.split_whitespace().map(|key| format!(" --set {key}")).collect();
+        let said = drill(place, &format!("--json --out out --seed {seed} --only {kind}{sets}"));
+        let is_cured = |named: &Value| named["text"].to_string().contains(cause) && named["cure"].is_string();
+        let is_found = cells(&said.json()[0]).any(|cell| {
+            (cell["subject"]["topic"] == subject || cell["subject"]["group"] == subject)
+                && items(&cell["harms"]).any(|found| found == harm)
+                && items(&cell["causes"]).any(is_cured)
+                && cell["cured"]["lost"] == 0
+        });
+        assert!(
+            is_found && said.exit.to_string() == exit,
+            "seed {seed}: {line}\n{}",
+            said.err
+        );
+    }
+}
+
+fn pass_sound(place: &Place, seed: u64) {
+    let said = drill(place, &format!("--out out --no-cures --seed {seed}")).ended(0);
+    said.prints("passed: no loss and no lasting outage");
+}
+
+fn each_planted_weakness_gets_its_cause_and_a_verified_cure() {
+    find_planted(&place("planted"), 0);
+}
+
+fn a_sound_cluster_passes_its_drill() {
+    pass_sound(&place("sound"), 0);
+}
+
+fn drills_give_the_same_answers_in_ten_seeds() {
+    let place = place("seeds");
+    for seed in 0..10 {
+        find_planted(&place, seed);
+        pass_sound(&place, seed);
+    }
+}
+
+fn a_cell_replays_and_its_cured_file_passes() {
+    let place = place("replay");
+    let said = drill(
+        &place,
+        &format!("{ACKS_1} --only broker-crash --seed 7 --out out --json"),
+    )
+    .ended(1);
+    let row = &said.json()[0]["rows"][0];
+    for (key, exit) in [("folder", 1), ("cured_folder", 0)] {
+        let folder = row[key].as_str().unwrap();
+        let record: Value = serde_json::from_str(&place.text(&format!("out/{folder}/record.json"))).unwrap();
+        let replayed = place
+            .real(&format!("replay out/{folder}/scenario.toml --seed 7"))
+            .ended(exit);
+        replayed.prints(record["digest"].as_str().unwrap());
+        assert!(
+            place
+                .text("out/index.html")
+                .contains(&format!("href=\"{folder}/report.html#view=timeline\""))
+        );
+        assert!(place.0.join(format!("out/{folder}/report.html")).is_file());
+    }
+    place.real("drill out/cured.toml --only broker-crash").ended(0);
+}
+
+fn a_cure_that_does_not_work_is_not_suggested() {
+    let place = place("uncured");
+    let bound = r#"--set measures=[{that="time_lag(billing)",below="2s"}]"#;
+    let said = drill(&place, &format!("{bound} --only consumer-crash --out out")).ended(1);
+    said.prints("session.timeout.ms=45000. No cure worked (a consumer dies)");
+    assert!(!said.out.contains("Cure:"));
+    assert!(!place.0.join("out/cured.toml").exists());
+}
+
+fn a_failure_that_was_not_tested_is_not_green() {
+    let place = place("untested");
+    // The kill waits for a commit, which comes only after the trial.
+    let never = "--set workers.0.consumer.auto.commit.interval.ms=500000";
+    drill(&place, &format!("--only consumer-crash {never}"))
+        .ended(2)
+        .prints("no member of billing failed");
+    drill(&place, "--only consumer-hang --set limits.records=1000")
+        .ended(2)
+        .prints("untested");
+}
+
+fn a_drill_fails_only_for_what_is_worse_than_its_baseline() {
+    let place = place("baseline");
+    let weak = format!("{ACKS_1} --only broker-crash,consumer-crash");
+    drill(&place, &format!("{weak} --out main")).ended(1);
+    drill(&place, &format!("{weak} --baseline main --seed 1 --junit same.xml"))
+        .ended(0)
+        .prints("known loss");
+    assert!(!place.text("same.xml").contains("<failure"));
+    for (key, worse) in [
+        ("workers.0.commit=before", "billing"),
+        ("topics.0.replication_factor=1", "orders"),
+    ] {
+        let said = drill(
+            &place,
+            &format!("{weak} --baseline main/drill.json --set {key} --junit worse.xml"),
+        )
+        .ended(1);
+        said.prints(&format!("worse than the baseline for {worse}"));
+        assert!(
+            place
+                .text("worse.xml")
+                .contains(&format!("<failure message=\"{worse} "))
+        );
+    }
+}
+
+fn the_shards_of_a_drill_merge_into_the_whole() {
+    let place = place("shards");
+    let flags = format!("{ACKS_1} --only no-failure,zone-crash");
+    drill(&place, &format!("{flags} --out whole")).ended(1);
+    drill(&place, &format!("{flags} --out 1 --shard 1/2"));
+    drill(&place, &format!("{flags} --out 2 --shard 2/2")).ended(1);
+    place.real("merge 2 1 --out merged").ended(1);
+    place.real("report merged").ended(0);
+    for file in ["drill.json", "index.html", "no-failure/0/record.json"] {
+        assert_eq!(
+            place.text(&format!("merged/{file}")),
+            place.text(&format!("whole/{file}")),
+            "{file}"
+        );
+    }
+    place.real("merge 1 1").ended(64).prints("give each shard once");
+    drill(&place, "--only no-failure,double-load --shard 1/2 --out half").ended(0);
+    place
+        .real("merge half")
+        .ended(2)
+        .prints("1 of 2 trials belong to shards that are missing");
+    place
+        .real("merge half 2")
+        .ended(64)
+        .prints("only the shards of one drill");
+}
+
+fn a_stored_drill_opens_and_a_damaged_one_is_refused() {
+    let place = place("stored");
+    place.write("old/drill.json", STORED);
+    place
+        .real("merge old --out new")
+        .ended(1)
+        .prints("orders: acks=1. Cure: acks=all");
+    let json = |text: &str| serde_json::from_str::<Value>(text).unwrap();
+    assert_eq!(json(&place.text("new/drill.json")), json(STORED));
+    for (text, error) in [
+        (STORED[..STORED.len() / 2].to_owned(), "is damaged"),
+        (
+            STORED.replace("\"schema_version\":1", "\"schema_version\":2"),
+            "has version 2",
+        ),
+        (
+            STORED.replace("\"folder\":\"", "\"folder\":\"../"),
+            "is not a trial's folder",
+        ),
+    ] {
+        place.write("old/drill.json", &text);
+        drill(&place, "--baseline old").ended(64).prints(error);
+    }
+}
+
+fn names_stay_text_in_the_outputs_of_a_drill() {
+    let place = place("names");
+    let group = "--set workers.0.group=<i>|x --set workers.0.commit=before --set assumed=[\"<i>\"]";
+    let said = drill(
+        &place,
+        &format!("{group} --only consumer-crash --out out --profile ci --annotations"),
+    )
+    .ended(1);
+    said.prints("::error file=sound.toml").prints("assumed: <i>");
+    for file in ["index.html", "junit.xml", "drill.md"] {
+        let text = place.text(&format!("out/{file}"));
+        assert!(text.contains("|x") && !text.contains("<i>"), "{text}");
+    }
+}
+
+fn a_drill_refuses_what_it_cannot_judge() {
+    let place = place("refused");
+    drill(&place, "--set evidence=wire")
+        .ended(64)
+        .prints("trial hunt FILE --exec");
+    drill(&place, "--only zone-cut --set cluster.zones=[]")
+        .ended(64)
+        .prints("no selected kind");
+    place.write("bare.toml", "duration = '1s'");
+    place.real("drill bare.toml").ended(64).prints("has no topic");
+}
