@@ -71,8 +71,8 @@ impl<'a> Sorted<'a> {
     fn add(&mut self, source: &'a Source) -> Result<(), Message> {
         let Source { path, bytes, .. } = source;
         let text = properties::text(path, bytes)?;
-        if describe::is_output(&text) {
-            self.outputs.push((source, text));
+        if let Some(output) = describe::output(&text) {
+            self.outputs.push((source, output));
             return Ok(());
         }
         if bytes.len() > MAX_BYTES {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::description::Description;
-use super::line::Line;
+use super::line::{COPY_AGAIN, Line};
 use crate::message::Message;
 use crate::source::Found;
 
@@ -23,6 +23,14 @@ pub(super) fn read<'a>(
     description: &mut Description<'a>,
     found: &mut Found,
 ) -> Result<(), Message> {
+    let mut lines = lines.peekable();
+    while let Some(line) = lines.next_if(|line| !is_header(*line)) {
+        // The partition, two offsets and the lag.
+        let cells = line.text.split_whitespace().skip(2).take(4);
+        if cells.filter(|cell| is_number_or_none(cell)).count() == 4 {
+            return Err(line.message("the header of this table is missing", COPY_AGAIN));
+        }
+    }
     let mut table = None;
     for line in lines {
         if is_header(line) {
@@ -127,7 +135,7 @@ impl<'a> Table<'a> {
     fn offsets(&self, cells: &[&'a str]) -> Option<Row<'a>> {
         let (position, owner) = cells.split_at_checked(self.index("CONSUMER-ID").unwrap_or(self.columns.len()))?;
         let is_complete = self.index("HOST").is_none_or(|host| host < cells.len());
-        if !is_complete || !position[1..].iter().all(|cell| *cell == NONE || is_number(cell)) {
+        if !is_complete || !position[1..].iter().all(|cell| is_number_or_none(cell)) {
             return None;
         }
         let id = owner.split(|cell| *cell == NONE || cell.starts_with('/')).next()?;
@@ -161,13 +169,13 @@ impl<'a> Table<'a> {
 
     fn is_partial_row(&self, text: &str) -> bool {
         let words = Vec::from_iter(text.split_whitespace());
-        let is_of_last_group = self
-            .last_group
-            .is_some_and(|group| group == words[0] || group.starts_with(text));
-        let has_cell = words
-            .get(2)
-            .is_some_and(|word| is_number(word.trim_matches(['(', ')'])));
-        !self.is_interrupted && (is_of_last_group || has_cell)
+        let is_row = match self.last_group {
+            Some(group) => group == words[0] || group.starts_with(text),
+            None => words
+                .get(2)
+                .is_some_and(|word| is_number(word.trim_matches(['(', ')']))),
+        };
+        is_row && !self.is_interrupted
     }
 
     fn add(&mut self, row: &Row<'a>, line: Line<'a>, description: &mut Description<'a>) -> Result<(), Message> {
@@ -226,4 +234,8 @@ fn assigned(text: &str) -> Option<(&str, u32)> {
 
 fn is_number(cell: &str) -> bool {
     cell.parse::<i64>().is_ok()
+}
+
+fn is_number_or_none(cell: &str) -> bool {
+    cell == NONE || is_number(cell)
 }

@@ -18,10 +18,14 @@ use reports::numbers::counted;
 use crate::message::Message;
 use crate::source::{Found, Source};
 use description::Description;
-use line::lines;
+use line::{lines, without_colours};
 
-pub(crate) fn is_output(text: &str) -> bool {
-    lines("", text).any(|line| topics::is_output(line) || groups::is_header(line) || configs::is_output(line))
+/// The text without a terminal's colours, if it has output of one of the tools.
+pub(crate) fn output(text: &str) -> Option<String> {
+    let text = without_colours(text);
+    let is_output =
+        lines("", &text).any(|line| topics::is_output(line) || groups::is_header(line) || configs::is_output(line));
+    is_output.then_some(text)
 }
 
 /// Reads the outputs of one cluster. They take precedence over the settings that other files have given.

@@ -103,6 +103,7 @@ fn pasting_changes_nothing() {
         .map(|line| Vec::from_iter(line.split_whitespace()).join(" ") + "\n");
     for variant in [
         squeezed.collect(),
+        text.replace("GROUP", "\x1b[1;32mGROUP\x1b[0m"),
         [GROUPS.trim_end(), BROKERS, GROUPS.trim_end(), TOPICS].concat(),
         text.replace('\t', "\u{a0} ").replace('\n', "\r\n"),
         text.replace('\n', "\n\n> "),
@@ -145,6 +146,10 @@ fn truncated_or_contradictory_output_is_refused_with_its_line() {
             "f:30: this line contradicts f:1",
         ),
         (listing("orders", "", &["1"]) + GROUPS, "f:5: this line contradicts f:1"),
+        (
+            GROUPS.split_once("CLIENT-ID").unwrap().1.to_owned(),
+            "f:2: the header of this table is missing",
+        ),
         (until(GROUPS, "5451"), "f:3: this line is truncated"),
         (until(GROUPS, "ments"), "f:5: this line is truncated"),
         (until(BROKERS, " sensitive"), "f:2: this line is truncated"),
@@ -255,4 +260,21 @@ fn a_file_that_quotes_output_is_no_output() {
     let compose = "# Topic: a PartitionCount: 1\nservices:\n  kafka:\n    image: apache/kafka\n    healthcheck:\n      \
                    test: \"describe | grep 'Topic: a Partition: 0 Leader: 1'\"";
     assert_eq!(imported(&[("compose.yml", compose)]).1.cluster.brokers, 1);
+}
+
+#[test]
+fn a_large_cluster_keeps_each_kind_of_group() {
+    let mut text = String::new();
+    for index in 100..200 {
+        text += &listing(&format!("t{index}"), "", &["1,2,3"; 8]);
+        text += "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID\n";
+        for partition in 0..8 {
+            let member = if index == 199 { 0 } else { partition };
+            text += &format!("g{index} t{index} {partition} 5 5 0 member-{member} /host app\n");
+        }
+    }
+    let scenario = pasted(&text);
+    assert!(assumes(&scenario, "30 of 100 groups, 117 of 793 members"));
+    let lone = scenario.workers.iter().find(|group| group.count == 1).unwrap();
+    assert_eq!(lone.topics, ["t199"]);
 }
