@@ -622,6 +622,21 @@ pub const VALUES: &[NamedValue] = &[
         "follower",
         "the rate limits what a follower fetches from all of its leaders together",
     ),
+    value(
+        "internal_topics.name",
+        "__consumer_offsets",
+        "holds groups and their committed offsets",
+    ),
+    value(
+        "internal_topics.name",
+        "__transaction_state",
+        "holds the state of each transactional id",
+    ),
+    value(
+        "internal_topics.name",
+        "__share_group_state",
+        "holds the delivery state of share groups",
+    ),
 ];
 
 #[cfg(test)]
