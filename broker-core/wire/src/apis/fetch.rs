@@ -72,8 +72,9 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         session_id: request.session_id,
         epoch: request.session_epoch,
     };
-    // The core's sessions hold topic ids, so a session by name would not follow a recreated topic. A broker may decline one.
-    if call.version < BY_ID && metadata.is_full() {
+    // The core's sessions hold topic ids, so they cannot wait for a name to get a topic. Such a session is declined, or
+    // reported as evicted, and the client names its partitions again.
+    if metadata.is_full() && !unknown.is_empty() {
         metadata.epoch = FetchMetadata::NONE.epoch;
     }
     let isolation = isolation(request.isolation_level);
@@ -95,6 +96,11 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         rack: (call.version >= WITH_RACK && uses_racks).then(|| request.rack_id.as_str().into()),
     };
     Plan::ask(request, move |cx, mut answer: core::FetchResponse| {
+        let is_deleted = |read: &core::FetchPartitionResponse| cx.catalog.state(read.partition).is_none();
+        let lacks_topic = !unknown.is_empty() || call.version < BY_ID && answer.partitions.iter().any(is_deleted);
+        if lacks_topic && !metadata.is_full() {
+            return kafka::FetchResponse::default().with_error_code(ErrorCode::FetchSessionIdNotFound as i16);
+        }
         for read in answer.partitions.iter_mut().filter(|read| !read.error.is_ok()) {
             let error = cx.error_at(call.broker, read.partition, read.error);
             // Only followers need the offsets that the core adds to an error.

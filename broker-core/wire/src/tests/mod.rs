@@ -13,6 +13,7 @@ macro_rules! message {
 
 mod absences;
 mod batches;
+mod fetch_sessions;
 mod fuzz;
 mod host;
 mod limits;
