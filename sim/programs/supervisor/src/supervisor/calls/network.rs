@@ -145,10 +145,9 @@ pub(super) fn connect(
     ) {
         (Address::Inet(address), Some(inode)) => connect_tcp(supervisor, call, fd, &socket, inode, address),
         (Address::Inet(address), None) if address == IPV4_PROBE => Ok(Step::Return(0)),
-        // The C library does this to sort addresses, so it is not worth a warning.
-        (Address::Inet(address), None) if is_local(address) && address.port() != dns::SERVER.port() => {
-            Err(Errno::NETUNREACH)
-        }
+        // Connecting a UDP socket sends nothing, so it is not worth a warning. The C library does it to sort addresses,
+        // and servers do it to learn their own.
+        (Address::Inet(address), None) if address.port() != dns::SERVER.port() => Err(Errno::NETUNREACH),
         _ => {
             check_destination(supervisor, call, name, length)?;
             transfers::bulk(supervisor, call, &[fd], true)
