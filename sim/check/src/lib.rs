@@ -89,7 +89,7 @@ pub use external::causes::error_line;
 pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::id_set::IdSet;
-pub use model::external::ids::id_of;
+pub use model::external::ids::{id_of, protobuf_fields};
 #[doc(hidden)]
 pub use policy::MODEL_DEFECT;
 pub use policy::{RuleInfo, RuleKind, Tier};

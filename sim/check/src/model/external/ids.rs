@@ -5,6 +5,7 @@ use broker_core::protocol::Record;
 use serde_json::Value;
 use sim_schemas::Registry;
 
+use super::protobuf;
 use crate::scenario::Match;
 
 /// The part of a record that `matches` names, as text where it is JSON.
@@ -103,7 +104,22 @@ fn unquoted(bytes: &[u8]) -> Id {
 
 /// A JSON string matches the number with the same text.
 fn json_id(value: &[u8], path: &[String]) -> Option<Id> {
-    field_id(&json_of(value)?, path)
+    if let Some(json) = json_of(value) {
+        return field_id(&json, path);
+    }
+    if path.iter().any(|step| step.parse::<u32>().is_err()) {
+        return None;
+    }
+    let path = path.join(".");
+    let (_, id) = protobuf_fields(value).into_iter().find(|(field, _)| *field == path)?;
+    Some(id)
+}
+
+/// The fields of a Protobuf value, each with a path of field numbers such as `2.1`. Other values have none.
+#[must_use]
+pub fn protobuf_fields(value: &[u8]) -> Vec<(String, Id)> {
+    let message = unframed(value).and_then(after_indexes).unwrap_or(value);
+    protobuf::fields(message).unwrap_or_default()
 }
 
 /// The JSON in a value, which may follow a schema registry's prefix.
@@ -140,6 +156,30 @@ mod tests {
         assert_eq!(id(b"", r#"{"schema": null, "payload": {"order": "7"}}"#), seven);
         assert_eq!(id(b"", r#"{"payload": {"order": 7}}"#), None);
         assert_eq!(json_id(b"[6, 7]", &["1".to_owned()]), seven);
+    }
+
+    #[test]
+    fn a_protobuf_field_is_found_by_its_number() {
+        for (value, path, expected) in [
+            (&b"\x08\x96\x01"[..], "1", Some("150")),
+            (b"\0\0\0\0\x01\0\x08\x07", "1", Some("7")),
+            (b"\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", "1", Some("-1")),
+            (b"\x09\x07\0\0\0\0\0\0\0\x15\x08\0\0\0", "2", Some("8")),
+            (b"\x08\x07\x12\x02\x08\x03\x12\x02\x08\x04", "2.1", Some("3")),
+            // This string is also a valid message.
+            (b"\x12\x02hi", "2", Some("hi")),
+            (b"\x08\x07", "2", None),
+            (b"\x08\x07", "id", None),
+            (b"\x08\x07\x12\x05cut", "1", None),
+            (b"\x08\x96", "1", None),
+        ] {
+            let path = Vec::from_iter(path.split('.').map(str::to_owned));
+            assert_eq!(
+                json_id(value, &path).as_deref(),
+                expected.map(str::as_bytes),
+                "{value:?}"
+            );
+        }
     }
 
     #[test]

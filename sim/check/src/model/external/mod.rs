@@ -16,6 +16,7 @@ mod matcher;
 mod members;
 mod owed;
 mod pipelines;
+mod protobuf;
 pub(crate) mod reads;
 mod resets;
 mod sends;
