@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_core::protocol::Record;
 use serde_json::Value;
-use sim_check::id_of;
+use sim_check::{id_of, protobuf_fields};
 use sim_scenario::scenario::Match;
 
 /// The paths of the values in an object, other than objects and nulls.
@@ -53,7 +53,8 @@ pub(super) fn part(field: &str) -> Match {
 }
 
 pub(super) fn of_record(record: &Record) -> Vec<(String, Vec<u8>)> {
-    let mut fields = match record.value.as_deref().unwrap_or_default() {
+    let value = record.value.as_deref().unwrap_or_default();
+    let mut fields = match value {
         // Confluent's serializers start with the id of a schema.
         [0, _, _, _, _, json @ ..] | json => of_json("json:", json),
     };
@@ -61,6 +62,11 @@ pub(super) fn of_record(record: &Record) -> Vec<(String, Vec<u8>)> {
     let headers = headers.map(|header| Match::Header(String::from_utf8_lossy(&header.key).into_owned()));
     for part in headers.chain([Match::Key, Match::Value]) {
         fields.extend(id_of(&part, record).map(|id| (part.to_string(), id.to_vec())));
+    }
+    // Plain text may be a valid message by chance.
+    if value.trim_ascii_end().iter().any(u8::is_ascii_control) {
+        let numbered = protobuf_fields(value).into_iter();
+        fields.extend(numbered.map(|(path, id)| (format!("json:{path}"), id.to_vec())));
     }
     fields
 }

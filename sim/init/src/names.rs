@@ -46,6 +46,11 @@ pub(super) fn is_id_of(field: &str, collection: &str) -> bool {
     is_id(field) && words(collection).iter().any(is_form)
 }
 
+/// Whether a field has only a number for a name, as in Protobuf without a schema.
+pub(super) fn is_numbered(field: &str) -> bool {
+    leaf(field).parse::<u32>().is_ok()
+}
+
 pub(super) fn is_time(field: &str) -> bool {
     ends_in(field, "at time timestamp ts date datetime created updated")
 }
@@ -73,6 +78,13 @@ pub(super) fn is_failure(name: &str) -> bool {
 /// Whether a status is not the one that a customer hopes for, although nothing need have gone wrong.
 pub(super) fn is_unsuccessful(status: &str) -> bool {
     is_failure(status) || has_word(status, "declined denied cancelled canceled compensated")
+}
+
+/// Whether a status suggests that another one is yet to come.
+pub(super) fn is_unfinished(status: &str) -> bool {
+    let listed = "pending new initial initiated created placed received submitted queued waiting awaiting started \
+                  processing progress unpaid";
+    has_word(status, listed) && !is_unsuccessful(status) && !has_word(status, "done complete completed finished")
 }
 
 /// As in `app-counts-changelog` or `repartition__app`.

@@ -312,6 +312,17 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
                 joined([place])
             ));
         }
+        if let (Kind::Table(_), Some(only)) = (&place.kind, &hop.to[0].only)
+            && !only.is_negated
+            && let Some(state) = only.values.iter().find(|state| names::is_unfinished(state))
+        {
+            warnings.push(format!(
+                "`{}` counts as a final state in {}, because no input got further\n  \
+                 hint: if they should, that is a bug; put the final states in `only_outputs` to see it",
+                terminal(state),
+                joined([place])
+            ));
+        }
         if place.kind == Kind::Stub && !hop.is_once {
             warnings.push(format!(
                 "without faults, {} received several calls or mails for one input, so duplicates are not checked\n  \

@@ -13,6 +13,8 @@ struct Connector<'a> {
     tracer_into: BTreeMap<usize, usize>,
     /// The indices of the stages that a hop leads to.
     connected: BTreeSet<usize>,
+    /// The places that no chain of hops from the origin leads to, because an id changes on the way.
+    detached: BTreeSet<usize>,
 }
 
 pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, flow: &mut Flow) {
@@ -21,13 +23,18 @@ pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, flow: &mut Flow) {
         is_self_fed,
         tracer_into: BTreeMap::new(),
         connected: BTreeSet::new(),
+        detached: BTreeSet::new(),
     };
     for (index, stage) in trace.stages.iter().enumerate().skip(1) {
         if connector.connected.contains(&index) {
             continue;
         }
         match connector.hop_to(index) {
-            Ok(hop) => flow.hops.push(hop),
+            Ok(hop) => {
+                let bridge = connector.bridge(&hop, index);
+                flow.hops.push(hop);
+                flow.hops.extend(bridge);
+            }
             Err(_) if flow.omitted.last().is_some_and(|last| last.place == stage.place) => {}
             Err(reason) => flow.omitted.push(Omitted {
                 place: stage.place,
@@ -87,12 +94,30 @@ impl<'a> Connector<'a> {
                 reason = Reason::LateStart;
             }
         }
+        if reason == Reason::Unrelated {
+            self.detached.insert(stage.place);
+        }
         // A stored procedure inserts unseen, but only the load can have supplied a distinctive tracer.
         let mut distinctive = self.trace.tracers.iter().filter(|tracer| tracer.is_distinctive);
         let is_traced =
             distinctive.any(|tracer| !tracer.place.is_preloaded && !self.trace.carriers(stage, tracer).is_empty());
         let is_untouched = self.place(stage).is_preloaded && self.place(stage).updated.is_empty() && !is_traced;
         Err(if is_untouched { Reason::Preloaded } else { reason })
+    }
+
+    /// A second hop to a stage, from the origin, if an input could be lost unnoticed before the start of `hop`.
+    fn bridge(&mut self, hop: &Hop, index: usize) -> Option<Hop> {
+        if !self.detached.contains(&hop.from.place) {
+            return None;
+        }
+        let origin = &self.trace.stages[0];
+        // A pipeline from requests cannot tell that one became a dead letter.
+        let outcomes = self.alternatives(origin, index).filter(|to| to.dead_letters.is_empty());
+        let bridge = outcomes.and_then(|to| self.hop(origin, to));
+        if bridge.is_none() {
+            self.detached.extend(hop.to.iter().map(|end| end.place));
+        }
+        bridge
     }
 
     /// The stages that one may follow from, the likeliest first: what its writer has read last, and then the origin.
@@ -113,12 +138,28 @@ impl<'a> Connector<'a> {
             read.reverse();
         }
         // Another program's choice among the writer's inputs may agree with the writer's only without faults.
-        let fewest = read.iter().map(|from| from.inputs().len()).min().unwrap_or(0);
-        others.retain(|from| from.inputs().len() >= fewest || !from.writers.is_disjoint(&stage.writers));
+        if let Some(received) = read.iter().map(|from| from.inputs()).min_by_key(BTreeSet::len)
+            && !self.is_compensated(stage, &(&received - &reached))
+        {
+            others.retain(|from| from.inputs().len() >= received.len() || !from.writers.is_disjoint(&stage.writers));
+        }
         read.extend(others);
         read.sort_by_key(|from| from.inputs().len());
         read.push(&stages[0]);
         read
+    }
+
+    /// Whether the writer of a table made no choice of its own, but was told to undo exactly the `missing` inputs.
+    fn is_compensated(&self, stage: &Stage<'_>, missing: &BTreeSet<usize>) -> bool {
+        let topics = || self.trace.stages.iter().filter(|other| self.trace.is_topic(other));
+        let mut read = topics().filter(|topic| !self.place(topic).readers.is_disjoint(&stage.writers));
+        let mut written = topics().filter(|topic| !topic.writers.is_disjoint(&stage.writers));
+        let reached = stage.inputs();
+        let has_chosen = written.any(|topic| {
+            let inputs = topic.inputs();
+            inputs == reached || inputs == *missing || selection(topic, &reached).is_some()
+        });
+        !has_chosen && read.any(|topic| topic.inputs() == *missing)
     }
 
     /// A stage, and those that have the other inputs of `from`.

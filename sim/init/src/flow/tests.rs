@@ -398,3 +398,62 @@ fn a_row_is_not_owed_for_a_topic_that_its_writer_neither_reads_nor_writes() {
         assert_eq!([flow.reasons[1], flow.reasons[3]], [Reason::PassedOn, expected]);
     }
 }
+
+#[test]
+fn a_row_is_owed_for_another_programs_choice_if_its_writer_only_undoes_the_rest() {
+    for (cancelled, reply, expected) in [
+        ("678", "held", Reason::Reached),
+        ("78", "held", Reason::Partial),
+        ("678", "gone", Reason::Partial),
+    ] {
+        let flow = follow(&places(&format!(
+            "fed in >stock all id=#
+             topic replies stock> 12345 id=# type=held
+             topic replies stock> 678 id=# type={reply}
+             topic paid payment>saga 12345 id=#
+             topic cancelled saga>stock {cancelled} id=#
+             table reservations stock> 12345 id=#"
+        )));
+        assert_eq!(flow.reasons[4], expected, "{cancelled} {reply}");
+    }
+}
+
+#[test]
+fn a_state_that_other_inputs_have_left_is_not_final() {
+    for (others, event, expected) in [
+        ("paid", "", "in.id > t.id, in.id >> t.id[status is paid]"),
+        (
+            "declined",
+            "",
+            "in.id > t.id, in.id >> t.id[status is declined or pending]",
+        ),
+        (
+            "paid",
+            "\ntopic charged bank>worker 2468 id=#",
+            "in.id > t.id, charged.id >> t.id[status is paid], charged Partial",
+        ),
+    ] {
+        let text = format!(
+            "fed in >worker all id=#{event}
+             table t worker> 1357 id=# status!=pending
+             table t worker> 2468 id=# status!={others}"
+        );
+        check(&[(&text, expected)]);
+    }
+}
+
+#[test]
+fn a_serial_id_is_followed_through_numbered_fields_and_checked_from_end_to_end() {
+    check(&[(
+        "load post >api all street=Broadway-#
+         topic created api>stock all 1=# 2.1=1
+         topic held stock> 1357 1=#
+         topic gone stock> 2468 1=#
+         topic levels stock> 12 1=#
+         topic levels stock> 12 1=#
+         topic results stock>worker all 1=#
+         table t api> all id+=# street=Broadway-# status!=done",
+        "created.1 > held.1|gone.1, created.1 > results.1, post.street > t.street, results.1 >> t.id[status is done], \
+         post.street >> t.street[status is done], created Unrelated",
+    )]);
+}

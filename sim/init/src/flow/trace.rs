@@ -179,7 +179,9 @@ impl<'a> Trace<'a> {
             return (is_complete && strays <= self.controls() && !place.generated.contains(field)).then_some(rows);
         }
         let is_constant = reached == 1 && rows.len() > 1;
-        (strays * 2 < rows.len() && !is_constant && (is_named || is_complete)).then_some(rows)
+        // A field without a name has to look like an id: a different one in each row.
+        let is_unique = names::is_numbered(field) && reached == rows.len() && reached > 1 && strays <= self.controls();
+        (strays * 2 < rows.len() && !is_constant && (is_named || is_complete || is_unique)).then_some(rows)
     }
 
     /// The fields in which every row of a stage has a tracer, the likeliest first.
@@ -320,9 +322,7 @@ impl<'a> Stage<'a> {
             Some(mut steps) if matches!(place.kind, Kind::Table(_)) => Vec::from_iter(steps.pop()),
             Some(steps) => steps,
             None => {
-                let update = self
-                    .late_update(place, trace)
-                    .or_else(|| self.update(place, &trace.tracers));
+                let update = self.late_update(place, trace).or_else(|| self.update(place, trace));
                 [self].into_iter().chain(update).collect()
             }
         }
@@ -362,8 +362,8 @@ impl<'a> Stage<'a> {
             })
     }
 
-    /// The rows as an update has left them: in the states that were seen, or with a field filled in.
-    fn update(&self, place: &Place, tracers: &[Tracer<'_>]) -> Option<Stage<'a>> {
+    /// The rows as an update has left them: in a final state, or with a field filled in.
+    fn update(&self, place: &Place, trace: &Trace<'_>) -> Option<Stage<'a>> {
         let is_filled = |field: &str| self.rows.iter().all(|(_, row)| row.get(field).is_some());
         let is_flag = |field: &str| {
             let mut values = self.rows.iter().map(|(_, row)| row.get(field));
@@ -373,9 +373,8 @@ impl<'a> Stage<'a> {
         // An ORM also assigns the columns that have not changed.
         let is_from_input = |field: &str| {
             let value = self.rows[0].1.get(field).unwrap_or_default();
-            tracers
-                .iter()
-                .any(|tracer| tracer.place.is_fed() && tracer.is_distinctive && tracer.inputs.contains_key(value))
+            let mut tracers = trace.tracers.iter();
+            tracers.any(|tracer| tracer.place.is_fed() && tracer.is_distinctive && tracer.inputs.contains_key(value))
         };
         let fields = self.fields().filter(|field| place.updated.contains(*field));
         let field = fields
@@ -383,13 +382,28 @@ impl<'a> Stage<'a> {
             .min_by_key(|field| (!names::is_state(field), !is_flag(field), !names::is_time(field)))?;
         let is_constant = !names::is_time(field) && self.categories(field).is_some_and(|values| values.len() == 1);
         let mut stage = if names::is_state(field) || is_constant {
-            let states = self.categories(field)?.into_iter().map(|(value, _)| value);
-            self.select(field, states.collect(), false)
+            self.finished(field, trace)?
         } else {
-            self.select(field, BTreeSet::from([String::new(), "0".to_owned()]), true)
+            let filled = self.select(field, BTreeSet::from([String::new(), "0".to_owned()]), true);
+            (filled.rows.len() == self.rows.len()).then_some(filled)?
         };
         stage.writers.clone_from(&place.updaters);
-        (stage.rows.len() == self.rows.len()).then_some(stage)
+        Some(stage)
+    }
+
+    /// The rows that have to reach a final state. Beside a success, a state such as `pending` is not final.
+    fn finished(&self, field: &str, trace: &Trace<'_>) -> Option<Stage<'a>> {
+        let mut states = BTreeSet::from_iter(self.categories(field)?.into_iter().map(|(state, _)| state));
+        let is_success = |state: &String| !names::is_unfinished(state) && !names::is_unsuccessful(state);
+        if states.iter().any(is_success) {
+            states.retain(|state| !names::is_unfinished(state));
+        }
+        let mut stage = self.select(field, states, false);
+        // Unless an event explains why only these have finished, the others are late or lost.
+        if !trace.is_outcome(&stage.inputs()) {
+            stage.rows.clone_from(&self.rows);
+        }
+        Some(stage)
     }
 }
 

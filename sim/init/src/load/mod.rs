@@ -174,17 +174,7 @@ impl Load {
     /// The load that keeps the ids which a place had from the start, if this one changes any.
     pub fn keeping_references_to(&self, place: &Place) -> Option<Load> {
         let mut slots = self.varied();
-        slots.retain(|index| {
-            let slot = &self.slots()[*index];
-            // A short id is in most tables by chance.
-            let is_meant =
-                |field: &str| slot.value.len() >= 6 || names::is_id_of(&slot.name, &place.name) && names::is_id(field);
-            let mut cells = place.rows.iter().flat_map(|row| &row.fields);
-            names::is_id(&slot.name)
-                && cells.any(|(field, value)| {
-                    *value == slot.value.as_bytes() && is_meant(field) && !place.updated.contains(field)
-                })
-        });
+        slots.retain(|index| refers_to(&self.slots()[*index], place));
         self.keeping(slots)
     }
 
@@ -194,8 +184,8 @@ impl Load {
         (load.fixed != self.fixed).then_some(load)
     }
 
-    /// The load with one more unique value, if there is one that is in every row of a place.
-    pub fn tracing(&self, place: &Place) -> Option<Load> {
+    /// The load with one more unique value, if one is in every row of a place and refers to no `preloaded` row.
+    pub fn tracing(&self, place: &Place, preloaded: &[&Place]) -> Option<Load> {
         let varied = self.varied();
         let mut search = IdSet::default();
         for slot in self.slots() {
@@ -205,7 +195,8 @@ impl Load {
         let rows = Vec::from_iter(place.rows.iter().map(values_of));
         let candidates = self.slots().iter().enumerate().filter(|(index, slot)| {
             let is_in_every_row = rows.iter().all(|values| values.contains(slot.value.as_bytes()));
-            is_in_every_row && !self.fixed.contains(index) && !varied.contains(index)
+            let is_reference = || preloaded.iter().any(|place| refers_to(slot, place));
+            is_in_every_row && !is_reference() && !self.fixed.contains(index) && !varied.contains(index)
         });
         let safest = candidates
             .filter_map(|(index, slot)| Some((self.risk_of(slot)?, index)))
@@ -291,6 +282,17 @@ impl Load {
         );
         guesses
     }
+}
+
+/// Whether a slot holds the id of a row in a place.
+fn refers_to(slot: &Slot, place: &Place) -> bool {
+    // A short id is in most tables by chance.
+    let is_meant =
+        |field: &str| slot.value.len() >= 6 || names::is_id_of(&slot.name, &place.name) && names::is_id(field);
+    let mut cells = place.rows.iter().flat_map(|row| &row.fields);
+    names::is_id(&slot.name)
+        && cells
+            .any(|(field, value)| *value == slot.value.as_bytes() && is_meant(field) && !place.updated.contains(field))
 }
 
 fn identifier(name: &str) -> String {

@@ -120,8 +120,8 @@ fn inputs(knowledge: &Knowledge, survey: &Survey) -> Option<Experiment> {
         }
         return load.probe().map(Experiment::Probe);
     }
-    let mut existing = survey.places_with(Reason::Preloaded);
-    if let Some(load) = existing.find_map(|place| load.keeping_references_to(place)) {
+    let preloaded = Vec::from_iter(survey.places_with(Reason::Preloaded));
+    if let Some(load) = preloaded.iter().find_map(|place| load.keeping_references_to(place)) {
         return Some(Experiment::KeepReferences(load));
     }
     let mut candidates = Vec::new();
@@ -131,7 +131,7 @@ fn inputs(knowledge: &Knowledge, survey: &Survey) -> Option<Experiment> {
     if survey.has_omitted(Reason::AllFailed) {
         candidates.extend(load.unchanged());
     }
-    candidates.extend(survey.untraced().find_map(|place| load.tracing(place)));
+    candidates.extend(survey.untraced().find_map(|place| load.tracing(place, &preloaded)));
     if has_written && survey.flow.hops.is_empty() && survey.flow.omitted.is_empty() {
         candidates.extend(load.widened());
     }

@@ -184,3 +184,15 @@ fn other_unique_values_are_taken_back_unless_they_show_more() {
         assert_eq!(choice(&knowledge, &first_run(outputs).1), expected);
     }
 }
+
+#[test]
+fn no_run_is_spent_on_changing_a_reference_to_seed_data() {
+    let sample = r#"curl api/orders --json '{"clientId": 1, "street": "Broadway"}'"#;
+    for (table, expected) in [("clients", "street"), ("countries", "clientId")] {
+        let seeded = format!("seeded {table} > 1 id=#");
+        let (mut knowledge, mut survey) = first_run(&[&seeded, "table t api> all client_id=1 street=Broadway"]);
+        knowledge.draft.load = Some(crate::load::tests::load(&[sample]));
+        survey.draft = knowledge.draft.clone();
+        assert_eq!(choice(&knowledge, &survey), format!("POST /orders (new {expected})"));
+    }
+}
