@@ -1,5 +1,7 @@
 //! The shape of the ids in samples.
 
+use sim_scenario::scenario::Template;
+
 pub(super) const UUID: &str = "${uuid}";
 const UUID_LENGTH: usize = 36;
 /// A shorter id may be in a record by chance.
@@ -63,6 +65,12 @@ impl Shape {
 
     pub fn template(&self) -> String {
         self.encoded(str::to_owned)
+    }
+
+    /// The id of the input with this number.
+    pub fn render(&self, number: u64) -> Vec<u8> {
+        let template: Template = self.template().parse().expect("a shape is a template");
+        template.render(number, b"", 0, 0)
     }
 
     /// Its template, for a place in which text has to be encoded.

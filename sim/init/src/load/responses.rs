@@ -1,7 +1,7 @@
 //! What the responses to the samples say: their tokens and ids, and which changes the API refuses.
 
 use sim_history::requests::{RequestOutcome, RequestResult};
-use sim_scenario::scenario::{Capture, Template};
+use sim_scenario::scenario::Capture;
 
 use super::sample::{Slot, Syntax};
 use super::{Load, NAME, identifier};
@@ -98,9 +98,8 @@ impl Load {
         let shapes = self.shapes();
         let row = |result: &RequestResult| {
             let sent = shapes.iter().map(|(slot, shape)| {
-                let template: Template = shape.template().parse().expect("a shape is a template");
                 let field = format!("{REQUEST}{slot}:{}", self.slots()[*slot].name);
-                (field, template.render(result.number, b"", 0, 0))
+                (field, shape.render(result.number))
             });
             let sent = Vec::from_iter(sent);
             // An echo needs no capture. The request also has the value if its response is lost.

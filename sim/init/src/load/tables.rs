@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use sim_scenario::scenario::Request;
 use sim_scenario::toml_file::writer::{self, Written};
 
-use super::Load;
+use super::{Load, RATE};
 
 /// The time between two requests of a probe.
 const PROBE_INTERVAL: Duration = Duration::from_millis(400);
@@ -47,7 +47,12 @@ impl Load {
 
     /// The tables that send the unchanged sample once, shortly before `end`. A load without changes needs none.
     pub fn control(&self, end: Duration) -> Vec<Written> {
-        if self.varied().is_empty() {
+        let requests = end.mul_f64(RATE).as_secs();
+        // The load reaches an id such as `ORD-2024-001` by itself, and the sample would look like its duplicate.
+        let is_repeat = self.shapes().iter().any(|(slot, shape)| {
+            (0..=requests).any(|number| shape.render(number) == self.slots()[*slot].value.as_bytes())
+        });
+        if self.varied().is_empty() || is_repeat {
             return Vec::new();
         }
         let control = |sample| {

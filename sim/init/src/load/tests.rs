@@ -195,3 +195,15 @@ fn each_dynamic_variable_gets_new_values_of_its_own() {
             .contains("`{{$timestamp}}` is read as 1767225600")
     );
 }
+
+#[test]
+fn the_unchanged_sample_does_not_repeat_an_id_of_the_load() {
+    for (id, controls) in [("ORD-2024-001", 0), ("ORD-2024-020", 0), ("ORD-2024-021", 1)] {
+        let load = load(&[&format!("curl api/orders -d id={id}")]);
+        assert_eq!(
+            load.control(core::time::Duration::from_secs(10)).len(),
+            controls,
+            "{id}"
+        );
+    }
+}
