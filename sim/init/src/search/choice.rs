@@ -183,6 +183,10 @@ fn may_have_late_outputs(knowledge: &Knowledge, survey: &Survey) -> bool {
     if knowledge.tried.wait || survey.is_complete() || survey.places.iter().all(|place| place.rows.is_empty()) {
         return false;
     }
+    // The run that checked the pipelines has waited in vain for all of `settle`.
+    if survey.lacks_listing && !knowledge.draft.pipelines.is_empty() {
+        return false;
+    }
     if survey.flow.hops.is_empty() {
         return !survey.has_failure;
     }

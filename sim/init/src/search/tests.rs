@@ -142,6 +142,8 @@ fn an_idle_program_is_awaited_once_unless_an_error_explains_it() {
             (|_, run| run.repeated_error = Some("cannot send".to_owned()), "check"),
             (|known, run| known.draft.pipelines.clone_from(&run.proposals), "stop"),
             (|_, run| run.repeated_error = None, "wait"),
+            (|_, run| run.lacks_listing = true, "stop"),
+            (|_, run| run.lacks_listing = false, "wait"),
             (|known, _| known.tried.wait = true, "stop"),
         ],
     );
