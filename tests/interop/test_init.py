@@ -232,3 +232,27 @@ def test_a_deployment_that_sends_no_record_does_not_pass(tmp_path: Path) -> None
         scenario.write("""[[producers]]\nname = "shop"\ntopic = "orders"\nrate = 1\nvalue = '{"id": ${id}}'\n""")
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.timeout(900)
+def test_a_saga_with_a_stuck_partition_gets_a_file_that_passes_only_once_it_is_fixed(tmp_path: Path) -> None:
+    def trial(bug: str, *arguments: str) -> str:
+        env = os.environ | {"BUG": bug}
+        done = subprocess.run([TRIAL, *arguments, "--exec"], cwd=tmp_path, env=env, capture_output=True, text=True)
+        return f"\n{done.stdout}{done.stderr}"
+
+    (tmp_path / "schema.sql").write_text("CREATE TABLE orders (id serial, note text, status text DEFAULT 'pending')")
+    saga = shlex.join(map(str, [SERVICE[0], HERE / "init/saga.py"]))
+    flags = [f"--program={role}={saga} {role}" for role in ["api", "stock", "shipping"]]
+    flags += ["--sql=schema.sql", "--topic=created", "--topic=reserved", "--request=curl localhost:8000/orders -d tea"]
+    assert "topic reserved -> shipping -> orders in db (status is shipped)" in trial("stuck", "init", *flags)
+
+    run = ["run", "scenario.toml", "--seed=0", "--no-plots"]
+    assert "\nviolation: stalled-consumer" in trial("stuck", *run)
+    assert "\nviolation: missing-output" in trial("unsent", *run)
+    assert "\npass" in trial("", *run)
+
+    # Without its pipeline, `reserved` may be a retry topic of the group that both consumers are in.
+    scenario = tmp_path / "scenario.toml"
+    scenario.write_text(scenario.read_text().partition("[[pipelines]]")[0])
+    assert "\ninconclusive: a group still had work to commit" in trial("stuck", *run)

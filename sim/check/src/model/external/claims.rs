@@ -153,12 +153,15 @@ impl Claim {
             return false;
         };
         let cursor = external.reads.cursor(self.node, self.partition);
-        external
-            .pipelines
-            .iter()
-            .any(|pipeline| pipeline.reads(model, partition))
+        self.is_pipeline_input(model)
             || cursor.delivered.is_some() && cursor.fetched > partition.ledger.end_at(self.since.time)
             || partition.ledger.keys.is_none() && self.committed(model) > Some(Offset::ZERO)
+    }
+
+    fn is_pipeline_input(&self, model: &Model) -> bool {
+        let mut pipelines = model.external.pipelines.iter();
+        let partition = model.find(self.partition);
+        partition.is_some_and(|partition| pipelines.any(|pipeline| pipeline.reads(model, partition)))
     }
 
     /// The highest offset that the group has committed. A client does not repeat a commit that the cluster has lost.
@@ -172,14 +175,15 @@ impl Claim {
     }
 
     /// Whether the group's own programs write the topic, as they do a retry topic. They may hold its records back.
+    ///
+    /// Unrelated programs may share a group, so for a pipeline's input only the owner's program counts.
     pub fn is_self_fed(&self, model: &Model) -> bool {
         let claims = &model.external.claims;
-        let mut writers = claims.writers.get(&self.partition.topic).into_iter().flatten();
-        writers.any(|writer| {
-            claims
-                .users(&self.group)
-                .any(|user| model.groups.workers.is_one_program(user, *writer))
-        })
+        let is_writer = |node| {
+            let mut writers = claims.writers.get(&self.partition.topic).into_iter().flatten();
+            writers.any(|writer| model.groups.workers.is_one_program(node, *writer))
+        };
+        is_writer(self.node) || !self.is_pipeline_input(model) && claims.users(&self.group).any(is_writer)
     }
 
     /// Whether a commit is to be expected. Some consumers never commit, and a retry topic may not have had its first
