@@ -18,7 +18,7 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 use super::anomalies::Anomaly;
 use super::{AllowedCount, Expected, MeasuredRange, SummaryRow};
 use crate::account::{Account, Count};
-use crate::details::with_errors;
+use crate::details::{SlowShutdown, with_errors};
 use crate::escape::{terminal, terminal_lines};
 use crate::record::GroupTotals;
 use crate::verdict::Word;
@@ -220,6 +220,7 @@ fn in_short(row: &SummaryRow) -> String {
     let commits = with_errors(commits, "failed", &details.failed_commits);
     let mut parts = vec![row.detail.clone()];
     parts.extend(details.weakness_lines());
+    parts.extend(details.slow_shutdown.iter().map(SlowShutdown::line));
     parts.extend(row.other_findings().into_iter().map(allowed));
     if details.account.sum(Count::Failed).records == 0 {
         parts.extend(sends(row));
