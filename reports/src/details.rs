@@ -168,6 +168,9 @@ pub struct Coverage {
     /// Why `warm_start` stopped waiting for consumers, and in how many trials.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub cold_starts: BTreeMap<String, u64>,
+    /// Why an operator's commands failed, and in how many trials.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_commands: BTreeMap<String, u64>,
 }
 
 impl Details {
@@ -328,6 +331,9 @@ impl Coverage {
         for (sentence, trials) in other.cold_starts {
             *self.cold_starts.entry(sentence).or_default() += trials;
         }
+        for (sentence, trials) in other.failed_commands {
+            *self.failed_commands.entry(sentence).or_default() += trials;
+        }
         for (sentence, trials) in other.not_consumed {
             *self.not_consumed.entry(sentence).or_default() += trials;
         }
@@ -350,6 +356,7 @@ impl Coverage {
             .iter()
             .chain(&self.absent)
             .chain(&self.cold_starts)
+            .chain(&self.failed_commands)
             .chain(&self.not_consumed)
             .map(|(sentence, &count)| match count == trials {
                 true => sentence.clone(),

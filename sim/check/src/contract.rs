@@ -45,6 +45,8 @@ pub struct Contract {
     pub workers: Vec<WorkerGroup>,
     /// The display name of each node.
     pub names: SortedMap<NodeId, String>,
+    /// The node of Trial's administrator.
+    pub(crate) operator: Option<NodeId>,
     /// Whether user-defined programs take part, which may use their clients in any way.
     pub has_user_programs: bool,
     /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
@@ -107,6 +109,7 @@ impl Contract {
         let is_steady = |consumers: &&ConsumerGroup| consumers.schedule.is_empty() && consumers.processing.is_zero();
         Contract {
             config: cluster.config.clone(),
+            operator: names.iter().find(|(_, name)| *name == "admin").map(|(node, _)| *node),
             brokers: cluster.broker_nodes(),
             racks: cluster
                 .ids()

@@ -31,6 +31,7 @@ impl Checks {
                     model.note_numbering(scene, body);
                 }
                 if !traffic.is_routine() {
+                    model.command_sent(link, id, request);
                     control_request_sent(scene, model, rules, link, request);
                 }
                 rules.request_sent(scene, model, &model.wire.connections[link], request);
@@ -62,6 +63,7 @@ impl Checks {
                 model.apply_response(scene, link.server, response);
                 rules.response_received(scene, model, &exchange, response);
                 if let Some(request) = exchange.request() {
+                    model.command_returned(link, id, response);
                     control_response_received(scene, model, rules, &exchange, request, response);
                 }
             }

@@ -147,6 +147,7 @@ impl Rule for CommittedOffsets {
 
     fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
         if let Some(fact) = request_of(event)
+            && !model.groups.is_reset(fact)
             && !model
                 .namesakes(fact.partition)
                 .any(|of| group.offsets.may_be_requested(of, fact.offset))

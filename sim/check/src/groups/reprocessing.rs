@@ -140,11 +140,14 @@ impl Reprocessing {
         };
         scene.rule_counting(check, ruling, shape, &group.notes, Count::record(*uid), || {
             let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
+            let mut resets = group.offsets.resets_of(partition);
+            let was_reset = resets.any(|reset| reset.at > first.ended && (reset.to..reset.from).contains(&offset));
             let why = match (cause, self.errors.get(&(first.node, partition))) {
                 _ if !is_explained => "neither its position nor its assignment had changed".to_owned(),
                 _ if was_committed => "its offset was committed or should have been".to_owned(),
                 (Clause::CommitFailed, Some(error)) => format!("the commit of {by} failed with {}", error_text(*error)),
                 (Clause::OffsetExpired, _) => "the committed offset had expired".to_owned(),
+                (Clause::PositionReset, _) if was_reset => "an operator had reset the group's offset".to_owned(),
                 (Clause::Seek, _) => "the application called seek".to_owned(),
                 (Clause::AbortedTransaction, _) => format!("the transaction of {by} was aborted"),
                 (Clause::ConsumerCrash, _) => format!("{by} stopped before it committed"),

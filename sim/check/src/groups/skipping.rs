@@ -17,7 +17,7 @@ use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
 use crate::model::groups::{Group, commit_of};
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Harm, Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::verdict::{Check, Clause, Count, Ruling, Unit};
@@ -78,7 +78,10 @@ impl Rule for SkippedProcessing {
         }
         let is_retry = group.offsets.was_retried(partition, offset..=offset);
         let mut workers = model.groups.workers.of_group(&group.id);
-        let clause = workers.find_map(|workers| early_commit_clause(Some(workers), is_retry));
+        let clause = match event {
+            Event::OffsetCommitted(fact) if model.groups.is_reset(fact) => Some(Clause::SkippedByOperator),
+            _ => workers.find_map(|workers| early_commit_clause(Some(workers), is_retry)),
+        };
         // The offset may be a position in the deleted topic.
         let requested = group.offsets.requested_at(partition, offset);
         let is_inherited = |offset, at: Option<At>| {
@@ -187,7 +190,8 @@ impl EarlyCommit {
                 false => format!("{were} still unprocessed, and a crash would have skipped that work"),
             };
             let records = Unit::Records.show(records.len() as u64);
-            let text = format!("group {id} committed offset {offset} of {label}, but {records} from offset {first} {fate}");
+            let moved = if self.clause == Some(Clause::SkippedByOperator) { "was reset to" } else { "committed" };
+            let text = format!("group {id} {moved} offset {offset} of {label}, but {records} from offset {first} {fate}");
             let requested = self.requested.map(|at| Line {
                 at,
                 text: format!("a member requested the commit of offset {offset} of {label} before offset {first} was processed"),
@@ -295,7 +299,10 @@ fn check_outcome(
         _ => return,
     };
     let losses = copies.iter().map(|copy| after_lost_send(model, copy.uid));
-    let mut losses = losses.chain([after_record_loss(model, partition.id, offset, Some(uid))]);
+    let mut losses = losses.chain([
+        after_record_loss(model, partition.id, offset, Some(uid)),
+        after_reuse(group, partition, offset, uid),
+    ]);
     let ruling = clause
         .map(Ruling::from)
         .or_else(|| losses.find(|ruling| *ruling != Ruling::Violation));
@@ -334,6 +341,19 @@ fn check_outcome(
             .and(group.offsets.line(model, partition.id, at))
         },
     );
+}
+
+/// The ruling on a record that the group never received, at an offset where it had finished one that was then lost.
+fn after_reuse(group: &Group, partition: &Partition, offset: Offset, uid: Uid) -> Ruling {
+    if let Some(progress) = group.work.of(partition.id)
+        && let Some(lost) = progress.mark(offset)
+        && lost.uid != Some(uid)
+        && lost.flags.is_finished()
+        && !progress.was_polled_after(lost.stint, offset)
+    {
+        return partition.excuse(Harm::LostRecords.at(offset));
+    }
+    Ruling::Violation
 }
 
 /// The ruling on something that follows from the loss of a record that the group sent.

@@ -70,7 +70,16 @@ impl<'a> Partition {
         }
         if is_election {
             let election = state.leader.map(|leader| before.election_of(leader, &state));
-            self.unclean_pending |= election == Some(Election::Unclean);
+            // The last known leader needs an unclean election too, while another replica is eligible.
+            let may_be_forced = before.leader.is_none()
+                && (election == Some(Election::Unclean)
+                    || election == Some(Election::LastKnownLeader) && before.elr.len() > 0);
+            let is_forced = may_be_forced && self.requested_elections.pop().is_some();
+            if is_forced {
+                self.promise.may_elect_unclean = true;
+                self.unclean_clause = Clause::ForcedElection;
+            }
+            self.unclean_pending |= is_forced || election == Some(Election::Unclean);
             self.last_known_pending |= election == Some(Election::LastKnownLeader);
         }
         for joined in joined.iter() {
@@ -134,13 +143,14 @@ impl<'a> Partition {
                 replica.mirror.lost = still_committed.filter(|lost| !lost.is_empty());
             }
         } else if self.unclean_pending && self.promise.may_elect_unclean {
-            self.ledger.abandon(Clause::UncleanElection.into(), scene.at, epoch);
+            self.ledger.abandon(self.unclean_clause.into(), scene.at, epoch);
         }
         // An administrator's request permits one election.
         if self.unclean_pending && self.promise.since <= scene.at.time {
             self.promise.may_elect_unclean = self.promise.unclean_leader_election_enable;
         }
         (self.unclean_pending, self.last_known_pending) = (false, false);
+        self.unclean_clause = Clause::UncleanElection;
         self.replicas[slot].has_new_folder = false;
         self.end_damage(Harm::DroppedEligible.ongoing().node(scene.node), scene.at.time);
         first_lost.is_some()

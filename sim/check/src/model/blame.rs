@@ -22,7 +22,7 @@ pub(crate) fn committed_loss(
     commit: &Commit,
 ) -> Ruling {
     if partition.unclean_pending && partition.promise.may_elect_unclean {
-        return Clause::UncleanElection.into();
+        return partition.unclean_clause.into();
     }
     if partition
         .dropped_expansions

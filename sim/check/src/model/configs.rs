@@ -145,9 +145,8 @@ impl Model {
         new.may_elect_unclean = configs[0].unclean_leader_election_enable;
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.promise = partition.promise.during_change_to(&new);
-            // The controller elects by the new config at once. A real administrator may have asked for an unclean
-            // election.
-            if !partition.unclean_pending && !self.contract.is_from_wire {
+            // The controller elects by the new config at once.
+            if !partition.unclean_pending {
                 partition.promise.may_elect_unclean = new.may_elect_unclean;
             }
             if kafka::compacts(new.cleanup_policy) {

@@ -10,6 +10,7 @@ pub(crate) mod blame;
 mod change;
 pub(crate) mod clients;
 pub(crate) mod clocks;
+mod commands;
 mod configs;
 mod damage;
 pub(crate) mod disks;

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::millis;
+use broker_core::machine::RequestId;
 use broker_core::protocol::{OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::history::{At, SimTime, Uid};
 use crate::kafka;
-use crate::verdict::Check;
+use crate::verdict::{Check, Clause};
 
 pub(crate) struct Partition {
     pub id: TopicPartition,
@@ -56,6 +57,10 @@ pub(crate) struct Partition {
     pub leaders: SortedMap<LeaderEpoch, usize>,
     /// A replica outside the ISR was elected and has not started to lead.
     pub unclean_pending: bool,
+    /// What permits that election, if anything does: the topic's config or an operator.
+    pub unclean_clause: Clause,
+    /// The requests for an unclean election that were neither granted nor refused, by connection and id.
+    pub requested_elections: Vec<(usize, RequestId)>,
     /// The last known leader was elected for want of an eligible replica, and has not started to lead.
     pub last_known_pending: bool,
     /// Whether the cluster has eligible leader replicas.
@@ -213,6 +218,8 @@ impl Partition {
             moves: Moves::default(),
             leaders: SortedMap::new(),
             unclean_pending: false,
+            unclean_clause: Clause::UncleanElection,
+            requested_elections: Vec::new(),
             last_known_pending: false,
             has_elr: config.eligible_leader_replicas_version > 0,
             ledger: Ledger::default(),

@@ -367,6 +367,7 @@ fn warnings(
     let mut warnings = idle_faults(plan, report);
     warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
     warnings.extend(report.cold_start.clone().map(Warning::ColdStart));
+    warnings.extend(report.failed_commands.iter().cloned().map(Warning::FailedCommand));
     if judged.promised == 0 && judged.totals.consumed == 0 {
         warnings.push(Warning::NoContract);
     }

@@ -160,6 +160,7 @@ fn coverage(outcome: &Outcome) -> Coverage {
             Warning::NotConsumed(_) => _ = coverage.not_consumed.insert(warning.to_string(), 1),
             Warning::Absent(_) => _ = coverage.absent.insert(warning.to_string(), 1),
             Warning::ColdStart(_) => _ = coverage.cold_starts.insert(warning.to_string(), 1),
+            Warning::FailedCommand(_) => _ = coverage.failed_commands.insert(warning.to_string(), 1),
             Warning::Unenforced(_) => _ = coverage.unenforced.insert(warning.to_string(), 1),
             Warning::OverBudget(_) | Warning::NotChecked(_) => {}
         }

@@ -242,6 +242,11 @@ clauses! {
         "unwritable dead-letter topic: the broker only logs the error, and archives the record";
     DeposedShareLeader = "deposed-share-leader", [FinishedRedelivered]:
         "deposed leader: acquisitions are not stored, so it delivers records until it learns that it was replaced";
+
+    ForcedElection = "forced-election", [LostWrite, InconsistentOffset, R3]:
+        "forced unclean election: an operator had a replica outside the ISR elected";
+    SkippedByOperator = "skipped-by-operator", [SkippedProcessing, MissingOutput, WrongAggregate]:
+        "offsets reset: an operator moved the group past the record";
 }
 
 impl Clause {

@@ -101,6 +101,7 @@ pub fn share_groups(scenario: &Scenario) -> Vec<String> {
 fn fault_obstacle(name: &str) -> Option<&'static str> {
     match name {
         "bit_rot" => Some(NEEDS_DISK),
+        "stall_appends" => Some("blocks writes, and only the syncs of a real node can wait"),
         "omit_topic" => Some("changes a broker's responses"),
         "revoke" => Some(NEEDS_LOGINS),
         _ => None,

@@ -16,10 +16,12 @@ mod kind_keys;
 mod lasting;
 mod layout;
 mod messages;
+mod new_offset;
 pub mod occasions;
 mod primitives;
 pub(crate) mod quota_keys;
 pub mod registry;
+mod scope;
 mod slowed;
 mod surroundings;
 pub mod target;
@@ -37,6 +39,7 @@ pub mod delete_topic;
 pub mod disk_error;
 pub mod disk_full;
 pub mod drop;
+pub mod elect_leaders;
 pub mod hold;
 pub mod kill;
 pub mod link;
@@ -49,6 +52,7 @@ pub mod power_loss;
 pub mod quota;
 pub mod reassign;
 pub mod remove_broker;
+pub mod reset_offsets;
 pub mod restart;
 pub mod revoke;
 pub mod revoke_acl;
@@ -57,6 +61,7 @@ pub mod service_down;
 pub mod slow_disk;
 pub mod slow_program;
 pub mod stall;
+pub mod stall_appends;
 pub mod stop;
 pub mod stop_in_sync;
 pub mod stuck_disk;
@@ -81,8 +86,10 @@ pub use exchanges::{Calls, ExchangeFault};
 pub use layout::{Assignment, Member, Procedure};
 pub(crate) use layout::{BROKER_ID, Planner};
 pub use messages::Messages;
+pub use new_offset::NewOffset;
 pub use occasions::Occasions;
 pub use primitives::{Drift, Fate, Filter, Node, Passing, PassingBytes, Primitives, Trouble};
+pub use scope::Scope;
 pub use surroundings::{Objection, Programs, Surroundings, TopicShape, valid_topic_name};
 pub use target::Target;
 pub use trigger::Trigger;
@@ -241,7 +248,7 @@ pub trait FaultKind: Same + Debug + Send + Sync {
 
 /// What came of doing it.
 pub enum Applied {
-    /// Nothing.
+    /// Nothing, or nothing yet: the world notes the effect of an operator's command when that ends.
     Nothing,
     /// It had its effect, and there is nothing to undo.
     AtOnce,

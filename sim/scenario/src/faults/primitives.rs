@@ -8,7 +8,7 @@ use broker_core::protocol::{ApiKey, Response};
 use broker_core::types::NodeId;
 use broker_core::types::acl::Acl;
 
-use super::{Assignment, Member, Procedure, Target};
+use super::{Assignment, Member, NewOffset, Procedure, Scope, Target};
 
 /// The place of a node in the world.
 pub type Node = usize;
@@ -67,6 +67,14 @@ pub trait Primitives {
     fn block_disk(&mut self, node: Node);
     /// One fault less does: without any, it answers everything.
     fn end_block_disk(&mut self, node: Node);
+    /// One more fault makes a broker's appends wait.
+    fn stall_appends(&mut self, _node: Node) {}
+    /// One fault less does: without any, they go on.
+    fn end_stall_appends(&mut self, _node: Node) {}
+    /// Whether an append or another operation has had to wait since the stall began.
+    fn has_stalled(&self, _node: Node) -> bool {
+        false
+    }
     /// What is asked of the disk fails, as far as this error has to do with it.
     fn fail_disk(&mut self, node: Node, error: DiskError);
     /// It does no more.
@@ -180,6 +188,13 @@ pub trait Primitives {
     fn cancel_reassignments(&mut self, _topic: Option<&str>) -> bool {
         false
     }
+
+    // ---- commands of an operator, which the cluster may refuse
+
+    /// Starts to reset the offsets of a group.
+    fn reset_offsets(&mut self, _group: &str, _scope: Scope, _to: NewOffset) {}
+    /// Asks for preferred or unclean elections.
+    fn elect_leaders(&mut self, _scope: Scope, _is_unclean: bool) {}
 
     // ---- ACLs
 

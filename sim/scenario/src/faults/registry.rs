@@ -42,6 +42,9 @@ pub const REGISTRY: &[&Entry] = &[
     &super::load_balancer::ENTRY,
     &super::revoke_acl::ENTRY,
     &super::stall::ENTRY,
+    &super::stall_appends::ENTRY,
+    &super::reset_offsets::ENTRY,
+    &super::elect_leaders::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -14,8 +14,8 @@ pub const ENTRY: Entry = Entry {
         "stuck_disk",
         Type::Target,
         "makes a node's disk hang until the fault ends, then completes all pending I/O. The process keeps running \
-         from memory, so a broker may stay leader while it can neither flush nor read older records. A real \
-         program waits in its syncs",
+         from memory, so a broker may stay leader while it can neither flush nor read older records. Appends \
+         do not wait, whatever `dirty_limit` is: use `stall_appends` for that. A real program waits in its syncs",
     ),
     allows: "no anomaly by itself: requests that wait for the disk are not acknowledged",
     examples: &["\"broker 2\""],

@@ -51,9 +51,9 @@ section! {
             "how many disks share a node's I/O; a new partition goes to the disk with the fewest. Faults affect all \
              of them");
     dirty_limit: Option<u64>,
-        key("dirty_limit", Bytes(0, u64::MAX), Words("none: a write waits for the disk"),
+        key("dirty_limit", Bytes(0, u64::MAX), Words("none: writes go at the disk's bandwidth"),
             "how much unwritten data the page cache holds before writers wait (Linux `vm.dirty_ratio`). If it is set, \
-             fsyncs do not wait for each other");
+             fsyncs do not wait for each other. `slow_disk` slows writers down, but `stuck_disk` does not stop them");
     /// [`Hardware::page_cache_bytes`] applies the default.
     page_cache: Option<u64>,
         key("page_cache", Bytes(0, u64::MAX), Words("five times `dirty_limit`, or none without it"),

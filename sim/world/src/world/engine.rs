@@ -625,6 +625,7 @@ impl<'a> World<'a> {
             absences: absences.collect(),
             cold_start: self.cold_start.take(),
             slow_shutdown: self.slow_shutdown.take(),
+            failed_commands: self.faults.failed_commands(),
             digest: self.digest.finish(),
             events: self.step,
             sim_time: SimTime(self.now),

@@ -10,6 +10,7 @@
 //! `page_cache`, `write_back`, `stalls` · `host` the executor of programs · `drivers`, `steps` Trial's own clients ·
 //! `external` real ones · `record` digest, history and trace · `queue`, `rope` the tools.
 
+mod append_stall;
 mod backlog;
 mod cluster;
 mod cold_start;
@@ -120,6 +121,8 @@ pub struct Report {
     pub cold_start: Option<ColdStart>,
     /// The longest controlled shutdown of a server, if it was slow.
     pub slow_shutdown: Option<SlowShutdown>,
+    /// A sentence for each command of an operator that failed, wholly or in part.
+    pub failed_commands: Vec<String>,
 }
 
 /// Why a run ended.

@@ -9,6 +9,7 @@ use broker_core::machine::{Input, Instant, Machine};
 use broker_core::random::Random;
 use broker_core::types::{Directories, NodeId, Offset, TopicPartition};
 
+use super::append_stall::AppendStall;
 use super::cores::Cores;
 use super::disk::Disk;
 use super::drives::Drives;
@@ -76,6 +77,7 @@ pub(super) struct Node {
     pub(super) disk_slowness: Vec<f64>,
     /// How many faults keep the disk from answering.
     pub(super) stuck_disks: u32,
+    pub(super) append_stall: Option<Box<AppendStall>>,
     /// How often its disk has made a vote durable that this run has not said to be.
     pub(super) durable_votes: u32,
     /// How often it was woken and did nothing, and since when.
@@ -191,6 +193,7 @@ impl Node {
             fsyncs: None,
             disk_slowness: Vec::new(),
             stuck_disks: 0,
+            append_stall: None,
             durable_votes: 0,
             idle_wakes: (0, 0),
             unanswered: Vec::new(),
@@ -331,6 +334,9 @@ impl Node {
         self.deaths.push(now);
         self.machine = None;
         self.inbox.clear();
+        if let Some(stall) = &mut self.append_stall {
+            stall.process_ended();
+        }
         self.called = false;
         self.busy_until = now;
         if let Some(cores) = &mut self.cores {

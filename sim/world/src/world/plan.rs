@@ -8,6 +8,7 @@ use super::filters::Filters;
 use super::queue::Queue;
 use crate::faults::{FaultPlan, Lasting, PlannedFault, Target};
 use crate::history::SimTime;
+use crate::program::client::commands::Outcome;
 
 /// The plan and what has become of it.
 #[derive(Default)]
@@ -33,6 +34,8 @@ pub(super) struct Course {
     /// When it ends, if it began later than planned.
     pub(super) ends_at: Option<u64>,
     pub(super) fired: bool,
+    /// What went wrong with its command.
+    pub(super) failure: Option<String>,
     /// It was healed before it began, and will not begin.
     pub(super) is_cancelled: bool,
     /// The nodes whose links, disks or clocks it is about.
@@ -78,6 +81,27 @@ impl Faults {
     /// A fault had an effect.
     pub(super) fn had_effect(&mut self, number: usize) {
         self.courses[number].fired = true;
+    }
+
+    /// The command of a fault has ended.
+    #[cold]
+    pub(super) fn command_ended(&mut self, number: usize, outcome: Outcome) {
+        let course = &mut self.courses[number];
+        let name = &course.name;
+        course.fired = !matches!(outcome, Outcome::NoEffect(_));
+        course.failure = match outcome {
+            Outcome::Done => None,
+            Outcome::Partial(reason) => Some(format!("{name} succeeded only in part: {reason}")),
+            Outcome::NoEffect(reason) => Some(format!("{name} changed nothing: {reason}")),
+            Outcome::Unknown(reason) => Some(format!("{name} was retried, and may have changed nothing: {reason}")),
+        };
+    }
+
+    pub(super) fn failed_commands(&self) -> Vec<String> {
+        self.courses
+            .iter()
+            .filter_map(|course| course.failure.clone())
+            .collect()
     }
 
     /// The plan as it came out by `now`.

@@ -6,6 +6,7 @@ use std::ops::Range;
 use broker_core::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use broker_core::machine::{ConnectionId, HaltReason, Input, Instant, Output};
 use broker_core::protocol::{Request, Response};
+use broker_core::types::Listener;
 
 use super::cores::Admission;
 use super::drives::DiskTime;
@@ -16,6 +17,7 @@ use super::node::{Kind, Node, PerByte, State, Taken};
 
 use crate::codec_time;
 use crate::history::{ClockChange, Environment, SimTime, Traffic};
+use crate::program::client::ClientMachine;
 
 /// A processor or a disk that has work for longer than this holds everybody up.
 pub(super) const OVERLOAD: u64 = 250_000_000;
@@ -116,6 +118,13 @@ impl World<'_> {
 
     /// The machine handles `input`, which takes the CPU `cost`, and its outputs are carried out.
     pub(super) fn turn(&mut self, index: usize, input: Input, cost: u64) {
+        if self.nodes[index].append_stall.is_some()
+            && let io_threads = self.io_threads_for(index, &input)
+            && let Some(stall) = &mut self.nodes[index].append_stall
+            && stall.blocks(&input, io_threads)
+        {
+            return stall.hold(input, cost);
+        }
         let mut machine = self.take_machine(index);
         let node = &mut self.nodes[index];
         let now = node.clocks.at(SimTime(self.now));
@@ -187,6 +196,16 @@ impl World<'_> {
             node.busy_until = node.busy_until.saturating_sub(blocked).max(self.now);
             cores.take_turns(&mut node.busy_until);
         }
+    }
+
+    /// How many I/O threads the broker has, if the input needs one. A controller has its own.
+    #[cold]
+    fn io_threads_for(&self, index: usize, input: &Input) -> Option<u32> {
+        let Input::Request { reply_to, .. } = input else {
+            return None;
+        };
+        let connection = &self.network.connections[self.connection_of(index, reply_to.connection) as usize];
+        (connection.listener == Listener::Broker).then_some(self.scenario.cluster.config.num_io_threads)
     }
 
     /// A machine is about to handle a request or a response.
@@ -388,6 +407,11 @@ impl World<'_> {
         }
         if self.station.has_topics() != had_topics {
             self.drivers.news_for_all();
+        }
+        while let Some(ClientMachine::Admin(admin)) = &mut self.station.clients[place].machine
+            && let Some((fault, outcome)) = admin.take_outcome()
+        {
+            self.faults.command_ended(fault, outcome);
         }
         self.woken += self.station.take_woken();
         self.pass_on_entries();

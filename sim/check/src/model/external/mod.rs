@@ -148,6 +148,11 @@ impl External {
 /// In all of these but `wire_fact`, the scene's node is the client.
 impl Model {
     pub fn wire_asked(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &Request) {
+        self.command_sent(link, id, request);
+        // The operator looks offsets up and commits them, but is no consumer.
+        if self.is_operator(scene.node) {
+            return;
+        }
         if self.contract.is_under_test(scene.node) {
             self.external.handling.asked(scene.at, link, id, request);
         }
@@ -171,12 +176,6 @@ impl Model {
                     self.note_position(scene, wanted.partition, wanted.fetch_offset);
                 }
             }
-            Request::ElectLeaders(body) if body.is_unclean => {
-                let is_meant = |id| body.partitions.as_ref().is_none_or(|named| named.contains(&id));
-                for partition in self.partitions.iter_mut().filter(|partition| is_meant(partition.id)) {
-                    partition.promise.may_elect_unclean = true;
-                }
-            }
             _ => external.members.asked(scene, request, &mut external.derived),
         }
     }
@@ -194,6 +193,7 @@ impl Model {
     }
 
     pub fn wire_returned(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, response: &Response) {
+        self.command_returned(link, id, response);
         let external = &mut self.external;
         external.handling.returned(scene.at, link, id, response);
         if let Response::Produce(body) = response {
@@ -231,6 +231,14 @@ impl Model {
 
     /// A server traced a fact, which the rest of the model does not reflect yet.
     pub fn wire_fact(&mut self, scene: &Scene<'_>, event: &Event) {
+        if let Event::OffsetCommitted(fact) = event
+            && self.groups.is_reset(fact)
+        {
+            let key = (fact.group.clone(), fact.partition);
+            let previous = self.external.reads.committed.get(&key).map(|(offset, _)| *offset);
+            self.external.reads.highest.remove(&key);
+            self.offset_reset(scene, fact, previous);
+        }
         let external = &mut self.external;
         match event {
             Event::Appended(fact) if fact.role == ReplicaRole::Leader => self.identify(scene, fact),

@@ -22,7 +22,7 @@ pub(crate) struct Reads {
     pub committed: BTreeMap<(GroupId, TopicPartition), (Offset, At)>,
     /// The commits that led up to each of them, in the order of their offsets.
     rises: BTreeMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
-    /// The highest offset that each group has ever committed.
+    /// The highest offset that each group has committed since an operator last reset it.
     pub highest: BTreeMap<(GroupId, TopicPartition), Offset>,
     pub deleted: BTreeSet<TopicId>,
 }

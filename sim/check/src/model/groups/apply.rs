@@ -13,7 +13,7 @@ use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, Topic
 
 use super::Groups;
 use super::coordinators::Term;
-use super::offsets::OffsetCommit;
+use super::offsets::{OffsetCommit, OperatorReset};
 use super::work::Flags;
 use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought};
 use crate::model::names::error_text;
@@ -135,6 +135,30 @@ impl Model {
         );
     }
 
+    /// A coordinator has accepted the operator's commit.
+    #[cold]
+    pub(crate) fn offset_reset(&mut self, scene: &Scene<'_>, fact: &OffsetCommitted, previous: Option<Offset>) {
+        let OffsetCommitted {
+            partition, offset: to, ..
+        } = *fact;
+        let index = self.groups.index(&fact.group);
+        let log = self.place_of(partition).map(|log| &self.partitions[log]);
+        let group = &mut self.groups.list[index];
+        let from = previous.unwrap_or(Offset::ZERO);
+        group.offsets.resets.push(OperatorReset {
+            at: scene.at,
+            partition,
+            from,
+            to,
+        });
+        group.work.reset(log, partition, from, to);
+        let extent = Harm::Displaced
+            .during(scene.at.time, scene.at.time)
+            .group(index)
+            .over(to..from);
+        self.partition(partition).record_damage(Clause::PositionReset, extent);
+    }
+
     /// Records that a group may again get the records from `to` on that it has had.
     fn move_back(
         &mut self,
@@ -157,6 +181,11 @@ impl Model {
 
     pub(crate) fn apply_group_fact(&mut self, scene: &Scene<'_>, index: usize, term: Option<Term>, event: &Event) {
         let (at, is_newest) = (scene.at, term.is_some_and(|term| term.is_newest));
+        if let Event::OffsetCommitted(fact) = event
+            && self.groups.is_reset(fact)
+        {
+            self.offset_reset(scene, fact, self.groups.list[index].position(fact.partition));
+        }
         let inherited = match event {
             Event::OffsetCommitted(fact) => self.groups.list[index].inherited(self, fact),
             _ => None,
@@ -297,7 +326,10 @@ impl Model {
     pub(crate) fn commit_ended(&mut self, scene: &Scene<'_>, index: usize, commit: &CommitEnded) {
         if commit.error.is_ok() {
             for &(partition, offset) in &commit.offsets {
-                if let Some(progress) = self.groups.list[index].work.partitions.get_mut(&partition) {
+                let group = &mut self.groups.list[index];
+                if let Some(progress) = group.work.partitions.get_mut(&partition)
+                    && !group.offsets.was_reset_after(scene.node, partition, offset)
+                {
                     progress.acked = (progress.acked.0.max(offset), offset);
                 }
             }

@@ -19,6 +19,8 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use broker_core::config::{GroupProtocol, MigrationPolicy, millis};
+use broker_core::machine::RequestId;
+use broker_core::protocol::OffsetCommitRequest;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{GroupState, OffsetCommitted};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
@@ -60,6 +62,8 @@ pub(crate) struct Groups {
     /// The nodes that have joined under a new member id, and have not received an assignment since.
     unstored_ids: SortedSet<NodeId>,
     pub(super) totals: GroupTotals,
+    /// The operator's commits that have no response yet, by connection and id.
+    pub(super) requested_resets: SortedMap<(usize, RequestId), OffsetCommitRequest>,
 }
 
 /// One group.
@@ -97,6 +101,7 @@ impl Groups {
             new_joins: SortedMap::new(),
             unstored_ids: SortedSet::new(),
             totals: GroupTotals::default(),
+            requested_resets: SortedMap::new(),
         }
     }
 
@@ -145,6 +150,17 @@ impl Groups {
     pub fn stored_in(&self, partition: PartitionIndex) -> Vec<usize> {
         let stored = self.list.iter().filter(|group| group.log == partition);
         stored.map(|group| group.index).collect()
+    }
+
+    /// Whether an accepted commit is one that the operator has asked for.
+    pub fn is_reset(&self, fact: &OffsetCommitted) -> bool {
+        let requests = self
+            .requested_resets
+            .values()
+            .filter(|request| request.group == fact.group);
+        let mut offsets = requests.flat_map(|request| &request.partitions);
+        fact.member.is_none()
+            && offsets.any(|(partition, new)| (*partition, new.offset) == (fact.partition, fact.offset))
     }
 
     /// Why Kafka may fence this node as a static member although no other process has its instance id (KIP-345).

@@ -20,6 +20,8 @@ pub(crate) struct Offsets {
     requests: SortedMap<TopicPartition, Requests>,
     /// When the offset of each partition last expired or was deleted.
     pub removals: SortedMap<TopicPartition, At>,
+    /// The operator's commits, oldest first.
+    pub resets: Vec<OperatorReset>,
     /// The step in which a commit last failed.
     pub(super) failed_in: Option<u64>,
 }
@@ -37,6 +39,15 @@ pub(crate) struct OffsetCommit {
     pub epoch: LeaderEpoch,
     /// When it was first committed, if it was inherited from a deleted topic of the same name.
     pub inherited: Option<At>,
+}
+
+/// An operator has moved the committed offset of a partition.
+pub(crate) struct OperatorReset {
+    pub at: At,
+    pub partition: TopicPartition,
+    /// 0 if the group had no offset.
+    pub from: Offset,
+    pub to: Offset,
 }
 
 #[derive(Default)]
@@ -85,6 +96,24 @@ impl Offsets {
             .map(|(partition, commits)| (*partition, &commits[..]))
     }
 
+    pub fn resets_of(&self, partition: TopicPartition) -> impl Iterator<Item = &OperatorReset> {
+        self.resets.iter().filter(move |reset| reset.partition == partition)
+    }
+
+    /// Whether the operator has overwritten a commit of `node`, which may still be waiting for its response.
+    pub fn was_reset_after(&self, node: NodeId, partition: TopicPartition, offset: Offset) -> bool {
+        self.resets_of(partition)
+            .any(|reset| self.requested_by(node, partition, offset) < Some(reset.at))
+    }
+
+    /// Whether the commit at `at`, which covers a record, is the operator's, who has moved the group past that record.
+    pub fn is_skipped_by_operator(&self, partition: TopicPartition, offset: Offset, at: At) -> bool {
+        self.resets_of(partition).any(|reset| reset.at == at)
+            && self
+                .resets_of(partition)
+                .any(|reset| (reset.from..reset.to).contains(&offset))
+    }
+
     /// Whether old commits of a partition may have been dropped.
     pub fn is_incomplete(&self, partition: TopicPartition) -> bool {
         self.of(partition).len() >= KEPT
@@ -120,7 +149,12 @@ impl Offsets {
         let label = model.label(partition);
         let commits = self.of(partition).iter().rev().filter(move |commit| commit.at <= until);
         commits.filter_map(move |commit| {
-            let text = format!("offset {} of {label} was committed for the group", commit.offset?);
+            let offset = commit.offset?;
+            let text = if self.resets_of(partition).any(|reset| reset.at == commit.at) {
+                format!("an operator reset the group to offset {offset} of {label}")
+            } else {
+                format!("offset {offset} of {label} was committed for the group")
+            };
             Some(Line { at: commit.at, text })
         })
     }

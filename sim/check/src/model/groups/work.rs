@@ -156,6 +156,12 @@ impl Progress {
             .any(|(_, to)| *to <= offset)
     }
 
+    /// Whether any consumer has received an offset after that stint.
+    pub fn was_polled_after(&self, stint: u32, offset: Offset) -> bool {
+        let mut runs = self.polled.iter();
+        runs.any(|(_, later, offsets)| *later > stint && offsets.contains(&offset))
+    }
+
     /// Whether a consumer received an offset in more than one stint.
     pub fn was_polled_twice(&self, node: NodeId, offset: Offset) -> bool {
         let runs = self.polled.iter().rev();
@@ -267,6 +273,20 @@ impl Work {
         }
     }
 
+    /// An operator has reset the committed offset. The group's own commits beyond it are void, and it owes nothing below.
+    pub(super) fn reset(&mut self, log: Option<&Partition>, partition: TopicPartition, from: Offset, to: Offset) {
+        let Some(progress) = self.partitions.get_mut(&partition) else {
+            return;
+        };
+        progress.acked = (progress.acked.0.min(to), progress.acked.1.min(to));
+        // Finished work beyond the old offset may be in a transaction that never commits.
+        let start = from.min(progress.frontier);
+        if start < to {
+            progress.jumps.push(start..to);
+        }
+        self.cover(log, partition, to, Flags::default());
+    }
+
     /// A poll returned this run of records of one partition.
     pub(super) fn polled(&mut self, node: NodeId, records: &[PolledRecord]) {
         self.has_polled |= records.iter().any(|record| !record.is_probe);
@@ -332,12 +352,17 @@ impl Work {
 
     /// A coordinator accepted a commit.
     pub(super) fn committed(&mut self, log: Option<&Partition>, partition: TopicPartition, end: Offset) {
+        self.cover(log, partition, end, Flags::COMMITTED_EARLY);
+    }
+
+    /// Moves the frontier to `end`, and marks the unfinished records that it passes.
+    fn cover(&mut self, log: Option<&Partition>, partition: TopicPartition, end: Offset, flags: Flags) {
         let Some(progress) = self.partitions.get_mut(&partition).filter(|_| self.is_reported) else {
             return;
         };
         let unfinished: Vec<_> = progress.unfinished(log, end).collect();
         for (offset, uid) in unfinished.into_iter().filter(|(offset, _)| *offset >= Offset::ZERO) {
-            progress.mark_of_mut(offset, uid).flags.add(Flags::COMMITTED_EARLY);
+            progress.mark_of_mut(offset, uid).flags.add(flags);
         }
         progress.frontier = progress.frontier.max(end);
     }

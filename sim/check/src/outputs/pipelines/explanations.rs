@@ -91,6 +91,7 @@ impl Pipeline<'_> {
                 "its offset was out of range, and it skipped the remaining records (auto.offset.reset=latest)"
                     .to_owned()
             }
+            Passed::Operator(offset) => format!("an operator reset its group to offset {offset}"),
             Passed::Reset(offset, _) => format!("it had no valid offset, and began at offset {offset}"),
             Passed::Commit(_, offset) => format!("it committed offset {offset} without fetching that record"),
             Passed::Finished(..) | Passed::LaterOutput => return None,
@@ -149,7 +150,7 @@ impl Pipeline<'_> {
                      auto.offset.reset=latest skipped to offset {end}"
                 ));
             }
-            Passed::LaterOutput | Passed::Reset(..) | Passed::ExpiredToEnd(_) => return None,
+            Passed::Operator(_) | Passed::LaterOutput | Passed::Reset(..) | Passed::ExpiredToEnd(_) => return None,
         };
         let wording = Wording(self.model);
         let partition = self.partition(input);

@@ -292,6 +292,8 @@ struct Input<'a> {
 #[derive(Clone, Copy)]
 enum Passed<'a> {
     Commit(&'a GroupId, Offset),
+    /// An operator reset its group to this offset.
+    Operator(Offset),
     /// Its share group will not receive the input again.
     Finished(&'a SharePartition, Ending),
     /// It never commits, and a later input has its output.
@@ -411,6 +413,7 @@ impl<'a> Pipeline<'a> {
                 None if model.is_after_stop(partition, record.offset) || model.is_undiscovered(partition) => {
                     Duty::Optional
                 }
+                Some((_, Passed::Operator(_))) => Duty::Excused(Clause::SkippedByOperator),
                 Some((_, Passed::Reset(_, clause))) => Duty::Excused(clause),
                 Some((_, Passed::Finished(_, Ending::BeforeStart(_)))) => Duty::Excused(Clause::ResetToLatest),
                 Some((_, Passed::Finished(_, Ending::Deleted))) => Duty::Excused(Clause::DeletionIgnoresConsumers),
@@ -481,6 +484,11 @@ impl<'a> Pipeline<'a> {
                 return Some((at, Passed::Finished(share, ending)));
             }
             let (offset, at) = reads.commit_past(group, partition, input.offset)?;
+            if let Some(known) = self.model.groups.named(&group.0)
+                && known.offsets.is_skipped_by_operator(partition, input.offset, at)
+            {
+                return Some((at, Passed::Operator(offset)));
+            }
             Some((at, Passed::Commit(group, offset)))
         });
         let passed = match commits.collect::<Option<Vec<_>>>() {
@@ -586,6 +594,7 @@ impl<'a> Service for Pipeline<'a> {
                     share.group,
                     share.describe(record.offset, ending)
                 ),
+                Passed::Operator(offset) => format!("an operator reset the group to offset {offset}"),
                 Passed::LaterOutput => "a later input of the partition had its output".to_owned(),
                 Passed::Reset(offset, _) | Passed::SkippedToEnd(offset) | Passed::ExpiredToEnd(offset) => {
                     format!("the service had no valid offset, and started at offset {offset}")

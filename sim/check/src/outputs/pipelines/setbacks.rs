@@ -21,7 +21,7 @@ pub(super) struct Setbacks<'a> {
     pub has_later_stages: bool,
     /// The failed calls of those programs.
     failures: Vec<&'a Call>,
-    /// When one of them lost a partition, other than by a clean shutdown.
+    /// When one of them lost a partition, other than by a clean shutdown, or an operator moved their group back in it.
     revocations: Vec<(At, TopicPartition)>,
     /// When they crashed, and when they or the cluster were under a fault.
     disturbed: Vec<RangeInclusive<SimTime>>,
@@ -68,10 +68,15 @@ impl<'a> Setbacks<'a> {
             .filter(|change| !change.is_gain && involved.contains(&change.node))
             .filter(|change| !is_clean_shutdown(model, change.node, change.at))
             .flat_map(|change| change.partitions.iter().map(|partition| (change.at, *partition)));
+        let groups = service.groups.iter().filter_map(|group| model.groups.named(&group.0));
+        let rewinds = groups
+            .flat_map(|group| &group.offsets.resets)
+            .filter(|reset| reset.to < reset.from)
+            .map(|reset| (reset.at, reset.partition));
         Some(Setbacks {
             model,
             failures: failures.collect(),
-            revocations: revocations.collect(),
+            revocations: revocations.chain(rewinds).collect(),
             disturbed: disturbed(scene, model, &consumers, &involved),
             has_later_stages,
         })

@@ -28,6 +28,8 @@ pub enum Warning {
     Absent(Absence),
     /// The load began before its consumers were ready, despite `warm_start`.
     ColdStart(ColdStart),
+    /// An operator's command failed, wholly or in part: which, and why.
+    FailedCommand(String),
 }
 
 /// A fault that never began, or that began and touched nothing.
@@ -62,6 +64,7 @@ impl fmt::Display for Warning {
             Warning::Unenforced(unenforced) => unenforced.fmt(f),
             Warning::Absent(absence) => absence.fmt(f),
             Warning::ColdStart(start) => start.fmt(f),
+            Warning::FailedCommand(sentence) => f.write_str(sentence),
         }
     }
 }

@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::{AcknowledgementMode, Difference};
 
 use super::Judge;
+use crate::faults::reset_offsets::ResetOffsets;
 use crate::scenario::{CommitMode, OnFailure, ShareMember, WorkerGroup, WorkerProgram};
 
 /// The settings with which Java's share consumer does not start, and the group configs that replace them.
@@ -55,15 +56,26 @@ impl Judge<'_> {
                 }
             }
         }
+        let is_share_group = |group: &str| {
+            let mut workers = scenario.workers.iter();
+            workers.any(|workers| workers.is_share() && workers.group == group)
+        };
+        for (index, planned) in scenario.faults.iter().enumerate() {
+            if let Some(reset) = planned.fault.of_kind::<ResetOffsets>()
+                && is_share_group(&reset.group)
+            {
+                self.add(
+                    &format!("faults.{index}.reset_offsets.group"),
+                    "`reset_offsets` changes committed offsets, and a share group has none",
+                    "name a consumer group",
+                );
+            }
+        }
         for (index, producers) in scenario.producers.iter().enumerate() {
             let Some(backpressure) = &producers.backpressure else {
                 continue;
             };
-            if scenario
-                .workers
-                .iter()
-                .any(|workers| workers.is_share() && workers.group == backpressure.group)
-            {
+            if is_share_group(&backpressure.group) {
                 self.add(
                     &format!("producers.{index}.backpressure.group"),
                     "`backpressure` watches committed offsets, and a share group has none",

@@ -1,6 +1,7 @@
 //! The libraries that clients run on: machines that know the cluster alone, and nothing of programs.
 
 mod admin;
+pub(crate) mod commands;
 mod lag;
 mod mailbox;
 mod moves;

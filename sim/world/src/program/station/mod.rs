@@ -432,7 +432,7 @@ impl Station {
         machines.any(|machine| matches!(machine, Some(ClientMachine::Admin(admin)) if admin.is_placing_replicas()))
     }
 
-    /// Whether the administrator has yet to delete or recreate a topic.
+    /// Whether the administrator has yet to delete or recreate a topic, or to finish a command.
     pub(crate) fn is_restoring(&self) -> bool {
         let mut machines = self.clients.iter().map(|client| &client.machine);
         machines.any(|machine| matches!(machine, Some(ClientMachine::Admin(admin)) if admin.is_restoring()))

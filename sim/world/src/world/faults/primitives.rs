@@ -7,9 +7,12 @@ use broker_core::disk::DiskError;
 use broker_core::types::acl::Acl;
 use broker_core::types::{NodeId, Offset};
 
-use crate::faults::{Assignment, Drift, Filter, Member, Node, Primitives, Procedure, Target, Trouble};
+use crate::faults::{
+    Assignment, Drift, Filter, Member, NewOffset, Node, Primitives, Procedure, Scope, Target, Trouble,
+};
 use crate::history::ClockChange;
 use crate::history::Environment;
+use crate::program::client::commands::{Election, OffsetReset};
 use crate::world::engine::World;
 use crate::world::gateway::Emission;
 use crate::world::node::{Membership, State};
@@ -151,6 +154,24 @@ impl Primitives for Acting<'_, World<'_>> {
         self.world.update_real_disk(node);
     }
 
+    fn stall_appends(&mut self, node: Node) {
+        self.world.nodes[node].append_stall.get_or_insert_default().faults += 1;
+    }
+
+    fn end_stall_appends(&mut self, node: Node) {
+        let state = &mut self.world.nodes[node];
+        state.append_stall.as_mut().expect("the fault has begun").faults -= 1;
+        if let Some(stall) = state.append_stall.take_if(|stall| stall.faults == 0) {
+            state.inbox = stall.held.into_iter().chain(state.inbox.drain(..)).collect();
+            self.world.call_later(node);
+        }
+    }
+
+    fn has_stalled(&self, node: Node) -> bool {
+        let state = &self.world.nodes[node];
+        !state.unanswered.is_empty() || state.append_stall.as_ref().is_some_and(|stall| stall.has_held)
+    }
+
     fn fail_disk(&mut self, node: Node, error: DiskError) {
         self.world.nodes[node].disk_errors.push(error);
         self.world.update_real_disk(node);
@@ -260,6 +281,18 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn cancel_reassignments(&mut self, topic: Option<&str>) -> bool {
         self.world.cancel_reassignments(topic)
+    }
+
+    // ---- commands of an operator
+
+    fn reset_offsets(&mut self, group: &str, scope: Scope, to: NewOffset) {
+        let tool = Box::new(OffsetReset::new(group.into(), &scope, to));
+        self.world.order(|admin, now| admin.run(now, self.fault, scope, tool));
+    }
+
+    fn elect_leaders(&mut self, scope: Scope, is_unclean: bool) {
+        let tool = Box::new(Election { is_unclean });
+        self.world.order(|admin, now| admin.run(now, self.fault, scope, tool));
     }
 
     // ---- programs and what they call

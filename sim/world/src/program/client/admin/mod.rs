@@ -15,9 +15,10 @@ use broker_core::random::Random;
 use broker_core::types::acl::{Acl, AclFilter};
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
 
+use super::commands::{self, Command, Outcome, Tool};
 use super::moves::{self, Cleanup, Move};
 use crate::address;
-use crate::faults::Procedure;
+use crate::faults::{Procedure, Scope};
 use crate::scenario::{ClientQuota, GroupSettings};
 
 /// How long an answer is waited for.
@@ -47,6 +48,8 @@ pub(crate) struct Admin {
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
     orders: VecDeque<Order>,
+    /// These run beside the orders.
+    commands: Vec<Command>,
     /// What is done once there are no orders and no moves.
     cleanup: Cleanup,
     /// The topics that it has deleted, or is about to.
@@ -105,6 +108,7 @@ impl Admin {
             revocations: BTreeMap::new(),
             topics,
             orders: VecDeque::new(),
+            commands: Vec::new(),
             cleanup: Cleanup::default(),
             deleted: Vec::new(),
             brokers: bootstrap.into_iter().map(|(broker, _)| broker).collect(),
@@ -156,15 +160,28 @@ impl Admin {
         self.missing.is_empty() && self.missing_settings.is_empty()
     }
 
-    /// Whether a topic is still to be deleted or recreated, or an ACL to be restored.
+    /// Whether a topic is still to be deleted or recreated, an ACL to be restored, or a command to end.
     pub(crate) fn is_restoring(&self) -> bool {
         let mut orders = self.orders.iter();
-        orders.any(|order| {
-            matches!(
-                order,
-                Order::Delete(_) | Order::Create(_) | Order::Send(Request::CreateAcls(_))
-            )
-        })
+        !self.commands.is_empty()
+            || orders.any(|order| {
+                matches!(
+                    order,
+                    Order::Delete(_) | Order::Create(_) | Order::Send(Request::CreateAcls(_))
+                )
+            })
+    }
+
+    /// Starts a command for the fault with this number.
+    pub(crate) fn run(&mut self, now: Now, fault: usize, scope: Scope, tool: Box<dyn Tool>) {
+        self.commands.push(Command::new(now.monotonic, fault, scope, tool));
+    }
+
+    /// Removes a command that has ended. Returns the number of its fault, and its outcome.
+    pub(crate) fn take_outcome(&mut self) -> Option<(usize, Outcome)> {
+        let index = self.commands.iter().position(|command| command.outcome.is_some())?;
+        let command = self.commands.remove(index);
+        Some((command.fault, command.outcome?))
     }
 
     /// Gives a topic more partitions, once all topics are there.
@@ -418,6 +435,14 @@ impl Machine for Admin {
         let now = clocks.monotonic;
         // Another broker has been asked meanwhile.
         while self.out.next_timed_out(now).is_some() {}
+        for command in &mut self.commands {
+            let cx = &mut Context::new(clocks, &mut self.random, &mut self.out);
+            match &input {
+                Input::Wake => command.on_wake(cx, &self.brokers),
+                Input::Response { id, body, .. } => command.on_response(cx, *id, body),
+                _ => {}
+            }
+        }
         match input {
             Input::Wake if self.has_work() && self.deadline.is_some_and(|at| at <= now) => self.ask(clocks),
             Input::Connected { connection } => {
@@ -569,7 +594,11 @@ impl Machine for Admin {
             }
             Input::Closed { connection, .. } => {
                 let lost = self.out.closed(connection);
-                if lost.is_some_and(|(peer, _)| self.asked.is_some_and(|(_, asked)| asked == peer)) {
+                if let Some((broker, commands::CHANNEL)) = lost {
+                    for command in &mut self.commands {
+                        command.on_closed(now, broker);
+                    }
+                } else if lost.is_some_and(|(peer, _)| self.asked.is_some_and(|(_, asked)| asked == peer)) {
                     self.pause(now);
                 }
             }
@@ -583,7 +612,8 @@ impl Machine for Admin {
 
     fn deadline(&self) -> Option<Instant> {
         let own = self.deadline.filter(|_| self.has_work());
-        own.into_iter().chain(self.out.deadline()).min()
+        let commands = self.commands.iter().map(|command| command.deadline);
+        commands.chain(own).chain(self.out.deadline()).min()
     }
 }
 

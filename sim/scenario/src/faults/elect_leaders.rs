@@ -1,0 +1,113 @@
+//! `elect_leaders`: an operator forces an election.
+
+use core::time::Duration;
+
+use super::kind_keys::{kind, weight};
+use super::scope::{PARTITION, Scope};
+use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use crate::toml_file::keys::{Default::*, Section, Type, key};
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::{Written, text};
+
+/// See [`ElectLeaders`].
+pub const ENTRY: Entry = Entry {
+    key: kind("elect_leaders", Type::Table(&SECTION), SECTION.meaning),
+    allows: "an unclean election loses the records that the new leader lacks (`lost-write`). A preferred election can \
+             lose only records that were sent without acks=all",
+    examples: &[
+        "{ type = \"preferred\" }",
+        "{ type = \"unclean\", topic = \"orders\", partition = 0 }",
+    ],
+    read,
+    drawn: &[Drawn {
+        weight: weight(
+            "elect_leaders",
+            "0",
+            "force a preferred or an unclean election in a topic",
+        ),
+        of: Victims::Others,
+        draw: |draw| {
+            let scope = Scope::Topic(draw.topic()?.name);
+            let is_unclean = draw.degree > 0.5;
+            Some(ElectLeaders { scope, is_unclean }.into())
+        },
+    }],
+};
+
+const SECTION: Section = Section {
+    name: "faults.elect_leaders",
+    meaning: "forces an election, as kafka-leader-election.sh does (KIP-460)",
+    rules: &[],
+    keys: &[
+        key(
+            "type",
+            Type::Word(&["preferred", "unclean"]),
+            Required,
+            "`preferred` elects a partition's first replica if it is in sync. `unclean` elects any live replica of a \
+             partition without a leader, whatever `unclean.leader.election.enable` says",
+        ),
+        key(
+            "topic",
+            Type::String,
+            Words("all, including the internal ones"),
+            "which topic",
+        ),
+        PARTITION,
+    ],
+};
+
+/// Asks the controller for an election in each of some partitions.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct ElectLeaders {
+    /// The partitions.
+    pub scope: Scope,
+    /// Whether the election is unclean, rather than preferred.
+    pub is_unclean: bool,
+}
+
+impl ElectLeaders {
+    fn election_type(&self) -> &'static str {
+        if self.is_unclean { "unclean" } else { "preferred" }
+    }
+}
+
+impl FaultKind for ElectLeaders {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        let mut written = Written::of(&SECTION);
+        written.put("type", text(self.election_type()));
+        self.scope.write(&mut written);
+        written.inline()
+    }
+
+    fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
+        format!("{} election{}", self.election_type(), self.scope.suffix())
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        self.scope.problems(ENTRY.key.name, scenario)
+    }
+
+    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+        Some(("an election is not undone", "remove `for`"))
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        world.elect_leaders(self.scope.clone(), self.is_unclean);
+        Applied::Nothing
+    }
+}
+
+fn read(value: &Value<'_>) -> Option<Fault> {
+    let table = value.table()?;
+    let election_type = table.required("type").and_then(|value| value.word());
+    let election = ElectLeaders {
+        scope: Scope::read(&table)?,
+        is_unclean: election_type? == "unclean",
+    };
+    Some(election.into())
+}
