@@ -134,18 +134,26 @@ fn in_another_process(leak: &str) -> Result<Vec<String>, Failed> {
 }
 
 fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
-    const REVOKED_ACL: &str = "scenarios/history/allow-everyone-despite-acls";
-    let faults = [EVERY_FAULT, EVERY_OPERATION, REVOKED_ACL]
-        .map(|name| load(name).faults)
-        .concat();
-    let kinds = faults.iter().map(|planned| planned.fault.entry().key.name);
+    const OTHERS: [&str; 4] = [
+        "scenarios/history/allow-everyone-despite-acls",
+        "scenarios/operations/journal-stalls",
+        "scenarios/operations/replicas-destroyed-election",
+        "scenarios/operations/reset-by-duration",
+    ];
+    let names = [EVERY_FAULT, EVERY_OPERATION].into_iter().chain(OTHERS);
+    let kinds = names
+        .flat_map(|name| load(name).faults)
+        .map(|planned| planned.fault.entry().key.name);
     // `revoke` and `stall` act only on real clients. Their tests repeat them in virtual time.
     let kinds = kinds.chain(["revoke", "stall"]);
     assert_eq!(kinds.collect::<BTreeSet<_>>(), BTreeSet::from(registry::NAMES));
     // Panics if a fault has no effect.
     digest((EVERY_FAULT, SEEDS[0]));
     digest((EVERY_OPERATION, SEEDS[0]));
-    assert_eq!(run(&load(REVOKED_ACL), SEEDS[0], Wanted::default()).faults_fired(), 1);
+    for name in OTHERS {
+        let outcome = run(&load(name), SEEDS[0], Wanted::default());
+        assert_eq!(outcome.faults_fired(), outcome.plan.len() as u64, "{name}");
+    }
     Ok(())
 }
 
