@@ -22,6 +22,7 @@ mod liveness;
 mod lookalikes;
 mod mutation;
 mod omissions;
+mod operators;
 mod ordinary;
 mod outages;
 mod owners;

@@ -177,6 +177,13 @@ pub(super) fn losses() -> Vec<Pair> {
             &[Check::StaleOwnerCommit, Check::G5],
         ),
         after_loss(RETRY, COPY_LOST, &[Check::TerminalOutcome]),
+        // The group has received the record that took the lost offset.
+        group(
+            RETRY,
+            &format!("w1 does a@0 b@1 c@2 d@3; {CUT}; commit g; w1 commits 0 6 1"),
+        )
+        .allows(Clause::AfterLoss, Check::TerminalOutcome)
+        .unless("commit g", "commit g; w1 seeks 0 4; w1 polls g@4"),
         after_loss(AFTER, &format!("{CUT}; commit g; w1 does g@4"), &[Check::RetryKeyOrder]),
         after_loss(
             AFTER,

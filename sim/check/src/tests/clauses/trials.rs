@@ -7,6 +7,7 @@ use broker_core::types::Offset;
 use super::{History, Kind, Pair};
 use crate::history::{Environment, What};
 use crate::tests::altered::Altered;
+use crate::tests::operators::{ELECTION, OTHER_OFFSET, OTHER_PARTITION, RESET};
 use crate::verdict::{Check, Clause};
 
 const MISSED_MARKER: &str = include_str!("../../../../../scenarios/transactions/missed-marker.toml");
@@ -69,6 +70,15 @@ pub(super) fn pairs() -> Vec<Pair> {
         }
     });
     vec![
+        trial(ELECTION)
+            .allows_all(
+                Clause::ForcedElection,
+                &[Check::LostWrite, Check::InconsistentOffset, Check::R3],
+            )
+            .unless_under(Kind::Trial(OTHER_PARTITION)),
+        trial(RESET)
+            .allows(Clause::SkippedByOperator, Check::SkippedProcessing)
+            .unless_under(Kind::Trial(OTHER_OFFSET)),
         trial(LOST_EPOCHS)
             .allows(Clause::AfterLoss, Check::L5)
             .unless_under(Kind::Trial(without_power_loss)),

@@ -8,6 +8,7 @@ use super::{History, Kind, Pair};
 use crate::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
 use crate::scenario::parse::parse;
 use crate::tests::altered::{judge, run};
+use crate::tests::operators::reset_of_pipeline;
 use crate::verdict::{Check, Clause, Findings};
 use crate::{Checks, Derived, Judged};
 
@@ -89,6 +90,9 @@ pub(super) fn pairs() -> Vec<Pair> {
         // Records after the reset lack their outputs too.
         History::new(Kind::Wire, LATE)
             .allows_all(Clause::ResetToLatest, &outputs)
+            .unless("poison = 1.0", "poison = 0.5"),
+        History::new(Kind::Wire, &reset_of_pipeline())
+            .allows_all(Clause::SkippedByOperator, &outputs)
             .unless("poison = 1.0", "poison = 0.5"),
         History::new(Kind::Wire, &deleted)
             .allows_all(Clause::DeletionIgnoresConsumers, &outputs)
