@@ -608,6 +608,19 @@ pub const VALUES: &[NamedValue] = &[
         "a leader sends a consumer to an in-sync replica in its `client.rack`",
     ),
     value(
+        "faults.elect_leaders.type",
+        "preferred",
+        "a partition's first replica leads it, if that is in sync",
+    ),
+    allowing(
+        "faults.elect_leaders.type",
+        "unclean",
+        "any live replica leads a partition that has no leader",
+        "the records that it lacks are lost (`lost-write`)",
+    ),
+    value("faults.reset_offsets.to", "earliest", "the log start offset"),
+    value("faults.reset_offsets.to", "latest", "the high watermark"),
+    value(
         "faults.throttle_replication.side",
         "both",
         "leaders and followers each keep to the rate",
