@@ -469,6 +469,7 @@ fn every_word_behind_a_key_is_explained() {
                 let fault = format!(r#"faults = [{{ at = "1s", throttle_replication = {{ {throttle} }} }}]"#);
                 is_read(&with("", &fault));
             }
+            "internal_topics.name" => is_read(&with("", &format!("internal_topics = [{{ {example} }}]"))),
             key => panic!("where does a word of {key} stand?"),
         }
     }
