@@ -67,6 +67,8 @@ struct Outage {
     last_write: SimTime,
     /// From when to when sends have been waiting and failing since then.
     failing: Option<(SimTime, SimTime)>,
+    /// The gaps between earlier writes that are longer than every later one, oldest first.
+    gaps: Vec<(SimTime, SimTime)>,
 }
 
 /// The start and the end of each wait that was the oldest at some time. Both ascend.
@@ -184,6 +186,7 @@ impl TopicSends {
     fn written(&mut self, sent: SimTime, now: SimTime, partition: PartitionIndex) {
         let outage = self.partitions.entry(partition).or_default();
         let is_first = outage.last_write == SimTime(0);
+        self.longest_outage = self.longest_outage.max(outage.longest_gap_since(sent));
         let since = outage.end(sent, now).min(self.whole.end(sent, now));
         self.waits.add(sent.min(since), now);
         let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
@@ -200,7 +203,11 @@ impl TopicSends {
 
     fn not_written(&mut self, sent: SimTime, now: SimTime, partition: Option<PartitionIndex>) {
         let in_partition = match partition {
-            Some(partition) => self.partitions.entry(partition).or_default().extend(sent, now),
+            Some(partition) => {
+                let outage = self.partitions.entry(partition).or_default();
+                self.longest_outage = self.longest_outage.max(outage.longest_gap_since(sent));
+                outage.extend(sent, now)
+            }
             // The send is taken to have waited for the partition that has been silent longest.
             None => self
                 .partitions
@@ -225,11 +232,25 @@ impl Outage {
         // A send that was held up shows that the outage had gone on since the last failure.
         let was_held_up = now.0 > sent.0 + SECOND / 2;
         let start = self.start(sent, if was_held_up { IDLE } else { 0 });
-        *self = Outage {
-            last_write: now,
-            failing: None,
-        };
+        if self.last_write > SimTime(0) {
+            let length = now.0 - self.last_write.0;
+            while self.gaps.last().is_some_and(|(from, until)| until.0 - from.0 <= length) {
+                self.gaps.pop();
+            }
+            self.gaps.push((self.last_write, now));
+        }
+        self.last_write = now;
+        self.failing = None;
         start
+    }
+
+    /// The longest gap that a send waited through, in nanoseconds. Another producer's later send may have ended it.
+    fn longest_gap_since(&self, sent: SimTime) -> u64 {
+        let overlapping = self.gaps.iter().rev().take_while(|(_, until)| *until > sent);
+        overlapping
+            .map(|(from, until)| until.0 - sent.max(*from).0)
+            .max()
+            .unwrap_or(0)
     }
 
     /// A send failed. Returns when the outage began.
@@ -288,12 +309,14 @@ mod tests {
 
     #[test]
     fn an_outage_lasts_while_sends_wait_or_fail_without_a_write() {
-        let cases: [(&str, &[Ended], Option<u64>, u64); 11] = [
+        let cases: [(&str, &[Ended], Option<u64>, u64); 13] = [
             ("start-up", &[], None, 0),
             ("a late first leader", &[(6, 8, 1, true)], None, 0),
             ("a fault during start-up", &[], Some(2), 3),
             ("idle time", &[(100, 101, 0, true)], None, 1),
             ("one partition", &[(15, 16, 1, true), (10, 22, 0, true)], None, 12),
+            ("ended by another", &[(20, 20, 0, true), (10, 21, 0, true)], None, 10),
+            ("failed after that", &[(20, 20, 0, true), (10, 21, 0, false)], None, 10),
             ("a queue that moves", &[(10, 12, 0, true), (10, 14, 0, true)], None, 2),
             (
                 "held up after a timeout",
