@@ -10,7 +10,7 @@ use crate::results::{Cell, Harm, Results, Subject};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Weakness<'a> {
-    Explained(&'a Subject, Harm, &'a str),
+    Explained(&'a Subject, Harm, &'a str, &'a str),
     Unexplained(&'a Subject, Harm, Kind),
     Missed(&'a str, Kind),
 }
@@ -38,7 +38,7 @@ fn weaknesses(kind: Kind, cell: &Cell) -> BTreeSet<Weakness<'_>> {
             continue;
         }
         for cause in &cell.causes {
-            found.insert(Weakness::Explained(&cell.subject, harm, &cause.setting));
+            found.insert(Weakness::Explained(&cell.subject, harm, &cause.setting, &cause.text));
         }
     }
     found

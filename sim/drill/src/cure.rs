@@ -59,11 +59,12 @@ impl Cure {
 
     /// Edits the producers of a `[[producers]]` or `[[workers]]` entry.
     pub fn by_producers(
-        self,
+        mut self,
         name: &str,
         change: impl Into<String>,
         edit: impl Fn(&mut ProducerConfig) + 'static,
     ) -> Cure {
+        self.cause.setting = format!("{name}: {}", self.cause.setting);
         let name = name.to_owned();
         self.by(change, move |scenario| {
             for producers in scenario.producers.iter_mut().filter(|producers| producers.name == name) {

@@ -137,7 +137,7 @@ pub struct Miss {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Cause {
-    /// The setting or key at fault, by which a baseline recognises the cause.
+    /// The setting or key at fault, with its owner if the subject can have several.
     pub setting: String,
     pub text: String,
     /// Present only if a rerun has shown that it works.
