@@ -38,10 +38,12 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>) -> Scenario {
         ..scenario.clone()
     };
     load::make_steady(&mut base);
-    if (&base.producers, &base.consumers, &base.workers)
-        != (&scenario.producers, &scenario.consumers, &scenario.workers)
+    if scenario
+        .producers
+        .iter()
+        .any(|producers| !producers.schedule.is_empty())
     {
-        notes.push("schedules were ignored: all clients ran throughout, and producers at their mean rates".into());
+        notes.push("producers sent at their mean rates, without their schedules".into());
     }
     let unwritten = load::add_missing_producers(&mut base);
     if !unwritten.is_empty() {
@@ -64,9 +66,16 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>) -> Scenario {
         if measure.below.is_none() && measure.above.is_none() {
             continue;
         }
-        if measure.from > first_fault || measure.until.is_some_and(|until| until < scenario.duration) {
+        let ends_early = measure
+            .until
+            .is_some_and(|until| until < scenario.duration || until == measure.from);
+        let grows_with_time = matches!(
+            measure.quantity,
+            Quantity::Retried | Quantity::DeadLettered | Quantity::Stored
+        );
+        if measure.from > first_fault || ends_early || grows_with_time {
             notes.push(format!(
-                "{measure} was not judged, since its period belongs to the file's own timeline"
+                "{measure} was not judged, since it depends on the file's own timeline"
             ));
         } else {
             base.measures.push(Measure {
@@ -111,16 +120,12 @@ impl Case {
         failure: &Failure,
         load: Load,
         name: &str,
-        busy: &BTreeSet<String>,
+        owners: &BTreeSet<String>,
     ) -> Result<Case, ScenarioError> {
         let kind = failure.kind;
         let start = start(base);
         let mut scenario = with_load(base, kind, load);
-        let load = if scenario.producers == base.producers {
-            Load::Full
-        } else {
-            Load::Probe
-        };
+        let load = if scenario == *base { Load::Full } else { Load::Probe };
         match kind {
             Kind::HotKey => load::heat_a_key(&mut scenario, base.warm_up),
             Kind::DoubleLoad => load::double(&mut scenario, base.warm_up),
@@ -135,7 +140,7 @@ impl Case {
                 .measures
                 .retain(|measure| measure.quantity != Quantity::Recovery);
         }
-        let script = Script::of(failure, &scenario, start, busy);
+        let script = Script::of(failure, &scenario, start, owners);
         let aftermath = if kind.tests_capacity() {
             Duration::ZERO
         } else {
@@ -163,12 +168,11 @@ impl Case {
 /// The loads under which a kind of failure is tried. Bounds on lag or latency mean nothing under a probing load.
 pub(crate) fn loads(base: &Scenario, kind: Kind, wants_full: bool) -> &'static [Load] {
     let has_bounds = !base.measures.is_empty() || !base.at_most.is_empty();
+    let has_lag_to_show = !load::busy_readers(base).is_empty() && load::affordable_share(base) >= 1.0;
+    let needs_full = (wants_full || has_bounds || has_lag_to_show) && !kind.is_severe();
     if kind.tests_capacity() {
         &[Load::Full]
-    } else if (wants_full || has_bounds)
-        && !kind.is_severe()
-        && with_load(base, kind, Load::Probe).producers != base.producers
-    {
+    } else if needs_full && with_load(base, kind, Load::Probe) != *base {
         &[Load::Probe, Load::Full]
     } else {
         &[Load::Probe]
@@ -201,8 +205,10 @@ fn require_survival(scenario: &mut Scenario, kind: Kind) {
         Check::Duplicate,
         Check::NonmonotonicSend,
         Check::PollSkip,
-        Check::DeletedUnread,
     ];
+    if scenario.topics.iter().any(has_short_retention) {
+        checks.push(Check::DeletedUnread);
+    }
     if kind.hits_consumers() {
         checks.push(Check::SkippedProcessing);
     }
@@ -217,15 +223,14 @@ fn require_survival(scenario: &mut Scenario, kind: Kind) {
     }
     let failover = Timeouts::of(scenario).failover(kind);
     let mut bounds = BTreeMap::from([((Quantity::PublishLatency, None), failover)]);
-    for workers in scenario
-        .workers
-        .iter()
-        .filter(|workers| workers.commit != CommitMode::None)
-    {
-        bounds.insert(
-            (Quantity::TimeLag, Some(workers.group.clone())),
-            failover + usual_delay(workers),
-        );
+    let busy = load::busy_readers(scenario);
+    for workers in &scenario.workers {
+        if workers.commit != CommitMode::None && !busy.contains_key(&workers.group) {
+            bounds.insert(
+                (Quantity::TimeLag, Some(workers.group.clone())),
+                failover + usual_delay(workers),
+            );
+        }
     }
     for ((quantity, of), bound) in bounds {
         scenario.measures.push(Measure {

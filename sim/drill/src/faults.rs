@@ -1,7 +1,8 @@
 //! The faults that make up a failure.
 
+use core::cmp::Reverse;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
 use sim_scenario::faults::drop::Drop;
@@ -21,6 +22,7 @@ use sim_scenario::scenario::{CommitMode, Scenario, WorkerGroup};
 
 use crate::failure::Failure;
 use crate::kind::Kind;
+use crate::load::busy_readers;
 use crate::timing::{OUTLAST, Timeouts};
 
 /// For how long before a crash a broker's followers get nothing. A real crash has a window of about a millisecond,
@@ -28,8 +30,6 @@ use crate::timing::{OUTLAST, Timeouts};
 pub(crate) const UNREPLICATED: Duration = Duration::from_millis(200);
 /// How long a short interruption lasts.
 const BRIEF: Duration = Duration::from_secs(5);
-/// How long a load is watched.
-const WATCHED: Duration = Duration::from_secs(40);
 
 /// The faults of a failure, and when it is over.
 pub(crate) struct Script {
@@ -38,8 +38,8 @@ pub(crate) struct Script {
 }
 
 impl Script {
-    /// `busy` has workers that own a partition at `start`.
-    pub fn of(failure: &Failure, scenario: &Scenario, start: Duration, busy: &BTreeSet<String>) -> Script {
+    /// `owners` has workers that own a partition at `start`.
+    pub fn of(failure: &Failure, scenario: &Scenario, start: Duration, owners: &BTreeSet<String>) -> Script {
         let timeouts = Timeouts::of(scenario);
         let length = timeouts.failover(failure.kind) + OUTLAST;
         let nodes = failure.nodes();
@@ -56,12 +56,18 @@ impl Script {
             }
         };
         match failure.kind {
-            Kind::NoFailure | Kind::HotKey | Kind::DoubleLoad => script.end += WATCHED,
+            Kind::NoFailure | Kind::HotKey | Kind::DoubleLoad => script.end += watched(scenario),
             Kind::BrokerCrash | Kind::ZoneCrash | Kind::ControllerCrash | Kind::DiskLoss => {
                 if has_peers {
                     script.add(start, UNREPLICATED * 2, isolated);
                 }
                 script.add(start + UNREPLICATED, length, down(nodes));
+                for workers in &scenario.workers {
+                    if failure.domain.has(workers) {
+                        let members = instances(&workers.name, workers.count).collect();
+                        script.add(start + UNREPLICATED, length, Kill(Target::Several(members)));
+                    }
+                }
             }
             Kind::BrokerFreeze => script.add(start, length, Pause(nodes)),
             Kind::BrokerCut | Kind::ZoneCut => {
@@ -120,12 +126,12 @@ impl Script {
                 script.add(start, BRIEF, lose(Target::All, writers, ApiKey::Produce, true));
             }
             Kind::ConsumerCrash => {
-                for (workers, member) in victims(scenario, busy) {
+                for (workers, member) in victims(scenario, owners) {
                     script.kill_at_commit(start, length, workers, member);
                 }
             }
             Kind::ConsumerHang => {
-                for (_, member) in victims(scenario, busy) {
+                for (_, member) in victims(scenario, owners) {
                     script.add(start, length, StuckPoll(Target::Client(member)));
                 }
             }
@@ -153,26 +159,24 @@ impl Script {
     /// Kills a worker at the moment when its committed offset and its work are furthest apart.
     fn kill_at_commit(&mut self, start: Duration, length: Duration, workers: &WorkerGroup, member: String) {
         let client = Target::Client(member.clone());
-        if workers.is_share() || matches!(workers.commit, CommitMode::None | CommitMode::Transaction) {
+        let api = if workers.is_share() {
+            ApiKey::ShareAcknowledge
+        } else {
+            ApiKey::OffsetCommit
+        };
+        let acknowledges_late = workers.is_share() && workers.commit != CommitMode::Before;
+        if acknowledges_late || matches!(workers.commit, CommitMode::None | CommitMode::Transaction) {
             return self.add(start, length, Kill(client));
         }
         match workers.commit {
-            CommitMode::Before => self.add(
-                start,
-                length,
-                lose(Target::All, client.clone(), ApiKey::OffsetCommit, true),
-            ),
+            CommitMode::Before => self.add(start, length, lose(Target::All, client.clone(), api, true)),
             CommitMode::AsyncPool { .. } => self.add(start, length, SlowProgram(client.clone(), 10_000.0)),
-            _ => self.add(
-                start,
-                length,
-                lose(client.clone(), Target::All, ApiKey::OffsetCommit, false),
-            ),
+            _ => self.add(start, length, lose(client.clone(), Target::All, api, false)),
         }
         let mut kill = PlannedFault::once(start, Some(start + length), Kill(client).into());
         kill.occasions.delay = UNREPLICATED;
         kill.occasions.when = Some(Trigger {
-            counted: Counted::RequestsOf(ApiKey::OffsetCommit, member),
+            counted: Counted::RequestsOf(api, member),
             // A pool's first commit may come before it has a slow task.
             bound: 1 + u64::from(matches!(workers.commit, CommitMode::AsyncPool { .. })),
         });
@@ -199,24 +203,40 @@ fn clients(scenario: &Scenario, with_readers: bool) -> Vec<Target> {
     if with_readers {
         groups.extend(scenario.consumers.iter().map(|group| (&group.name, group.count)));
     }
-    let mut clients = Vec::new();
-    for (name, count) in groups {
-        clients.extend((1..=count).map(|number| Target::Client(format!("{name}/{number}"))));
-    }
-    clients
+    groups
+        .into_iter()
+        .flat_map(|(name, count)| instances(name, count))
+        .collect()
 }
 
-/// One member of each group, with a partition if `busy` names one. Groups are independent, so they share a trial.
-fn victims<'a>(scenario: &'a Scenario, busy: &BTreeSet<String>) -> Vec<(&'a WorkerGroup, String)> {
-    let mut victims = BTreeMap::new();
+fn instances(name: &str, count: u32) -> impl Iterator<Item = Target> {
+    (1..=count).map(move |number| Target::Client(format!("{name}/{number}")))
+}
+
+/// One member of each group. Groups are independent, so they share a trial.
+fn victims<'a>(scenario: &'a Scenario, owners: &BTreeSet<String>) -> Vec<(&'a WorkerGroup, String)> {
+    let mut members = Vec::new();
     for workers in &scenario.workers {
-        for number in 1..=workers.count {
-            let member = format!("{}/{number}", workers.name);
-            let chosen = victims.entry(&workers.group).or_insert((workers, member.clone()));
-            if busy.contains(&member) && !busy.contains(&chosen.1) {
-                *chosen = (workers, member);
-            }
-        }
+        members.extend((1..=workers.count).map(|number| (workers, format!("{}/{number}", workers.name))));
     }
-    victims.into_values().collect()
+    // The victim has work, and the riskiest settings in its group.
+    members.sort_by_key(|(workers, member)| {
+        let can_skip = matches!(
+            workers.commit,
+            CommitMode::Before | CommitMode::AsyncPool { .. } | CommitMode::None
+        );
+        let timeouts = workers
+            .consumer
+            .session_timeout_ms
+            .saturating_add(workers.consumer.max_poll_interval_ms);
+        (&workers.group, Reverse((owners.contains(member), can_skip, timeouts)))
+    });
+    members.dedup_by_key(|(workers, _)| &workers.group);
+    members
+}
+
+/// For how long a load is watched. A slight overload shows only over many records.
+fn watched(scenario: &Scenario) -> Duration {
+    let slowest = busy_readers(scenario).into_values().fold(f64::INFINITY, f64::min);
+    Duration::from_secs(((1_000.0 / slowest) as u64).clamp(40, 600))
 }

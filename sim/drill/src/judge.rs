@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use reports::account::{Amount, Group, Topic};
 use reports::latency::{Distribution, Span};
 use reports::record::{Indicator, RunRecord};
-use sim_engine::runner::{Judgement, Outcome, Verdict};
-use sim_history::verdict::Word;
+use sim_engine::runner::{Outcome, Verdict};
+use sim_history::verdict::Ruling;
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::{CommitMode, Scenario, WorkerGroup};
 
 use crate::case::Case;
 use crate::faults::UNREPLICATED;
 use crate::kind::Kind;
+use crate::load::busy_readers;
 use crate::results::{Cell, Harm, Miss, Row, Subject};
 use crate::timing::{Timeouts, usual_delay};
 
@@ -39,6 +40,8 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
         kind,
         record,
         latencies: latencies(&case.scenario, record),
+        busy: busy_readers(&case.scenario),
+        slow_send: SLOW_SEND + timeouts.batching.as_secs_f64(),
         failover: timeouts.failover(kind).as_secs_f64(),
         default_failover: timeouts.defaults().failover(kind).as_secs_f64(),
     };
@@ -46,7 +49,16 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     for (name, topic) in &account.topics {
         row.cells.push(trial.topic_cell(name, topic));
     }
-    for (name, group) in account.groups.iter().filter(|(_, group)| group.records() > 0) {
+    let mut groups = account.groups.clone();
+    groups.retain(|_, group| group.records() > 0);
+    // A group that never formed has no counts.
+    for workers in &case.scenario.workers {
+        let mut inputs = workers.topics.iter().filter_map(|topic| account.topics.get(topic));
+        if inputs.any(|topic| topic.acknowledged.records > topic.aborted.records) {
+            groups.entry(workers.group.clone()).or_default();
+        }
+    }
+    for (name, group) in &groups {
         row.cells.push(trial.group_cell(name, group));
     }
     add_misses(case, outcome, &mut row.cells);
@@ -79,6 +91,8 @@ struct Trial<'a> {
     kind: Kind,
     record: &'a RunRecord,
     latencies: BTreeMap<Subject, Distribution>,
+    busy: BTreeMap<String, f64>,
+    slow_send: f64,
     /// The longest outage that the scenario's timeouts explain, in seconds.
     failover: f64,
     /// The same for Kafka's default timeouts.
@@ -108,7 +122,7 @@ impl Trial<'_> {
             (Harm::FailedSends, has_failed_sends),
             (
                 Harm::FallsBehind,
-                self.kind.tests_capacity() && self.longest_latency(&cell.subject) > SLOW_SEND,
+                self.kind.tests_capacity() && self.longest_latency(&cell.subject) > self.slow_send,
             ),
         ] {
             if is_present {
@@ -138,11 +152,14 @@ impl Trial<'_> {
         }
         cell.figures.unavailable = Some(wait);
         let is_alone = members.iter().map(|workers| workers.count).sum::<u32>() == 1;
-        match self.harm_of_waiting(wait) {
-            _ if group.processed.records + group.dead_lettered.records == 0 => _ = cell.harms.insert(Harm::Outage),
-            Some(Harm::Outage) if is_alone && self.kind.hits_consumers() => _ = cell.harms.insert(Harm::NoStandby),
-            harm => cell.harms.extend(harm),
-        }
+        let harm = match self.harm_of_waiting(wait) {
+            _ if group.processed.records + group.dead_lettered.records == 0 => Some(Harm::Outage),
+            // Its wait includes the work on a backlog. The same failure under a probing load shows any outage.
+            _ if self.busy.contains_key(name) => (group.remaining.records > 0).then_some(Harm::FallsBehind),
+            Some(Harm::Outage) if is_alone && self.kind.hits_consumers() => Some(Harm::NoStandby),
+            harm => harm,
+        };
+        cell.harms.extend(harm);
         cell
     }
 
@@ -151,7 +168,13 @@ impl Trial<'_> {
         let mut wait = self.longest_latency(group);
         if members.iter().all(|workers| workers.commit != CommitMode::None) {
             let oldest_ms = self.indicator(Indicator::TimeLag, group.name()).iter().max();
-            wait = wait.max(oldest_ms.copied().unwrap_or(0) as f64 / 1e3);
+            let uncommitted = oldest_ms.copied().unwrap_or(0) as f64 / 1e3;
+            // A member that wakes up polls records that others have long finished.
+            wait = if self.kind.hits_consumers() {
+                uncommitted
+            } else {
+                wait.max(uncommitted)
+            };
         }
         let usual = members
             .iter()
@@ -196,16 +219,20 @@ fn add_misses(case: &Case, outcome: &Outcome, cells: &mut Vec<Cell>) {
             add_miss(named.unwrap_or(&mut cluster), &measured.what, &measured.evidence);
         }
     }
-    let own = Scenario {
-        forbid: case.own_forbid.clone(),
-        ..case.scenario.clone()
-    };
-    let judgement = Judgement::of(&own, &outcome.findings, &outcome.verdict, &[]);
-    if let (Word::Violation | Word::Missed, Some(signature)) = (judgement.word, judgement.failure()) {
-        let name = signature
-            .check()
-            .map_or_else(|| signature.readable(), |check| check.name().to_owned());
-        add_miss(&mut cluster, &name, &format!("{name}: {}", judgement.evidence));
+    let mut failed = BTreeSet::new();
+    for finding in outcome.findings.kept() {
+        let check = finding.check;
+        let is_forbidden = case.own_forbid.iter().any(|id| id == check.id());
+        let most = if is_forbidden {
+            Some(&0)
+        } else {
+            case.scenario.at_most.get(&check)
+        };
+        let found = outcome.findings.found(check);
+        if (finding.ruling == Ruling::Violation || most.is_some_and(|most| found > *most)) && failed.insert(check) {
+            let evidence = format!("{} ({}): {}", check.name(), check.unit().show(found), finding.evidence);
+            add_miss(&mut cluster, check.name(), &evidence);
+        }
     }
     if cluster.harm().is_some() {
         cells.push(cluster);

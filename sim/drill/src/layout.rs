@@ -7,7 +7,7 @@ use broker_core::protocol::{CoordinatorType, NewTopic};
 use broker_core::types::TopicName;
 use broker_core::{group, transaction};
 use reports_html::timeline::Timeline;
-use sim_scenario::scenario::{Cluster, InternalTopic, Scenario, Topic};
+use sim_scenario::scenario::{Cluster, InternalTopic, Scenario, Topic, WorkerGroup};
 
 pub(crate) const OFFSETS: &str = TopicName::CONSUMER_OFFSETS;
 pub(crate) const TRANSACTIONS: &str = TopicName::TRANSACTION_STATE;
@@ -159,6 +159,10 @@ impl Domain {
         }
     }
 
+    pub fn has(&self, workers: &WorkerGroup) -> bool {
+        self.zone.is_some() && self.zone == workers.zone
+    }
+
     /// How many voters of the metadata quorum it has.
     pub fn voters(&self, scenario: &Scenario) -> u32 {
         let dedicated = scenario.cluster.dedicated_controllers;
@@ -178,6 +182,9 @@ pub(crate) fn has_quorum(cluster: &Cluster, down: u32) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role<'a> {
     Voters(u32),
+    /// The index of a `[[workers]]` entry.
+    Members(usize),
+    /// The index of a partition.
     ShareState(usize),
     Replicas {
         topic: &'a str,
@@ -228,6 +235,11 @@ fn roles<'a>(scenario: &Scenario, used: &[(Replicated<'a>, Option<&'a str>)], do
     let mut roles = BTreeSet::new();
     if voters > 0 {
         roles.insert(Role::Voters(voters));
+    }
+    for (index, workers) in scenario.workers.iter().enumerate() {
+        if domain.has(workers) {
+            roles.insert(Role::Members(index));
+        }
     }
     for (replicated, group) in used {
         // Only some partitions of the share state are used, and their keys have random topic ids.

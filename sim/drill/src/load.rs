@@ -3,8 +3,9 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::config::AcksSetting;
-use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario};
+use broker_core::config::{AcksSetting, ProducerConfig};
+use sim_history::verdict::Check;
+use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, WorkerProgram};
 
 /// A probing load sends at least this many records a second to each partition, and to each topic.
 const PARTITION_RATE: f64 = 0.4;
@@ -14,6 +15,8 @@ const TOTAL_RATE: f64 = 500.0;
 const TOTAL_BYTES: f64 = 500_000.0;
 /// With this many keys or records for each partition, 3 partitions in 10,000 get none.
 const PER_PARTITION: u32 = 8;
+/// Readers are busy if their whole input would take more than this share of one member's time.
+pub(crate) const BUSY: f64 = 0.2;
 
 /// Makes all clients run throughout, and gives each producer its mean rate.
 pub(crate) fn make_steady(scenario: &mut Scenario) {
@@ -54,50 +57,123 @@ pub(crate) fn add_missing_producers(scenario: &mut Scenario) -> Vec<String> {
     let topics = scenario.topics.iter().map(|topic| topic.name.clone());
     let missing = Vec::from_iter(topics.filter(|topic| !written.contains(topic.as_str())));
     for topic in &missing {
-        let name = format!("drill-{topic}");
-        if let Some(authorizer) = &mut scenario.authorizer {
-            authorizer.super_users.push(name.clone());
-        }
-        scenario.producers.push(ProducerGroup {
-            name,
-            topics: vec![topic.clone()],
-            rate: TOPIC_RATE,
-            keys: Keys::Uniform { count: 1_000 }.into(),
-            ..ProducerGroup::blank(&[])
-        });
+        add_producer(scenario, format!("drill-{topic}"), topic, ProducerConfig::default());
     }
     missing
 }
 
+fn add_producer(scenario: &mut Scenario, name: String, topic: &str, config: ProducerConfig) {
+    if let Some(authorizer) = &mut scenario.authorizer {
+        authorizer.super_users.push(name.clone());
+    }
+    scenario.producers.push(ProducerGroup {
+        name,
+        topics: vec![topic.to_owned()],
+        rate: TOPIC_RATE,
+        keys: Keys::Uniform { count: 1_000 }.into(),
+        config,
+        ..ProducerGroup::blank(&[])
+    });
+}
+
 /// Makes the load light, but such that every partition gets a record every few seconds.
 pub(crate) fn make_probing(scenario: &mut Scenario) {
-    let mut share: f64 = 1.0;
+    let share = affordable_share(scenario);
+    // A worker writes rarely, or not at all while its input fails, so a producer with its settings stands in.
+    for workers in scenario.workers.clone() {
+        for topic in BTreeSet::from_iter(workers.outputs()) {
+            let config = ProducerConfig {
+                transactional_id: None,
+                ..workers.producer.clone()
+            };
+            add_producer(scenario, format!("drill-{}-{topic}", workers.name), topic, config);
+        }
+    }
+    // Their records in retry and dead-letter topics are no copies.
+    if scenario
+        .workers
+        .iter()
+        .any(|workers| workers.outputs().next().is_some())
+    {
+        let provenance = Check::Provenance.id().to_owned();
+        scenario.forbid.retain(|id| *id != provenance);
+        scenario.allow.push(provenance);
+    }
+    for (partitions, producers) in with_partitions(scenario) {
+        let least = per_producer(producers, TOPIC_RATE.max(PARTITION_RATE * f64::from(partitions)));
+        producers.rate = least.max(producers.rate * share);
+        let enough = u64::from(partitions * PER_PARTITION);
+        if partitions > 1 && !matches!(producers.keys.distribution, Keys::Uniform { count } if count >= enough) {
+            producers.keys.distribution = Keys::Uniform { count: enough * 100 };
+        }
+    }
+    // Readers must drain a backlog quickly, or that could not be told from an outage.
+    scenario.quotas.clear();
+    let busy = busy_readers(scenario);
+    let light = |rate: &f64| Duration::from_secs_f64(BUSY / 2.0 / rate);
+    for workers in &mut scenario.workers {
+        if let Some(rate) = busy.get(&workers.group) {
+            workers.processing = workers.processing.min(light(rate));
+            workers.service = None;
+            workers.failure = 0.0;
+            workers.poison = 0.0;
+        }
+    }
+    for consumers in &mut scenario.consumers {
+        consumers.processing = busy.get(&consumers.name).map_or(consumers.processing, light);
+    }
+}
+
+/// The share of the load, up to 1, that a probing load may have.
+pub(crate) fn affordable_share(scenario: &Scenario) -> f64 {
     let mut records = 0.0;
     let mut bytes = 0.0;
     for producers in &scenario.producers {
         let rate = producers.rate * f64::from(producers.count);
         records += rate;
         bytes += rate * f64::from(producers.record_size);
-        share = share.min(TOTAL_RATE / records).min(TOTAL_BYTES / bytes);
     }
-    let mut largest_rise: f64 = 1.0;
-    for (partitions, producers) in with_partitions(scenario) {
-        let least = per_producer(producers, TOPIC_RATE.max(PARTITION_RATE * f64::from(partitions)));
-        let rate = least.max(producers.rate * share);
-        largest_rise = largest_rise.max(rate / producers.rate);
-        producers.rate = rate;
-        let enough = u64::from(partitions * PER_PARTITION);
-        if partitions > 1 && !matches!(producers.keys.distribution, Keys::Uniform { count } if count >= enough) {
-            producers.keys.distribution = Keys::Uniform { count: enough * 100 };
+    (TOTAL_RATE / records).min(TOTAL_BYTES / bytes).min(1.0)
+}
+
+/// The groups and consumers that may take long over a backlog, each with the rate of its input.
+pub(crate) fn busy_readers(scenario: &Scenario) -> BTreeMap<String, f64> {
+    let mut rates: BTreeMap<&str, f64> = BTreeMap::new();
+    for producers in &scenario.producers {
+        for topic in &producers.topics {
+            *rates.entry(topic).or_default() += producers.rate / per_producer(producers, 1.0);
         }
     }
-    // The added records must not overload readers that keep up with the real ones.
-    for workers in &mut scenario.workers {
-        workers.processing = workers.processing.div_f64(largest_rise);
+    // The output of a worker is taken to be as large as the whole load.
+    let total: f64 = rates.values().sum();
+    for workers in &scenario.workers {
+        rates.extend(workers.outputs().map(|topic| (topic, total)));
     }
-    for consumers in &mut scenario.consumers {
-        consumers.processing = consumers.processing.div_f64(largest_rise);
+    let mut busy = BTreeMap::new();
+    let mut check = |name: &String, topics: &[String], processing: Duration, has_other_waits: bool| {
+        let rate: f64 = topics.iter().filter_map(|topic| rates.get(topic.as_str())).sum();
+        if rate > 0.0 && (rate * processing.as_secs_f64() > BUSY || has_other_waits || !scenario.quotas.is_empty()) {
+            busy.insert(name.clone(), rate);
+        }
+    };
+    for workers in &scenario.workers {
+        let retries = workers.failure + workers.poison > 0.0 && workers.program != WorkerProgram::Plain;
+        check(
+            &workers.group,
+            &workers.topics,
+            workers.processing,
+            retries || workers.service.is_some(),
+        );
     }
+    for consumers in &scenario.consumers {
+        check(
+            &consumers.name,
+            core::slice::from_ref(&consumers.topic),
+            consumers.processing,
+            false,
+        );
+    }
+    busy
 }
 
 /// Makes the producers that do not wait for followers send to each partition within a window.

@@ -99,7 +99,7 @@ impl Drill {
         let mut notes = Vec::new();
         let mut base = case::base(scenario, &mut notes);
         base.seeds = options.seed..options.seed + 1;
-        survey(&mut base, &mut notes, trials)?;
+        survey(&mut base, trials)?;
         let mut planned = plan(&base, options, &mut notes);
         let planned_rows = planned.len();
         if planned.is_empty() {
@@ -145,27 +145,14 @@ impl Drill {
     }
 }
 
-/// Pins the replicas where the controller puts them, and notes what gets no records.
-fn survey(base: &mut Scenario, notes: &mut Vec<String>, trials: Trials<'_>) -> Result<(), DrillError> {
-    trials(
-        Purpose::Layout,
-        vec![&case::calm(base, Load::Probe)?],
-        &mut |_, outcome| {
-            if let Some(timeline) = &outcome.timeline {
-                layout::pin(base, timeline);
-            }
-            for topic in base
-                .topics
-                .iter()
-                .filter(|topic| !outcome.details.account.topics.contains_key(&topic.name))
-            {
-                notes.push(format!(
-                    "{} is judged only where a worker happened to write to it",
-                    topic.name
-                ));
-            }
-        },
-    );
+/// Pins the replicas where the controller puts them.
+fn survey(base: &mut Scenario, trials: Trials<'_>) -> Result<(), DrillError> {
+    let calm = case::calm(base, Load::Probe)?;
+    trials(Purpose::Layout, vec![&calm], &mut |_, outcome| {
+        if let Some(timeline) = &outcome.timeline {
+            layout::pin(base, timeline);
+        }
+    });
     if base.topics.iter().any(|topic| topic.replicas.is_empty()) {
         return Err(DrillError::NoLayout);
     }
@@ -209,7 +196,7 @@ fn case_of(base: &Scenario, planned: &Planned, name: &str, trials: Trials<'_>) -
     for workers in &base.workers {
         *members.entry(&workers.group).or_default() += workers.count;
     }
-    let mut busy = BTreeSet::new();
+    let mut owners = BTreeSet::new();
     // The failure of an idle member tests nothing. A calm trial begins as the case will, and shows who has work.
     if matches!(planned.failure.kind, Kind::ConsumerCrash | Kind::ConsumerHang)
         && base
@@ -227,7 +214,7 @@ fn case_of(base: &Scenario, planned: &Planned, name: &str, trials: Trials<'_>) -
                     .flat_map(|record| &record.groups)
                     .flat_map(|group| &group.owners);
                 let start = case::start(base).as_secs_f64();
-                busy.extend(
+                owners.extend(
                     bands
                         .filter(|band| (band.from..band.to).contains(&start))
                         .map(|band| band.owner.clone()),
@@ -235,7 +222,7 @@ fn case_of(base: &Scenario, planned: &Planned, name: &str, trials: Trials<'_>) -
             },
         );
     }
-    Case::new(base, &planned.failure, planned.load, name, &busy)
+    Case::new(base, &planned.failure, planned.load, name, &owners)
 }
 
 fn judged(purpose: Purpose, cases: &[Case], trials: Trials<'_>) -> Vec<Row> {

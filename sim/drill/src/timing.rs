@@ -19,11 +19,14 @@ pub(crate) struct Timeouts {
     pub broker_session: Duration,
     /// The time until a leader drops a silent follower from the ISR.
     pub replica_lag: Duration,
+    /// For how long producers hold records back on purpose, in whole seconds.
+    pub batching: Duration,
     election: Duration,
     request: Duration,
     member_session: Duration,
     poll: Duration,
     transaction: Duration,
+    has_members_in_zones: bool,
 }
 
 impl Timeouts {
@@ -34,11 +37,21 @@ impl Timeouts {
         let producers = scenario.producers.iter().map(|group| &group.config);
         let producers = producers.chain(scenario.workers.iter().map(|group| &group.producer));
         let requests = producers.clone().map(|config| config.request_timeout_ms);
+        let linger = longest(producers.clone().map(|config| config.linger_ms));
+        let open = scenario.producers.iter().map(|group| &group.transactions);
+        let open = open.chain(scenario.workers.iter().map(|group| &group.transactions));
+        let open = open
+            .flatten()
+            .map(|transactions| transactions.duration)
+            .max()
+            .unwrap_or_default();
         let transactional = producers.filter(|config| config.transactional_id.is_some());
         let workers = || scenario.workers.iter();
         Timeouts {
             broker_session: Duration::from_millis(config.broker_session_timeout_ms),
             replica_lag: Duration::from_millis(config.replica_lag_time_max_ms).min(LONGEST) * 3 / 2,
+            batching: Duration::from_secs((linger + open).as_secs()),
+            has_members_in_zones: workers().any(|group| group.zone.is_some()),
             election: election(config),
             request: longest(requests.chain(consumers.map(|config| config.request_timeout_ms))),
             member_session: longest(workers().map(|group| session_timeout_ms(scenario, group))),
@@ -54,12 +67,12 @@ impl Timeouts {
         let transaction = Duration::from_millis(ProducerConfig::default().transaction_timeout_ms);
         Timeouts {
             broker_session: Duration::from_millis(broker.broker_session_timeout_ms),
-            replica_lag: self.replica_lag,
             election: election(&broker),
             request: Duration::from_millis(consumer.request_timeout_ms),
             member_session: Duration::from_millis(consumer.session_timeout_ms),
             poll: Duration::from_millis(consumer.max_poll_interval_ms),
             transaction: self.transaction.min(transaction),
+            ..*self
         }
     }
 
@@ -67,18 +80,25 @@ impl Timeouts {
     pub fn failover(&self, kind: Kind) -> Duration {
         // A new controller starts every broker's session afresh.
         let fencing = self.election + self.broker_session * 2;
+        let eviction = self.member_session.max(self.transaction + MARGIN);
         let explained = match kind {
             // The request for new metadata can go to the silent broker too.
             _ if kind.is_silent() => fencing + self.request * 2,
             _ if kind.has_lagging_followers() => self.replica_lag + OUTLAST + fencing,
             Kind::RollingRestart | Kind::DegradedRestart => self.broker_session,
-            Kind::ConsumerCrash | Kind::Redeploy => self.member_session.max(self.transaction + MARGIN),
+            Kind::ConsumerCrash | Kind::Redeploy => with_backlog(eviction + MARGIN / 2),
+            Kind::ZoneCrash if self.has_members_in_zones => with_backlog(fencing + eviction),
             // A static member does not leave its group, so its session must expire too.
-            Kind::ConsumerHang => (self.poll + self.member_session).max(self.transaction + MARGIN),
+            Kind::ConsumerHang => with_backlog(self.poll + eviction),
             _ => fencing,
         };
-        (explained + MARGIN).min(LONGEST)
+        (explained + self.batching + MARGIN).min(LONGEST)
     }
+}
+
+/// Adds the time in which readers that are not busy drain the backlog of an outage.
+fn with_backlog(outage: Duration) -> Duration {
+    outage * 6 / 5
 }
 
 fn longest(milliseconds: impl Iterator<Item = u64>) -> Duration {
@@ -115,15 +135,11 @@ pub(crate) fn usual_delay(workers: &WorkerGroup) -> Duration {
         CommitMode::Auto | CommitMode::AsyncPool { .. } => {
             Duration::from_millis(workers.consumer.auto_commit_interval_ms)
         }
-        _ => workers
-            .transactions
-            .as_ref()
-            .map_or(Duration::ZERO, |transactions| transactions.duration),
-    };
-    let retries = match workers.program {
-        WorkerProgram::RetryTopic { backoff, .. } => backoff,
-        WorkerProgram::BlockingRetry { backoff, attempts, .. } => backoff * attempts,
         _ => Duration::ZERO,
     };
-    (commit + retries + workers.processing).min(LONGEST)
+    let backoff = match workers.program {
+        WorkerProgram::RetryTopic { backoff, .. } => backoff,
+        _ => Duration::ZERO,
+    };
+    (commit + backoff + workers.processing).min(LONGEST)
 }

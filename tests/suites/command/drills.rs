@@ -10,6 +10,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_sound_cluster_passes_its_drill,
     #[ignore = "long"]
     drills_give_the_same_answers_in_ten_seeds,
+    a_usual_wait_is_no_outage_but_a_lost_coordinator_is,
     a_cell_replays_and_its_cured_file_passes,
     a_cure_that_does_not_work_is_not_suggested,
     a_failure_that_was_not_tested_is_not_green,
@@ -84,6 +85,24 @@ fn drills_give_the_same_answers_in_ten_seeds() {
     }
 }
 
+fn a_usual_wait_is_no_outage_but_a_lost_coordinator_is() {
+    let place = place("waits");
+    for (kind, keys) in [
+        ("consumer-crash", "workers.0.processing=150ms"),
+        ("consumer-hang", "cluster.version=4.4 --set workers.0.share={}"),
+        ("rolling-restart", "producers.0.config.linger.ms=20000"),
+    ] {
+        drill(&place, &format!("--only no-failure,{kind} --set {keys}")).ended(0);
+        let fragile = "--set cluster.config.offsets.topic.replication.factor=1 --set cluster.config.share.coordinator.state.topic.replication.factor=1";
+        let said = drill(
+            &place,
+            &format!("--only broker-crash --no-cures --set {keys} {fragile}"),
+        )
+        .ended(1);
+        said.prints("billing outage");
+    }
+}
+
 fn a_cell_replays_and_its_cured_file_passes() {
     let place = place("replay");
     let said = drill(
@@ -141,6 +160,7 @@ fn a_drill_fails_only_for_what_is_worse_than_its_baseline() {
     for (key, worse) in [
         ("workers.0.commit=before", "billing"),
         ("topics.0.replication_factor=1", "orders"),
+        ("producers.0.config.acks=0", "orders"),
     ] {
         let said = drill(
             &place,

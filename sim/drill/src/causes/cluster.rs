@@ -13,6 +13,11 @@ use crate::results::Harm;
 impl Inquiry<'_> {
     /// Why the cluster did not fail over for a client of these partitions, or did so slowly.
     pub(super) fn failover_causes(self, needed: &[Replicated<'_>]) -> Vec<Cure> {
+        let brokers = self.scenario.cluster.brokers;
+        if let Some(Replicated { topic, factor, .. }) = needed.iter().find(|partitions| partitions.factor > brokers) {
+            let text = format!("{topic} is never created, since it needs {factor} brokers");
+            return vec![Cure::cause("brokers", text).by("three brokers", grow)];
+        }
         if !self.failure.kind.hits_servers() {
             return Vec::new();
         }

@@ -8,8 +8,8 @@ use super::Inquiry;
 use crate::cure::Cure;
 use crate::kind::Kind;
 use crate::layout::{Replicated, SHARE_STATE, TRANSACTIONS};
-use crate::load::most_partitions;
-use crate::results::{Harm, Subject};
+use crate::load::{BUSY, busy_readers, most_partitions};
+use crate::results::{Harm, Load, Subject};
 use crate::timing::has_short_retention;
 
 impl Inquiry<'_> {
@@ -46,6 +46,15 @@ impl Inquiry<'_> {
         if !cures.is_empty() {
             return cures;
         }
+        if members.is_empty() && self.cell.has(Harm::FallsBehind) {
+            return vec![
+                self.quota_cause()
+                    .unwrap_or_else(|| Cure::cause("members", "too few consumers for the load")),
+            ];
+        }
+        if self.cell.has(Harm::Outage) && members.iter().all(|workers| self.failure.domain.has(workers)) {
+            cures.extend(members.first().and_then(|workers| self.zone_cause(workers)));
+        }
         for workers in members {
             if self.cell.has(Harm::Loss) || workers.commit == CommitMode::None {
                 cures.extend(self.skip_cause(workers));
@@ -58,6 +67,33 @@ impl Inquiry<'_> {
             }
         }
         cures
+    }
+
+    fn zone_cause(self, workers: &WorkerGroup) -> Option<Cure> {
+        let zone = self
+            .scenario
+            .cluster
+            .zones
+            .iter()
+            .find(|zone| Some(*zone) != workers.zone.as_ref())?;
+        let mut added = WorkerGroup {
+            zone: Some(zone.clone()),
+            ..workers.clone()
+        };
+        let ids = added
+            .consumer
+            .group_instance_id
+            .iter_mut()
+            .chain(&mut added.producer.transactional_id);
+        for id in ids.chain([&mut added.name]) {
+            *id += &format!("-{zone}");
+        }
+        let cause = Cure::cause("zone", "all members run in one zone");
+        Some(cause.by(format!("as many members in zone {zone}"), move |scenario| {
+            if scenario.workers.iter().all(|workers| workers.name != added.name) {
+                scenario.workers.push(added.clone());
+            }
+        }))
     }
 
     fn skip_cause(self, workers: &WorkerGroup) -> Option<Cure> {
@@ -161,12 +197,16 @@ impl Inquiry<'_> {
             let cause = Cure::cause("standby", "no other member takes over");
             return Some(cause.by_workers(&name, "two members", |workers| workers.count = workers.count.max(2)));
         }
-        if workers.processing.is_zero() {
+        let rate = busy_readers(self.scenario).remove(&workers.group)?;
+        if self.row.load == Load::Probe {
+            return None;
+        }
+        if rate * workers.processing.as_secs_f64() <= BUSY && workers.service.is_none() {
             return self.quota_cause();
         }
         let config = &workers.consumer;
         let fitting = config.max_poll_interval_ms as f64 / 1e3 / workers.processing.as_secs_f64();
-        if fitting < f64::from(config.max_poll_records) && fitting >= 2.0 {
+        if fitting < f64::from(config.max_poll_records) && fitting >= 2.0 && !self.failure.kind.tests_capacity() {
             let records = (fitting / 2.0) as u32;
             let cause = Cure::cause("max.poll.records", "a full poll takes longer than max.poll.interval.ms");
             let change = format!("max.poll.records={records}");

@@ -46,10 +46,9 @@ pub(super) fn single(results: &Results, all: &[Weakness<'_>], is_verbose: bool) 
         .filter(|(row, _)| !row.kind.is_severe())
     {
         let is_repeated = row.load == Load::Probe
-            && results
-                .rows
-                .iter()
-                .any(|other| other.load == Load::Full && other.kind == row.kind);
+            && results.rows.iter().any(|other| {
+                other.load == Load::Full && other.kind == row.kind && other.cells.len() >= row.cells.len()
+            });
         if is_repeated && cell.harm().is_none() && !is_verbose {
             continue;
         }

@@ -125,6 +125,9 @@ impl<'a> Weakness<'a> {
         if !uncured.is_empty() && !self.is_severe() {
             sentences.push(format!("No cure worked ({}).", words::failures(&uncured, 60)));
         }
+        if sentences.is_empty() && !self.is_severe() {
+            sentences.push("No rerun has verified this.".to_owned());
+        }
         sentences
     }
 }
