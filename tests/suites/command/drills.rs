@@ -6,14 +6,14 @@ use crate::Test;
 use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
-    each_planted_weakness_gets_its_cause_and_a_verified_cure,
+    a_drill_verifies_a_cure_for_each_planted_weakness,
     a_sound_cluster_passes_its_drill,
     #[ignore = "long"]
     drills_give_the_same_answers_in_ten_seeds,
-    a_usual_wait_is_no_outage_but_a_lost_coordinator_is,
-    a_cell_replays_and_its_cured_file_passes,
-    a_cure_that_does_not_work_is_not_suggested,
-    a_failure_that_was_not_tested_is_not_green,
+    a_drill_tells_a_usual_wait_from_an_outage,
+    a_cell_of_a_drill_replays_and_its_cured_file_passes,
+    a_drill_suggests_no_cure_that_does_not_work,
+    a_drill_does_not_pass_an_untested_failure,
     a_drill_fails_only_for_what_is_worse_than_its_baseline,
     the_shards_of_a_drill_merge_into_the_whole,
     a_stored_drill_opens_and_a_damaged_one_is_refused,
@@ -24,13 +24,8 @@ pub const TESTS: &[(&str, Test)] = tests![
 const ACKS_1: &str = "--set producers.0.config.acks=1";
 const STORED: &str = include_str!("drills/drill.v1.json");
 
-fn place(name: &str) -> Place {
-    let place = Place::new(&format!("drill-{name}"));
-    place.write("sound.toml", include_str!("drills/sound.toml"));
-    place
-}
-
 fn drill(place: &Place, arguments: &str) -> Said {
+    place.write("sound.toml", include_str!("drills/sound.toml"));
     place.real(&format!("drill sound.toml {arguments}"))
 }
 
@@ -69,44 +64,37 @@ fn pass_sound(place: &Place, seed: u64) {
     said.prints("passed: no loss and no lasting outage");
 }
 
-fn each_planted_weakness_gets_its_cause_and_a_verified_cure() {
-    find_planted(&place("planted"), 0);
+fn a_drill_verifies_a_cure_for_each_planted_weakness(place: &Place) {
+    find_planted(place, 0);
 }
 
-fn a_sound_cluster_passes_its_drill() {
-    pass_sound(&place("sound"), 0);
+fn a_sound_cluster_passes_its_drill(place: &Place) {
+    pass_sound(place, 0);
 }
 
-fn drills_give_the_same_answers_in_ten_seeds() {
-    let place = place("seeds");
+fn drills_give_the_same_answers_in_ten_seeds(place: &Place) {
     for seed in 0..10 {
-        find_planted(&place, seed);
-        pass_sound(&place, seed);
+        find_planted(place, seed);
+        pass_sound(place, seed);
     }
 }
 
-fn a_usual_wait_is_no_outage_but_a_lost_coordinator_is() {
-    let place = place("waits");
+fn a_drill_tells_a_usual_wait_from_an_outage(place: &Place) {
     for (kind, keys) in [
         ("consumer-crash", "workers.0.processing=150ms"),
         ("consumer-hang", "cluster.version=4.4 --set workers.0.share={}"),
         ("rolling-restart", "producers.0.config.linger.ms=20000"),
     ] {
-        drill(&place, &format!("--only no-failure,{kind} --set {keys}")).ended(0);
+        drill(place, &format!("--only no-failure,{kind} --set {keys}")).ended(0);
         let fragile = "--set cluster.config.offsets.topic.replication.factor=1 --set cluster.config.share.coordinator.state.topic.replication.factor=1";
-        let said = drill(
-            &place,
-            &format!("--only broker-crash --no-cures --set {keys} {fragile}"),
-        )
-        .ended(1);
+        let said = drill(place, &format!("--only broker-crash --no-cures --set {keys} {fragile}")).ended(1);
         said.prints("billing outage");
     }
 }
 
-fn a_cell_replays_and_its_cured_file_passes() {
-    let place = place("replay");
+fn a_cell_of_a_drill_replays_and_its_cured_file_passes(place: &Place) {
     let said = drill(
-        &place,
+        place,
         &format!("{ACKS_1} --only broker-crash --seed 7 --out out --json"),
     )
     .ended(1);
@@ -128,32 +116,29 @@ fn a_cell_replays_and_its_cured_file_passes() {
     place.real("drill out/cured.toml --only broker-crash").ended(0);
 }
 
-fn a_cure_that_does_not_work_is_not_suggested() {
-    let place = place("uncured");
+fn a_drill_suggests_no_cure_that_does_not_work(place: &Place) {
     let bound = r#"--set measures=[{that="time_lag(billing)",below="2s"}]"#;
-    let said = drill(&place, &format!("{bound} --only consumer-crash --out out")).ended(1);
+    let said = drill(place, &format!("{bound} --only consumer-crash --out out")).ended(1);
     said.prints("session.timeout.ms=45000. No cure worked (a consumer dies)");
     assert!(!said.out.contains("Cure:"));
     assert!(!place.0.join("out/cured.toml").exists());
 }
 
-fn a_failure_that_was_not_tested_is_not_green() {
-    let place = place("untested");
+fn a_drill_does_not_pass_an_untested_failure(place: &Place) {
     // The kill waits for a commit, which comes only after the trial.
     let never = "--set workers.0.consumer.auto.commit.interval.ms=500000";
-    drill(&place, &format!("--only consumer-crash {never}"))
+    drill(place, &format!("--only consumer-crash {never}"))
         .ended(2)
         .prints("no member of billing failed");
-    drill(&place, "--only consumer-hang --set limits.records=1000")
+    drill(place, "--only consumer-hang --set limits.records=1000")
         .ended(2)
         .prints("untested");
 }
 
-fn a_drill_fails_only_for_what_is_worse_than_its_baseline() {
-    let place = place("baseline");
+fn a_drill_fails_only_for_what_is_worse_than_its_baseline(place: &Place) {
     let weak = format!("{ACKS_1} --only broker-crash,consumer-crash");
-    drill(&place, &format!("{weak} --out main")).ended(1);
-    drill(&place, &format!("{weak} --baseline main --seed 1 --junit same.xml"))
+    drill(place, &format!("{weak} --out main")).ended(1);
+    drill(place, &format!("{weak} --baseline main --seed 1 --junit same.xml"))
         .ended(0)
         .prints("known loss");
     assert!(!place.text("same.xml").contains("<failure"));
@@ -163,7 +148,7 @@ fn a_drill_fails_only_for_what_is_worse_than_its_baseline() {
         ("producers.0.config.acks=0", "orders"),
     ] {
         let said = drill(
-            &place,
+            place,
             &format!("{weak} --baseline main/drill.json --set {key} --junit worse.xml"),
         )
         .ended(1);
@@ -176,12 +161,11 @@ fn a_drill_fails_only_for_what_is_worse_than_its_baseline() {
     }
 }
 
-fn the_shards_of_a_drill_merge_into_the_whole() {
-    let place = place("shards");
+fn the_shards_of_a_drill_merge_into_the_whole(place: &Place) {
     let flags = format!("{ACKS_1} --only no-failure,zone-crash");
-    drill(&place, &format!("{flags} --out whole")).ended(1);
-    drill(&place, &format!("{flags} --out 1 --shard 1/2"));
-    drill(&place, &format!("{flags} --out 2 --shard 2/2")).ended(1);
+    drill(place, &format!("{flags} --out whole")).ended(1);
+    drill(place, &format!("{flags} --out 1 --shard 1/2"));
+    drill(place, &format!("{flags} --out 2 --shard 2/2")).ended(1);
     place.real("merge 2 1 --out merged").ended(1);
     place.real("report merged").ended(0);
     for file in ["drill.json", "index.html", "no-failure/0/record.json"] {
@@ -192,7 +176,7 @@ fn the_shards_of_a_drill_merge_into_the_whole() {
         );
     }
     place.real("merge 1 1").ended(64).prints("give each shard once");
-    drill(&place, "--only no-failure,double-load --shard 1/2 --out half").ended(0);
+    drill(place, "--only no-failure,double-load --shard 1/2 --out half").ended(0);
     place
         .real("merge half")
         .ended(2)
@@ -203,8 +187,7 @@ fn the_shards_of_a_drill_merge_into_the_whole() {
         .prints("only the shards of one drill");
 }
 
-fn a_stored_drill_opens_and_a_damaged_one_is_refused() {
-    let place = place("stored");
+fn a_stored_drill_opens_and_a_damaged_one_is_refused(place: &Place) {
     place.write("old/drill.json", STORED);
     place
         .real("merge old --out new")
@@ -224,15 +207,14 @@ fn a_stored_drill_opens_and_a_damaged_one_is_refused() {
         ),
     ] {
         place.write("old/drill.json", &text);
-        drill(&place, "--baseline old").ended(64).prints(error);
+        drill(place, "--baseline old").ended(64).prints(error);
     }
 }
 
-fn names_stay_text_in_the_outputs_of_a_drill() {
-    let place = place("names");
+fn names_stay_text_in_the_outputs_of_a_drill(place: &Place) {
     let group = "--set workers.0.group=<i>|x --set workers.0.commit=before --set assumed=[\"<i>\"]";
     let said = drill(
-        &place,
+        place,
         &format!("{group} --only consumer-crash --out out --profile ci --annotations"),
     )
     .ended(1);
@@ -243,12 +225,11 @@ fn names_stay_text_in_the_outputs_of_a_drill() {
     }
 }
 
-fn a_drill_refuses_what_it_cannot_judge() {
-    let place = place("refused");
-    drill(&place, "--set evidence=wire")
+fn a_drill_refuses_what_it_cannot_judge(place: &Place) {
+    drill(place, "--set evidence=wire")
         .ended(64)
         .prints("trial hunt FILE --exec");
-    drill(&place, "--only zone-cut --set cluster.zones=[]")
+    drill(place, "--only zone-cut --set cluster.zones=[]")
         .ended(64)
         .prints("no selected kind");
     place.write("bare.toml", "duration = '1s'");
