@@ -35,8 +35,10 @@ impl Model {
         let key = (link.number, id);
         match response {
             Response::OffsetCommit(_) => _ = self.groups.requested_resets.remove(&key),
-            // After a timeout, the controller may still get the request.
-            Response::ElectLeaders(results) if !results.error.is_retriable() => {
+            // After a timeout or a change of the controller, the election may still take place.
+            Response::ElectLeaders(results)
+                if !matches!(results.error, ErrorCode::RequestTimedOut | ErrorCode::NotController) =>
+            {
                 for partition in self.partitions.iter_mut() {
                     if !results.partitions.contains(&(partition.id, ErrorCode::None)) {
                         partition.requested_elections.retain(|requested| *requested != key);

@@ -254,3 +254,15 @@ fn an_append_that_timed_out_in_a_stall_is_stored_with_its_retry() {
         assert_eq!(count(&harmless, Count::Duplicated), 0, "{harmless}");
     }
 }
+
+#[test]
+fn a_stalled_broker_serves_reads_until_all_of_its_io_threads_wait() {
+    // The consumer starts over after its crash, and so repeats what it has read during the stall.
+    let text = with_faults(
+        &STALL.replace("false", "true"),
+        "{ at = '7s', for = '2s', kill = 'client audit/1' }",
+    ) + "\nconsumers = [{ name = 'audit', topic = 'orders', start = '5s' }]";
+    assert!(count(&text, Count::Repeated) > 0);
+    let one_thread = text.replace("brokers = 2", "brokers = 2, config = { 'num.io.threads' = 1 }");
+    assert_eq!(count(&one_thread, Count::Repeated), 0);
+}
