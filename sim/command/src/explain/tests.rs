@@ -464,6 +464,17 @@ fn every_word_behind_a_key_is_explained() {
                 let worker = format!("workers = [{{ name = \"w\", topics = [\"orders\"], {example}{needed} }}]");
                 is_read(&format!("{}{}", with("", &worker), topics.concat()));
             }
+            "faults.elect_leaders.type" => {
+                is_read(&with(
+                    "",
+                    &format!("faults = [{{ at = '1s', elect_leaders = {{ {example} }} }}]"),
+                ));
+            }
+            "faults.reset_offsets.to" => {
+                let workers = "workers = [{ name = 'w', topics = ['orders'] }]";
+                let fault = format!("faults = [{{ at = '1s', reset_offsets = {{ group = 'w', {example} }} }}]");
+                is_read(&with("", &format!("{workers}\n{fault}")));
+            }
             "faults.throttle_replication.side" => {
                 let throttle = format!(r#"topic = "orders", rate = "1MB/s", {example}"#);
                 let fault = format!(r#"faults = [{{ at = "1s", throttle_replication = {{ {throttle} }} }}]"#);
