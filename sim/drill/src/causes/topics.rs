@@ -76,6 +76,13 @@ impl Inquiry<'_> {
                 topic.config.min_insync_replicas = 2
             })
             .price("no writes while all followers lag"),
+            Kind::LagAndDiskLoss if self.scenario.cluster.config.eligible_leader_replicas_version == 0 => Cure::cause(
+                "eligible.leader.replicas.version",
+                "the last replica in the ISR leads again although it is empty",
+            )
+            .by("eligible.leader.replicas.version=1", |scenario| {
+                scenario.cluster.config.eligible_leader_replicas_version = 1;
+            }),
             _ => return Vec::new(),
         };
         vec![cure]
