@@ -32,7 +32,7 @@ seeds = "0..3"
 /// Records per second of a producer that writes to all topics.
 const RATE: usize = 100;
 /// Records per second of a producer for one of several topics, and of all those together.
-const TOPIC_RATE: usize = 20;
+const TOPIC_RATE: usize = 5;
 const TOTAL_RATE: usize = 250;
 
 /// A scenario file, and where its settings came from.
