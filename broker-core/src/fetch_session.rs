@@ -5,14 +5,14 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::protocol::{ErrorCode, FetchMetadata, FetchPartition, FetchResponse};
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::types::TopicPartition;
 
 /// What one reader reads from one broker, and how much of that the broker knows already.
 #[derive(Debug)]
 pub(crate) struct FetchSession {
     next: FetchMetadata,
-    partitions: SortedMap<TopicPartition, Wanted>,
+    partitions: IndexedMap<TopicPartition, Wanted>,
     turns: u64,
     /// The turns of the partitions that are left out for a while.
     suspended: SortedMap<TopicPartition, u64>,
@@ -39,7 +39,7 @@ impl Default for FetchSession {
     fn default() -> Self {
         FetchSession {
             next: FetchMetadata::INITIAL,
-            partitions: SortedMap::new(),
+            partitions: IndexedMap::new(),
             turns: 0,
             suspended: SortedMap::new(),
             changed: SortedSet::new(),

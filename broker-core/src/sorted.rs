@@ -10,6 +10,11 @@ use core::fmt;
 use core::ops::{Bound, Index, RangeBounds};
 use core::slice;
 
+mod indexed;
+
+#[doc(hidden)]
+pub use indexed::IndexedMap;
+
 /// A map in a sorted list.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SortedMap<K, V> {

@@ -19,7 +19,7 @@ use crate::config::{ANONYMOUS, ClientIdentity};
 use crate::idle::IdleCheck;
 use crate::machine::{ConnectionId, Context, Instant, ReplyTo, RequestId, earliest};
 use crate::protocol::Request;
-use crate::sorted::SortedMap;
+use crate::sorted::{IndexedMap, SortedMap};
 use crate::types::{ClientId, Listener};
 
 /// What waits on a connection, in the order in which it came.
@@ -27,7 +27,7 @@ type Waiting = VecDeque<(ReplyTo, Request)>;
 
 /// The connections that are open.
 pub(super) struct Inbound {
-    open: SortedMap<ConnectionId, Connection>,
+    open: IndexedMap<ConnectionId, Connection>,
     idle: IdleCheck,
     /// Until when each throttled connection is not read.
     throttled: SortedMap<ConnectionId, Instant>,
@@ -50,7 +50,7 @@ struct Connection {
 impl Inbound {
     pub fn new(max_idle: Duration) -> Inbound {
         Inbound {
-            open: SortedMap::new(),
+            open: IndexedMap::new(),
             idle: IdleCheck::new(max_idle),
             throttled: SortedMap::new(),
         }

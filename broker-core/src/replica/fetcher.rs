@@ -14,13 +14,13 @@ use crate::replica::Replicas;
 use crate::replica::partition::{Moved, Partition};
 use crate::replica::reads::ReadFor;
 use crate::replica::throttles::trace_throttled;
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::types::{DirectoryId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 /// What is fetched from one leader, or its share if there are several fetchers.
 #[derive(Default)]
 pub(super) struct Fetcher {
-    following: SortedSet<TopicPartition>,
+    following: IndexedMap<TopicPartition, ()>,
     /// What the leader knows of it.
     session: FetchSession,
     /// Partitions that the next fetch may have to say something about.
@@ -79,7 +79,7 @@ impl Replicas {
         });
         if let Some(leader) = leader {
             let fetcher = self.fetchers.entry((leader, self.fetcher_of(id))).or_default();
-            fetcher.following.insert(id);
+            fetcher.following.insert(id, ());
             fetcher.changed.insert(id);
         }
     }
@@ -130,7 +130,7 @@ impl Replicas {
             let mut throttled: Vec<TopicPartition> = Vec::new();
             if !fetcher.following.is_empty() && self.throttles.is_exceeded(ThrottleSide::Follower, ctx.now) {
                 // Kafka's `RemoteLeaderEndPoint.shouldFollowerThrottle`.
-                throttled.extend(fetcher.following.iter().filter(|id| {
+                throttled.extend(fetcher.following.keys().filter(|id| {
                     self.throttles.lists(ThrottleSide::Follower, **id)
                         && !fetcher.delayed.contains_key(id)
                         && self
@@ -142,7 +142,7 @@ impl Replicas {
             }
             let mut is_flushed = true;
             for id in &fetcher.changed {
-                let is_wanted = fetcher.following.contains(id)
+                let is_wanted = fetcher.following.contains_key(id)
                     && !fetcher.delayed.contains_key(id)
                     && throttled.binary_search(id).is_err();
                 match self

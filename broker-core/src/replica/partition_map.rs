@@ -4,16 +4,16 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Index;
 
-use crate::sorted::SortedMap;
+use crate::sorted::IndexedMap;
 use crate::types::{TopicId, TopicPartition};
 
 /// For each topic a list with a slot per partition number, up to the highest that was inserted. Iterates in the order of
 /// [`TopicPartition`]. Any partition may be looked up; insert only those that the controller has created.
-pub(super) struct PartitionMap<V>(SortedMap<TopicId, Vec<Option<Box<V>>>>);
+pub(super) struct PartitionMap<V>(IndexedMap<TopicId, Vec<Option<Box<V>>>>);
 
 impl<V> Default for PartitionMap<V> {
     fn default() -> Self {
-        PartitionMap(SortedMap::new())
+        PartitionMap(IndexedMap::new())
     }
 }
 

@@ -13,14 +13,14 @@ use core::time::Duration;
 use crate::machine::{ConnectionId, Instant};
 use crate::protocol::{ErrorCode, FetchPartition, FetchRequest, FetchingReplica, IsolationLevel};
 use crate::replica::purgatory::ParkedId;
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedSet};
 use crate::types::{Offset, RackId, TopicId, TopicPartition};
 
 /// How long a session has a right to its slot (Kafka `KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION: Duration = Duration::from_secs(120);
 
 /// Names a session, also one of a single fetch. Never 0.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) struct SessionId(pub i32);
 
 /// All sessions of a broker.
@@ -28,9 +28,9 @@ pub(super) struct Sessions {
     /// How many sessions may outlive their first fetch (`max.incremental.fetch.session.cache.slots`).
     slots: usize,
     last_id: i32,
-    sessions: SortedMap<SessionId, Session>,
+    sessions: IndexedMap<SessionId, Session>,
     /// Who reads a partition.
-    readers: SortedMap<TopicPartition, Vec<SessionId>>,
+    readers: IndexedMap<TopicPartition, Vec<SessionId>>,
 }
 
 /// What one reader wants.
@@ -52,7 +52,7 @@ pub(super) struct Session {
     created_at: Instant,
     /// When its latest fetch came.
     pub fetched_at: Instant,
-    partitions: SortedMap<TopicPartition, Wanted>,
+    partitions: IndexedMap<TopicPartition, Wanted>,
     /// Partitions about which there may be something to say, those first that have waited for longest.
     news: SortedSet<(u64, TopicPartition)>,
     turns: u64,
@@ -91,8 +91,8 @@ impl Sessions {
         Sessions {
             slots: slots as usize,
             last_id: (seed as i32) & i32::MAX,
-            sessions: SortedMap::new(),
-            readers: SortedMap::new(),
+            sessions: IndexedMap::new(),
+            readers: IndexedMap::new(),
         }
     }
 
@@ -168,7 +168,7 @@ impl Sessions {
                 epoch: 1,
                 created_at: now,
                 fetched_at: now,
-                partitions: SortedMap::new(),
+                partitions: IndexedMap::new(),
                 news: SortedSet::new(),
                 turns: 0,
                 answers_all: true,
@@ -400,7 +400,7 @@ impl Session {
     }
 }
 
-fn unlist(readers: &mut SortedMap<TopicPartition, Vec<SessionId>>, partition: TopicPartition, id: SessionId) {
+fn unlist(readers: &mut IndexedMap<TopicPartition, Vec<SessionId>>, partition: TopicPartition, id: SessionId) {
     let Some(list) = readers.get_mut(&partition) else {
         return;
     };

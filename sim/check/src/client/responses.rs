@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::protocol::{Acks, ApiKey};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::IndexedMap;
 use broker_core::trace::{BatchCompleted, ProduceAnswered};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -19,7 +19,7 @@ use crate::verdict::Check;
 #[derive(Default)]
 pub(crate) struct ProducerAcks {
     /// The base offsets that leaders acknowledged and that no producer has reported yet.
-    acked: SortedMap<TopicPartition, Vec<Offset>>,
+    acked: IndexedMap<TopicPartition, Vec<Offset>>,
 }
 
 impl Rule for ProducerAcks {

@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use broker_core::config::millis;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
@@ -25,7 +25,7 @@ pub(crate) struct Retries {
     /// The batches with sequence numbers that were retried and have not completed.
     retried: SortedMap<(NodeId, TopicPartition), Vec<Retried>>,
     /// When each producer last sent any batch.
-    last_sent: SortedMap<NodeId, SimTime>,
+    last_sent: IndexedMap<NodeId, SimTime>,
     /// The last tick at which each client was still connecting to a broker that was down when it began. TCP backs
     /// off, so the attempt can outlast the fault until its timeout.
     last_stale_connect: SortedMap<NodeId, SimTime>,

@@ -1,7 +1,7 @@
 //! duplicate and nonmonotonic-send: a producer's records are in the log once, and in the order in which it sent them.
 
 use broker_core::protocol::{Acks, ErrorCode, Response};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -23,7 +23,7 @@ const DEDUPLICATED: usize = 5;
 #[derive(Default)]
 pub(crate) struct SendOrder {
     /// When each producer that has sent batches retried one, and for which partition.
-    retries: SortedMap<NodeId, Vec<(At, TopicPartition)>>,
+    retries: IndexedMap<NodeId, Vec<(At, TopicPartition)>>,
     /// When each producer had a cause to renumber the batches of a partition: one failed, or its numbers were refused.
     setbacks: SortedMap<(NodeId, TopicPartition), Vec<At>>,
     /// Whether the first batch that a producer is retrying is committed already. A leader must then recognise it.

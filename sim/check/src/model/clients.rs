@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::protocol::ErrorCode;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{At, ConsumerFailure, PolledRecord, SimTime};
@@ -16,9 +16,9 @@ pub(crate) const BUSY: f64 = 0.75;
 pub(crate) struct Clients {
     pub failed: SortedMap<NodeId, Failed>,
     /// How many records each consumer received from each partition, and when the last.
-    read: SortedMap<NodeId, SortedMap<TopicPartition, (u64, SimTime)>>,
+    read: IndexedMap<NodeId, SortedMap<TopicPartition, (u64, SimTime)>>,
     /// When each consumer last received records, and how many.
-    last_polls: SortedMap<NodeId, (SimTime, u32)>,
+    last_polls: IndexedMap<NodeId, (SimTime, u32)>,
     healed: Option<SimTime>,
 }
 

@@ -57,7 +57,7 @@ pub(crate) mod witness;
 use core::time::Duration;
 
 use broker_core::config::BrokerConfig;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{BrokerEpoch, NodeId, TopicId, TopicPartition};
 
 use crate::contract::Contract;
@@ -105,8 +105,7 @@ pub(crate) struct Model {
     pub topics: Vec<Topic>,
     /// Every partition that was ever named, in the order of first naming.
     pub partitions: Activity<Partition>,
-    places: SortedMap<TopicPartition, usize>,
-    last: Option<(TopicPartition, usize)>,
+    places: IndexedMap<TopicPartition, usize>,
     pub ids: SortedMap<TopicId, usize>,
     configs: Configs,
     /// Client quotas and replication throttles.
@@ -120,7 +119,7 @@ pub(crate) struct Model {
     /// The indexes of the partitions that have lost batches whose damage is not recorded yet, and when.
     unassessed: Vec<(At, usize)>,
     /// By producer and partition.
-    numberings: SortedMap<(NodeId, TopicPartition), sequences::Numbering>,
+    numberings: IndexedMap<(NodeId, TopicPartition), sequences::Numbering>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
     /// The brokers that an administrator has taken out of those.
@@ -178,12 +177,11 @@ impl Model {
         Model {
             topics: topics.collect(),
             partitions: Activity::new(),
-            places: SortedMap::new(),
-            last: None,
+            places: IndexedMap::new(),
             deleted: Vec::new(),
             learned: SortedMap::new(),
             unassessed: Vec::new(),
-            numberings: SortedMap::new(),
+            numberings: IndexedMap::new(),
             ids: SortedMap::new(),
             ever_led: SortedMap::new(),
             brokers: SortedMap::new(),
@@ -209,20 +207,17 @@ impl Model {
 
     /// The place of a partition in [`Model::partitions`].
     pub fn place(&mut self, id: TopicPartition) -> usize {
-        if let Some((last, place)) = self.last
-            && last == id
-        {
-            return place;
-        }
-        let place = self.place_of(id).unwrap_or_else(|| {
-            let partition = Partition::new(id, self);
-            self.places.insert(id, self.partitions.len());
-            self.partitions.push(partition);
-            self.note_recreation(self.partitions.len() - 1);
-            self.partitions.len() - 1
-        });
-        self.last = Some((id, place));
-        place
+        self.place_of(id).unwrap_or_else(|| self.add_partition(id))
+    }
+
+    #[cold]
+    fn add_partition(&mut self, id: TopicPartition) -> usize {
+        let index = self.partitions.len();
+        let partition = Partition::new(id, self);
+        self.places.insert(id, index);
+        self.partitions.push(partition);
+        self.note_recreation(index);
+        index
     }
 
     /// The partition of this id, if anything was ever said of it.

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{NodeId, Timestamp};
 
 use super::clocks::Clocks;
@@ -30,7 +30,7 @@ pub(crate) struct Nodes {
     /// See [`Contract::wall_clock`](crate::Contract::wall_clock).
     pub wall_clock: Option<u64>,
     names: SortedMap<NodeId, String>,
-    affected: SortedMap<NodeId, Node>,
+    affected: IndexedMap<NodeId, Node>,
     /// Who was disturbed by what, and when.
     pub disturbances: Disturbances,
     /// What faults did to their clocks.

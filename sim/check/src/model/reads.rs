@@ -4,7 +4,7 @@ use core::ops::Range;
 
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::OffsetSpec;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -18,7 +18,7 @@ use crate::verdict::Ruling;
 #[derive(Default)]
 pub(crate) struct Reads {
     streams: Vec<Stream>,
-    indexes: SortedMap<(NodeId, usize), usize>,
+    indexes: IndexedMap<(NodeId, usize), usize>,
     /// The nodes whose newest consumer is `read_committed`.
     read_committed: SortedSet<NodeId>,
     /// How many records applications received.

@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker_core::protocol::{Acks, ErrorCode};
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicName};
 use reports::record::Totals;
 use sim_history::sparse::SparseVec;
@@ -38,12 +38,11 @@ pub(crate) struct Sends {
     /// The transaction of each send that has one.
     pub transactions: SortedMap<Uid, TransactionNumber>,
     /// Runs of producers' programs.
-    programs: SortedMap<(NodeId, u32), u32>,
+    programs: IndexedMap<(NodeId, u32), u32>,
     /// The node of each of them, by [`Send::program`].
     pub nodes: Vec<NodeId>,
     /// What the newest producer of each node promises; a new one has a new node or a new run.
-    promises: SortedMap<NodeId, SendPromise>,
-    last_program: Option<((NodeId, u32), u32)>,
+    promises: IndexedMap<NodeId, SendPromise>,
     /// Their keys.
     pub keys: SentKeys,
     /// How the payloads of applications begin, where that is text.
@@ -60,7 +59,7 @@ pub(crate) struct Sends {
     counts: Vec<(SendCounts, SendCounts)>,
     /// The nodes that send until every partition has taken a record after the heal: loads and the probe. With each, how far its
     /// timestamps may be behind its clock.
-    loads: SortedMap<NodeId, Duration>,
+    loads: IndexedMap<NodeId, Duration>,
     /// The partitions of each topic that each of them has reached since the heal.
     reached: SortedMap<(NodeId, u32), SortedSet<usize>>,
     /// A send since the heal that did not end well, if some partition of its topic was not reached since either.
@@ -169,10 +168,9 @@ impl Sends {
             promised: 0,
             lost: BTreeMap::new(),
             transactions: SortedMap::new(),
-            programs: SortedMap::new(),
+            programs: IndexedMap::new(),
             nodes: Vec::new(),
-            promises: SortedMap::new(),
-            last_program: None,
+            promises: IndexedMap::new(),
             keys: SentKeys::default(),
             texts: SortedMap::new(),
             is_from_wire: contract.is_from_wire,
@@ -181,7 +179,7 @@ impl Sends {
             pending: 0,
             open: Vec::new(),
             counts: Vec::new(),
-            loads: loads(contract, &contract.names),
+            loads: loads(contract, &contract.names).into(),
             reached: SortedMap::new(),
             unreached: SortedMap::new(),
         }
@@ -248,19 +246,12 @@ impl Sends {
 
     fn program(&mut self, entry: &Entry) -> u32 {
         let key = (entry.process, entry.incarnation);
-        if let Some((last, program)) = self.last_program
-            && last == key
-        {
-            return program;
-        }
-        let program = *self.programs.entry(key).or_insert_with(|| {
+        *self.programs.entry(key).or_insert_with(|| {
             self.nodes.push(entry.process);
             self.counts.push(Default::default());
             self.open.push(VecDeque::new());
             self.nodes.len() as u32 - 1
-        });
-        self.last_program = Some((key, program));
-        program
+        })
     }
 
     /// The sends of a batch took effect.

@@ -3,7 +3,7 @@
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::{OffsetSpec, Request, Response};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::IndexedMap;
 use broker_core::trace::{Event, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -19,7 +19,7 @@ const CLOCK: u64 = 100;
 
 /// By consumer and partition.
 #[derive(Default)]
-pub(crate) struct Positions(SortedMap<(NodeId, TopicPartition), Position>);
+pub(crate) struct Positions(IndexedMap<(NodeId, TopicPartition), Position>);
 
 #[derive(Default)]
 struct Position {

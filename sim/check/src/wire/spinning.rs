@@ -2,7 +2,7 @@
 
 use broker_core::config::millis;
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::{GroupEpoch, NodeId};
 
 use crate::history::SimTime;
@@ -18,7 +18,7 @@ const BURST: u128 = 20;
 /// Fruitless requests since the last tick, by client, server and API. Those without an API are connections.
 #[derive(Default)]
 pub(crate) struct Backoffs {
-    counts: SortedMap<(NodeId, NodeId, Option<ApiKey>), u32>,
+    counts: IndexedMap<(NodeId, NodeId, Option<ApiKey>), u32>,
     /// The clients whose joins were fenced in that time.
     fenced_joins: SortedSet<NodeId>,
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::{ErrorCode, RecordBatch};
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::acl::Need;
 use broker_core::types::{Compression, NodeId, TopicId, TopicName};
@@ -27,8 +27,8 @@ pub(crate) struct Causes {
     failed_commits: BTreeMap<ErrorCode, u64>,
     permissions: Permissions,
     topics: SortedMap<TopicId, TopicName>,
-    sent: SortedMap<TopicName, Volume>,
-    appended: SortedMap<TopicId, Appended>,
+    sent: IndexedMap<TopicName, Volume>,
+    appended: IndexedMap<TopicId, Appended>,
     /// The nodes that opened a consumer.
     consumers: SortedSet<NodeId>,
     /// Those that received a record.

@@ -10,7 +10,7 @@
 
 use core::time::Duration;
 
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, TopicPartition};
 use reports::record::{
     DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, Operations, StableSeries, Throughput,
@@ -73,7 +73,7 @@ pub struct Metrics {
     /// The zone of each node that is in one.
     zones: SortedMap<NodeId, String>,
     /// Running totals, by the index of the program; none for the nodes of no program.
-    work: SortedMap<(Quantity, Option<usize>), Steps>,
+    work: IndexedMap<(Quantity, Option<usize>), Steps>,
     sends: Sends,
     /// The highest uid that was sent.
     last_uid: Uid,
@@ -86,11 +86,11 @@ pub struct Metrics {
     /// Whether time lag and offset lag are wanted.
     has_all_lags: bool,
     /// What is committed in each data partition.
-    committed: SortedMap<TopicPartition, Progress>,
+    committed: IndexedMap<TopicPartition, Progress>,
     /// The names of records that only probe: they are nobody's work, and count nowhere.
     probes: SortedSet<Uid>,
     /// By the index of the program.
-    consumers: SortedMap<usize, Consumer>,
+    consumers: IndexedMap<usize, Consumer>,
     consumer_groups: Groups,
     share_groups: SortedMap<GroupId, ShareGroup>,
     /// Whether any leader has appended a transactional batch.
@@ -148,7 +148,7 @@ pub struct Series {
 #[derive(Default)]
 struct Consumer {
     /// The offset that they want next in each partition.
-    positions: SortedMap<TopicPartition, Steps>,
+    positions: IndexedMap<TopicPartition, Steps>,
     received: Distinct,
     /// Whether any has fetched with `read_committed`.
     reads_committed: bool,
@@ -171,7 +171,7 @@ impl Metrics {
             interval: bucket.as_nanos() as u64,
             names: Names::new(clients),
             zones: SortedMap::new(),
-            work: SortedMap::new(),
+            work: IndexedMap::new(),
             sends: Sends::default(),
             last_uid: Uid(0),
             pending: Pending::default(),
@@ -179,9 +179,9 @@ impl Metrics {
             is_detailed: true,
             is_drawn: true,
             has_all_lags: true,
-            committed: SortedMap::new(),
+            committed: IndexedMap::new(),
             probes: SortedSet::new(),
-            consumers: SortedMap::new(),
+            consumers: IndexedMap::new(),
             consumer_groups: Groups::default(),
             share_groups: SortedMap::new(),
             has_transactions: false,

@@ -94,7 +94,7 @@ pub struct Measure {
 }
 
 /// What can be measured.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[expect(missing_docs, reason = "`Quantity::ALL` says what each is")]
 pub enum Quantity {
     Lag,

@@ -1,6 +1,6 @@
 //! What the nodes have stated about the cluster, as far as faults need it to find their targets.
 
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{self, Event, QuorumRole};
 use broker_core::types::acl::WILDCARD;
 use broker_core::types::{LeaderEpoch, MemberId, NodeId, Offset, Reassignment, TopicId, TopicName, TopicPartition};
@@ -23,9 +23,9 @@ pub struct PartitionState {
 pub(super) struct Cluster {
     topics: SortedMap<TopicName, TopicId>,
     /// The names of all topics that there ever were.
-    names: SortedMap<TopicId, TopicName>,
+    names: IndexedMap<TopicId, TopicName>,
     deleted: SortedSet<TopicId>,
-    partitions: SortedMap<TopicPartition, Partition>,
+    partitions: IndexedMap<TopicPartition, Partition>,
     brokers: SortedMap<NodeId, Broker>,
     /// The newest state of each partition in which it was being reassigned.
     reassigning: SortedMap<TopicPartition, trace::PartitionReassigning>,

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use broker_core::config::{GroupProtocol, MigrationPolicy, millis};
 use broker_core::machine::RequestId;
 use broker_core::protocol::OffsetCommitRequest;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{GroupState, OffsetCommitted};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
 use reports::record::GroupTotals;
@@ -51,11 +51,11 @@ pub(crate) struct Groups {
     pub copies: Copies,
     pub is_healed: bool,
     list: Vec<Group>,
-    indexes: SortedMap<GroupId, usize>,
+    indexes: IndexedMap<GroupId, usize>,
     /// The index that was looked up last.
     last: usize,
     /// The group in which each node was last assigned partitions.
-    of_node: SortedMap<NodeId, usize>,
+    of_node: IndexedMap<NodeId, usize>,
     /// When each node last sent a JoinGroup request without a member id, and whether an earlier one was handled after
     /// that.
     new_joins: SortedMap<NodeId, (SimTime, bool)>,
@@ -95,9 +95,9 @@ impl Groups {
             copies: Copies::default(),
             is_healed: false,
             list: Vec::new(),
-            indexes: SortedMap::new(),
+            indexes: IndexedMap::new(),
             last: 0,
-            of_node: SortedMap::new(),
+            of_node: IndexedMap::new(),
             new_joins: SortedMap::new(),
             unstored_ids: SortedSet::new(),
             totals: GroupTotals::default(),

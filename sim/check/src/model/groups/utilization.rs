@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::IndexedMap;
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{At, SimTime};
@@ -14,7 +14,7 @@ use crate::model::disturbances::slack;
 
 #[derive(Default)]
 pub(crate) struct Utilization {
-    workers: SortedMap<NodeId, Worker>,
+    workers: IndexedMap<NodeId, Worker>,
     healed: Option<SimTime>,
     /// Whether processing of any record ever started.
     pub has_begun: bool,

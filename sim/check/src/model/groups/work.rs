@@ -3,7 +3,7 @@
 use core::ops::Range;
 
 use broker_core::config::IsolationLevel;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_history::sparse::SparseVec;
 
@@ -13,7 +13,7 @@ use crate::model::ledger::Ledger;
 use crate::model::records::Stage;
 
 pub(crate) struct Work {
-    pub(super) partitions: SortedMap<TopicPartition, Progress>,
+    pub(super) partitions: IndexedMap<TopicPartition, Progress>,
     /// Whether the group's applications report what they process.
     pub is_reported: bool,
     /// Whether a member ever received a record other than a probe.
@@ -219,7 +219,7 @@ impl Progress {
 impl Work {
     pub(super) fn new(is_reported: bool) -> Work {
         Work {
-            partitions: SortedMap::new(),
+            partitions: IndexedMap::new(),
             is_reported,
             has_polled: false,
             isolation: IsolationLevel::ReadUncommitted,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker_core::config::{ConsumerConfig, ProducerConfig, millis};
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::IndexedMap;
 use broker_core::types::{GroupEpoch, GroupId, NodeId};
 
 use super::committed_epochs::CommittedEpochs;
@@ -15,7 +15,7 @@ use crate::model::Scene;
 use crate::model::nodes::Nodes;
 
 #[derive(Default)]
-pub(crate) struct Libraries(SortedMap<NodeId, Library>);
+pub(crate) struct Libraries(IndexedMap<NodeId, Library>);
 
 /// A producer or a consumer.
 pub(crate) struct Library {

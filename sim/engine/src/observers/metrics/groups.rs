@@ -1,6 +1,6 @@
 //! What consumer groups do: work, lag of committed positions, owners, rebalances.
 
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{self, Event};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand};
@@ -19,7 +19,7 @@ const KEPT: usize = 2_000;
 /// Every consumer group that ever said anything.
 #[derive(Default)]
 pub(super) struct Groups {
-    groups: SortedMap<GroupId, Gathered>,
+    groups: IndexedMap<GroupId, Gathered>,
     /// The group that each member's node is in.
     of_node: SortedMap<NodeId, GroupId>,
 }

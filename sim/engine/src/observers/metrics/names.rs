@@ -2,16 +2,16 @@
 
 use core::fmt;
 
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 pub(super) struct Names {
     /// The names of the scenario's programs, in order.
     pub programs: Vec<String>,
     /// Indexes into `programs`.
-    pub clients: SortedMap<NodeId, usize>,
+    pub clients: IndexedMap<NodeId, usize>,
     pub nodes: SortedMap<NodeId, String>,
-    pub topics: SortedMap<TopicId, TopicName>,
+    pub topics: IndexedMap<TopicId, TopicName>,
 }
 
 impl Names {
@@ -24,7 +24,7 @@ impl Names {
             clients: clients.into_iter().map(|(node, name)| (node, index(name))).collect(),
             programs,
             nodes: SortedMap::new(),
-            topics: SortedMap::new(),
+            topics: IndexedMap::new(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicName};
 
 use super::curve::waiting_since;
@@ -21,7 +21,7 @@ pub(super) struct Sends {
     open: VecDeque<Option<OpenSend>>,
     first_uid: u64,
     /// Indexes into `topics`.
-    indexes: SortedMap<TopicName, u32>,
+    indexes: IndexedMap<TopicName, u32>,
     topics: Vec<TopicSends>,
     transactions: SortedMap<NodeId, OpenTransaction>,
 }

@@ -1,6 +1,6 @@
 //! How long records take, and how long partitions take none.
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 use reports::latency::{Distribution, Latencies, Span};
@@ -27,11 +27,11 @@ pub struct Timer {
     sent: Sent,
     taken: Taken,
     /// For their acknowledgement.
-    waits: SortedMap<TopicPartition, Wait>,
+    waits: IndexedMap<TopicPartition, Wait>,
     /// For the programs of a name to process them.
-    unprocessed: SortedMap<(NodeId, TopicPartition), Wait>,
+    unprocessed: IndexedMap<(NodeId, TopicPartition), Wait>,
     /// The first node of the same name, for each.
-    first_of_name: SortedMap<NodeId, NodeId>,
+    first_of_name: IndexedMap<NodeId, NodeId>,
 }
 
 #[derive(Default)]
@@ -49,7 +49,7 @@ struct Taken {
     latencies: Latencies,
     /// Whether `each` is kept.
     keeps_each: bool,
-    each: SortedMap<(Quantity, Option<NodeId>, TopicId), Samples>,
+    each: IndexedMap<(Quantity, Option<NodeId>, TopicId), Samples>,
 }
 
 /// Since when records of a partition wait and none is served.
@@ -101,14 +101,14 @@ impl Timer {
     #[must_use]
     pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Timer {
         let mut names: SortedMap<&str, NodeId> = SortedMap::new();
-        let mut first_of_name = SortedMap::new();
+        let mut first_of_name = IndexedMap::new();
         for (node, name) in &programs {
             first_of_name.insert(*node, *names.entry(name).or_insert(*node));
         }
         Timer {
             warm_up,
             first_of_name,
-            unprocessed: SortedMap::new(),
+            unprocessed: IndexedMap::new(),
             programs,
             topics: SortedMap::new(),
             sent: Sent::default(),
@@ -116,7 +116,7 @@ impl Timer {
                 keeps_each,
                 ..Taken::default()
             },
-            waits: SortedMap::new(),
+            waits: IndexedMap::new(),
         }
     }
 

@@ -1,0 +1,277 @@
+//! A sorted map with look-ups in constant time, for those that grow with the cluster and are read at every event.
+
+use alloc::boxed::Box;
+use core::borrow::Borrow;
+use core::fmt;
+use core::hash::{Hash, Hasher};
+use core::ops::{Deref, DerefMut, Index};
+use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+use super::{Entry, SortedMap};
+
+/// With this many hints for each entry, few keys share one.
+const HINTS_PER_ENTRY: usize = 4;
+
+/// A [`SortedMap`] that remembers, by the hash of each key, where that key last was or belonged.
+///
+/// A hint is verified before it is used, and a wrong one costs only the usual search. So any method of the inner map
+/// may move entries, and colliding keys do no harm.
+pub struct IndexedMap<K, V> {
+    map: SortedMap<K, V>,
+    /// Indexes of entries. They are atomic so that a look-up can correct them while the map stays `Sync`.
+    hints: Box<[AtomicU32]>,
+}
+
+impl<K, V> IndexedMap<K, V> {
+    /// An empty map.
+    #[must_use]
+    pub fn new() -> IndexedMap<K, V> {
+        SortedMap::new().into()
+    }
+}
+
+// With `K: Hash` on the whole block, a key without it would silently get the methods of the inner map.
+impl<K: Ord, V> IndexedMap<K, V> {
+    /// The value of `key`.
+    #[inline]
+    #[must_use]
+    pub fn get<Q: Ord + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        let index = self.find(key).ok()?;
+        Some(&self.map.entries[index].1)
+    }
+
+    /// The value of `key`, to change it.
+    #[inline]
+    #[must_use]
+    pub fn get_mut<Q: Ord + Hash + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let index = self.find(key).ok()?;
+        Some(&mut self.map.entries[index].1)
+    }
+
+    /// Whether it has `key`.
+    #[inline]
+    #[must_use]
+    pub fn contains_key(&self, key: &K) -> bool
+    where
+        K: Hash,
+    {
+        self.find(key).is_ok()
+    }
+
+    /// Gives `key` this value, and returns the one that it had.
+    pub fn insert(&mut self, key: K, value: V) -> Option<V>
+    where
+        K: Hash,
+    {
+        if let Some(known) = self.get_mut(&key) {
+            return Some(core::mem::replace(known, value));
+        }
+        self.entry(key).or_insert(value);
+        None
+    }
+
+    /// The entry of `key`, whether it is there or not.
+    #[inline]
+    pub fn entry(&mut self, key: K) -> Entry<'_, K, V>
+    where
+        K: Hash,
+    {
+        let place = self.find(&key);
+        if place.is_err() && self.hints.len() <= self.map.len() * HINTS_PER_ENTRY {
+            self.hints = hints_for(2 * (self.map.len() + 1));
+        }
+        let map = &mut self.map;
+        Entry { map, key, place }
+    }
+
+    fn find<Q: Ord + Hash + ?Sized>(&self, key: &Q) -> Result<usize, usize>
+    where
+        K: Borrow<Q>,
+    {
+        let mut hasher = FibonacciHasher(0);
+        key.hash(&mut hasher);
+        let slot = ((u128::from(hasher.0) * self.hints.len() as u128) >> 64) as usize;
+        if slot < self.hints.len() {
+            let index = self.hints[slot].load(Relaxed) as usize;
+            if let Some((found, _)) = self.map.entries.get(index)
+                && found.borrow() == key
+            {
+                return Ok(index);
+            }
+        }
+        self.search(key, slot)
+    }
+
+    #[inline(never)]
+    fn search<Q: Ord + ?Sized>(&self, key: &Q, slot: usize) -> Result<usize, usize>
+    where
+        K: Borrow<Q>,
+    {
+        let Some(hint) = self.hints.get(slot) else {
+            return self.map.find(key);
+        };
+        if let Some((before, after)) = self.map.entries.split_at_checked(hint.load(Relaxed) as usize)
+            && before.last().is_none_or(|(other, _)| other.borrow() < key)
+            && after.first().is_none_or(|(other, _)| key < other.borrow())
+        {
+            return Err(before.len());
+        }
+        let found = self.map.find(key);
+        let (Ok(index) | Err(index)) = found;
+        hint.store(index as u32, Relaxed);
+        found
+    }
+}
+
+fn hints_for(entries: usize) -> Box<[AtomicU32]> {
+    (0..entries * HINTS_PER_ENTRY).map(|_| AtomicU32::new(0)).collect()
+}
+
+/// Takes one multiplication a word, and spreads consecutive numbers evenly over the high bits.
+struct FibonacciHasher(u64);
+
+impl Hasher for FibonacciHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.write_u8(*byte);
+        }
+    }
+
+    #[inline]
+    fn write_u8(&mut self, value: u8) {
+        self.write_u64(value.into());
+    }
+
+    #[inline]
+    fn write_u32(&mut self, value: u32) {
+        self.write_u64(value.into());
+    }
+
+    #[inline]
+    fn write_u64(&mut self, value: u64) {
+        self.0 = self.0.wrapping_add(value).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+
+    /// Topic ids are random, so half of one will do.
+    #[inline]
+    fn write_u128(&mut self, value: u128) {
+        self.write_u64(value as u64);
+    }
+
+    #[inline]
+    fn write_usize(&mut self, value: usize) {
+        self.write_u64(value as u64);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+impl<K, V> From<SortedMap<K, V>> for IndexedMap<K, V> {
+    fn from(map: SortedMap<K, V>) -> Self {
+        let hints = hints_for(map.len());
+        IndexedMap { map, hints }
+    }
+}
+
+impl<K: Ord, V> FromIterator<(K, V)> for IndexedMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        SortedMap::from_iter(entries).into()
+    }
+}
+
+impl<K, V> IntoIterator for IndexedMap<K, V> {
+    type Item = (K, V);
+    type IntoIter = alloc::vec::IntoIter<(K, V)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.map.into_iter()
+    }
+}
+
+impl<'a, K, V> IntoIterator for &'a IndexedMap<K, V> {
+    type Item = (&'a K, &'a V);
+    type IntoIter = super::Iter<'a, K, V>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.map.iter()
+    }
+}
+
+impl<K, V> Default for IndexedMap<K, V> {
+    fn default() -> Self {
+        IndexedMap::new()
+    }
+}
+
+impl<K: Clone, V: Clone> Clone for IndexedMap<K, V> {
+    fn clone(&self) -> Self {
+        self.map.clone().into()
+    }
+}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for IndexedMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.map.fmt(f)
+    }
+}
+
+impl<K, V> Deref for IndexedMap<K, V> {
+    type Target = SortedMap<K, V>;
+
+    #[inline]
+    fn deref(&self) -> &SortedMap<K, V> {
+        &self.map
+    }
+}
+
+impl<K, V> DerefMut for IndexedMap<K, V> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut SortedMap<K, V> {
+        &mut self.map
+    }
+}
+
+impl<K: Ord + Hash, V> Index<&K> for IndexedMap<K, V> {
+    type Output = V;
+
+    #[inline]
+    fn index(&self, key: &K) -> &V {
+        self.get(key).expect("the map has this key")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// Keys that differ only in their high half share a hint.
+        #[test]
+        fn stale_and_shared_hints_change_no_result(script in prop::collection::vec((0..4, 0..3_u128, 0..12_u128), 0..200)) {
+            let mut map = IndexedMap::new();
+            let mut model = BTreeMap::new();
+            for (step, (operation, high, low)) in script.into_iter().enumerate() {
+                let key = high << 64 | low;
+                match operation {
+                    0 => prop_assert_eq!(map.insert(key, step), model.insert(key, step)),
+                    1 => prop_assert_eq!(map.entry(key).or_insert(step), model.entry(key).or_insert(step)),
+                    2 => prop_assert_eq!(map.remove(&key), model.remove(&key)),
+                    _ => prop_assert_eq!(map.get(&key), model.get(&key)),
+                }
+            }
+            prop_assert!(map.iter().eq(&model));
+        }
+    }
+}
