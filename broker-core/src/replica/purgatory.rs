@@ -8,6 +8,9 @@ use crate::replica::partition_map::PartitionMap;
 use crate::sorted::SortedMap;
 use crate::types::{Offset, TopicPartition};
 
+/// How many of the newest requests are tried before the others are searched.
+const NEWEST: usize = 8;
+
 /// Names one parked request. Ids are ordered by the time at which their requests are given up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ParkedId {
@@ -16,16 +19,16 @@ pub(super) struct ParkedId {
     number: u64,
 }
 
-/// Requests by id. They are few: a connection has one request in progress.
+/// Requests in the order of their ids. Most leave near an end: they are answered at once, or expire.
 pub(super) struct Parked<T> {
-    requests: SortedMap<ParkedId, T>,
+    requests: VecDeque<(ParkedId, T)>,
     count: u64,
 }
 
 impl<T> Default for Parked<T> {
     fn default() -> Self {
         Parked {
-            requests: SortedMap::new(),
+            requests: VecDeque::new(),
             count: 0,
         }
     }
@@ -37,48 +40,66 @@ impl<T> Parked<T> {
         self.count += 1;
         let number = self.count;
         let id = ParkedId { deadline, number };
-        self.requests.insert(id, request);
+        if self.requests.back().is_none_or(|(last, _)| *last < id) {
+            self.requests.push_back((id, request));
+        } else {
+            let index = self.requests.partition_point(|(other, _)| *other < id);
+            self.requests.insert(index, (id, request));
+        }
         id
     }
 
+    fn index_of(&self, id: ParkedId) -> Option<usize> {
+        let len = self.requests.len();
+        for index in (len.saturating_sub(NEWEST)..len).rev() {
+            if self.requests[index].0.number == id.number {
+                return Some(index);
+            }
+        }
+        self.requests.binary_search_by_key(&id, |(other, _)| *other).ok()
+    }
+
     pub fn get(&self, id: ParkedId) -> Option<&T> {
-        self.requests.get(&id)
+        Some(&self.requests[self.index_of(id)?].1)
     }
 
     pub fn get_mut(&mut self, id: ParkedId) -> Option<&mut T> {
-        self.requests.get_mut(&id)
+        let index = self.index_of(id)?;
+        Some(&mut self.requests[index].1)
     }
 
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.requests.values_mut()
+        self.requests.iter_mut().map(|(_, request)| request)
     }
 
     /// Takes a request out.
     pub fn remove(&mut self, id: ParkedId) -> Option<T> {
-        self.requests.remove(&id)
+        self.requests.remove(self.index_of(id)?).map(|(_, request)| request)
     }
 
     /// Takes out those for which `gone` holds.
     pub fn discard(&mut self, mut gone: impl FnMut(&T) -> bool) {
-        self.requests.retain(|_, request| !gone(request));
+        self.requests.retain(|(_, request)| !gone(request));
     }
 
     /// Takes out those for which `is_done` holds, in the order in which they came.
     pub fn take_done(&mut self, mut is_done: impl FnMut(&T) -> bool) -> Vec<T> {
-        let done = self.requests.extract_if(|_, request| is_done(request));
-        let by_number: SortedMap<u64, T> = done.map(|(id, request)| (id.number, request)).collect();
-        by_number.into_values().collect()
+        let done = self.requests.iter().filter(|(_, request)| is_done(request));
+        let by_number: SortedMap<u64, ParkedId> = done.map(|(id, _)| (id.number, *id)).collect();
+        by_number.into_values().filter_map(|id| self.remove(id)).collect()
     }
 
     /// Takes out the next request whose time has come.
     pub fn next_expired(&mut self, now: Instant) -> Option<T> {
-        let first = self.requests.keys().next().filter(|first| first.deadline <= now);
-        self.remove(*first?)
+        if self.deadline()? > now {
+            return None;
+        }
+        self.requests.pop_front().map(|(_, request)| request)
     }
 
     /// When the next request is given up.
     pub fn deadline(&self) -> Option<Instant> {
-        self.requests.keys().next().map(|first| first.deadline)
+        self.requests.front().map(|(first, _)| first.deadline)
     }
 }
 
