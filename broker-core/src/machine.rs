@@ -69,9 +69,13 @@ impl Now {
 }
 
 /// The first of some deadlines.
+#[inline(always)]
 pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Option<Instant> {
-    let first = |first: Instant, deadline: Option<Instant>| first.min(deadline.unwrap_or(Instant::NEVER));
-    Some(deadlines.into_iter().fold(Instant::NEVER, first)).filter(|at| *at < Instant::NEVER)
+    let mut first = Instant::NEVER.0;
+    for deadline in &deadlines {
+        first = first.min(deadline.unwrap_or(Instant::NEVER).0);
+    }
+    (first < Instant::NEVER.0).then_some(Instant(first))
 }
 
 impl fmt::Debug for Instant {

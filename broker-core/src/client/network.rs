@@ -256,14 +256,23 @@ impl<K> Network<K> {
     /// When the next request times out, or a connection may have been idle for too long. [`crate::machine::Outbox`] says when
     /// a connection is given up that is not established.
     pub fn deadline(&self) -> Option<Instant> {
-        let timeouts = self.connections.values().filter_map(|c| self.expiry(c));
-        timeouts.chain(self.idle.deadline()).min()
+        let mut first = self.idle.deadline();
+        for connection in self.connections.values() {
+            if let Some(expiry) = self.expiry(connection) {
+                first = Some(first.map_or(expiry, |first| first.min(expiry)));
+            }
+        }
+        first
     }
 
     /// When the first request of a connection times out.
+    #[inline]
     fn expiry(&self, connection: &Connection<K>) -> Option<Instant> {
-        let mut times = connection.in_flight.iter().map(|request| request.expires);
-        if self.is_uneven { times.min() } else { times.next() }
+        let oldest = connection.in_flight.front()?;
+        if self.is_uneven && connection.in_flight.len() > 1 {
+            return connection.earliest_expiry();
+        }
+        Some(oldest.expires)
     }
 
     /// Whether a request may be sent to `peer` now, or a connection be opened to it.
@@ -389,6 +398,11 @@ impl<K> Connection<K> {
         for request in &mut self.in_flight {
             request.expires = request.expires + pause;
         }
+    }
+
+    #[inline(never)]
+    fn earliest_expiry(&self) -> Option<Instant> {
+        self.in_flight.iter().map(|request| request.expires).min()
     }
 
     fn is_throttled(&self, now: Instant) -> bool {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::config::{BrokerConfig, Quirks, ThrottleSide, millis, wire_millis};
 use crate::fetch_session::FetchSession;
 use crate::log::FileRead;
-use crate::machine::{Channel, Context, Instant, RequestId};
+use crate::machine::{Channel, Context, Instant, RequestId, earliest};
 use crate::protocol::{
     ErrorCode, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchingReplica, IsolationLevel,
 };
@@ -330,7 +330,11 @@ impl Replicas {
     }
 
     pub(super) fn fetchers_deadline(&self) -> Option<Instant> {
-        self.fetchers.values().filter_map(Fetcher::deadline).min()
+        let mut first = None;
+        for fetcher in self.fetchers.values() {
+            first = earliest([first, fetcher.deadline()]);
+        }
+        first
     }
 }
 

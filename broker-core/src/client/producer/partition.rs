@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use crate::machine::Instant;
+use crate::machine::{Instant, earliest};
 use crate::types::{LeaderEpoch, NodeId, TopicPartition};
 
 use super::batch::{Batch, OpenBatch};
@@ -167,11 +167,17 @@ impl Partition {
 
     /// When the oldest batch began. Batches that wait for their first attempt are in order of age; the others are few.
     pub fn oldest(&self) -> Option<Instant> {
-        let retries = self.queue.iter().take_while(|batch| batch.attempts > 0);
-        let first_new = self.queue.iter().find(|batch| batch.attempts == 0);
-        let batches = self.in_flight.iter().chain(retries).chain(first_new);
-        let open = self.open.iter().map(|open| open.created);
-        batches.map(|batch| batch.created).chain(open).min()
+        let mut oldest = self.open.as_ref().map(|open| open.created);
+        for batch in &self.in_flight {
+            oldest = earliest([oldest, Some(batch.created)]);
+        }
+        for batch in &self.queue {
+            oldest = earliest([oldest, Some(batch.created)]);
+            if batch.attempts == 0 {
+                break;
+            }
+        }
+        oldest
     }
 
     /// Takes batches out, oldest position first. Those in flight may be in the log.
