@@ -129,7 +129,7 @@ impl ProducerEntry {
 
     fn push(&mut self, batch: BatchMetadata) {
         if self.len == BATCHES_TO_RETAIN {
-            self.batches.rotate_left(1);
+            self.batches.copy_within(1.., 0);
             self.len -= 1;
         }
         self.batches[self.len] = batch;

@@ -19,9 +19,10 @@ impl Log {
     /// # Errors
     /// When `from` is below the start or above the end.
     pub fn read(&self, from: Offset, limit: Offset, max_bytes: u64) -> Result<Read, OffsetOutOfRange> {
-        if self.has_to_read(from, limit)?
-            && let Some(batches) = self.tail.read(from, limit, max_bytes)
-        {
+        if !self.has_to_read(from, limit)? {
+            return Ok(Read::Batches(Vec::new()));
+        }
+        if let Some(batches) = self.tail.read(from, limit, max_bytes) {
             return Ok(Read::Batches(batches));
         }
         self.read_files(from, limit, max_bytes)

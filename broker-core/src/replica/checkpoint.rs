@@ -3,7 +3,7 @@
 //! It becomes durable apart from the logs, so a power loss may pair it with other records than it was written for: those of a
 //! cut that is undone. Unlike Kafka's it therefore has the leader epoch of the last committed record.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use core::fmt::Write as _;
 
 use bytes::Bytes;
@@ -38,8 +38,13 @@ impl Checkpoint {
 /// The content of the file: a line for each partition.
 pub(super) fn encode(checkpoints: impl Iterator<Item = (TopicPartition, Checkpoint)>) -> Bytes {
     let mut text = String::new();
+    let mut topic = None;
+    let mut topic_text = String::new();
     for (id, Checkpoint { high_watermark, epoch }) in checkpoints {
-        writeln!(text, "{} {} {high_watermark} {epoch}", id.topic, id.partition).expect("a string takes everything");
+        if topic.replace(id.topic) != Some(id.topic) {
+            topic_text = id.topic.to_string();
+        }
+        writeln!(text, "{topic_text} {} {high_watermark} {epoch}", id.partition).expect("a string takes everything");
     }
     text.into()
 }
