@@ -27,6 +27,8 @@ pub(crate) struct Readers {
     /// That index for each node that has polled, if it is such a consumer.
     entries: SortedMap<NodeId, Option<usize>>,
     marks: Marks,
+    /// The indexes of each topic's sends. They are listed at the end, so that no reader has to visit all sends.
+    sends: Vec<Vec<usize>>,
 }
 
 /// The model keeps a group's work by offset, where a loss replaces a record and a duplicate counts as another.
@@ -40,6 +42,8 @@ struct Work {
 struct Inputs<'a> {
     topics: SortedSet<&'a str>,
     isolation: IsolationLevel,
+    /// See [`Readers::sends`].
+    sends: &'a [Vec<usize>],
 }
 
 /// What became of a record that was not processed.
@@ -84,6 +88,10 @@ impl Readers {
     }
 
     pub(super) fn finish(mut self, model: &Model, rules: &Rules, is_drained: bool, account: &mut Account) {
+        self.sends.resize(model.sends.topic_count(), Vec::new());
+        for (index, send) in model.sends.sends.iter() {
+            self.sends[send.topic as usize].push(index);
+        }
         let late = |counts: Option<&SortedMap<GroupId, u64>>, id: &GroupId| {
             counts.map_or(Amount::UNKNOWN, |counts| {
                 Amount::exact(counts.get(id).copied().unwrap_or(0))
@@ -147,6 +155,7 @@ impl Readers {
         let read = model.partitions.iter().filter(|log| group.work.of(log.id).is_some());
         let read = read.filter_map(|log| Some(model.topics[log.topic?].name.as_str()));
         let inputs = Inputs {
+            sends: &self.sends,
             topics: subscribed.chain(read).collect(),
             isolation: group.work.isolation,
         };
@@ -164,6 +173,7 @@ impl Readers {
 
     fn count_share_group(&mut self, model: &Model, id: &GroupId) -> account::Group {
         let inputs = Inputs {
+            sends: &self.sends,
             topics: model.shares.groups[id].topics(),
             isolation: model.share_settings(id).isolation,
         };
@@ -194,6 +204,7 @@ impl Readers {
             }
         }
         let inputs = Inputs {
+            sends: &self.sends,
             topics: SortedSet::from_iter([consumers.topic.as_str()]),
             isolation: consumers.config.isolation_level,
         };
@@ -230,11 +241,13 @@ impl Work {
         counts.remaining = Amount::exact(0);
         counts.out_of_order = Amount::exact(0);
         let is_input = |record: &Committed| record.is_for_programs(inputs.isolation);
-        for send in model
-            .sends
-            .in_topics(&topics)
-            .filter(|send| !self.processed.contains(send.uid))
-        {
+        let mut unprocessed = Vec::new();
+        for topic in topics.iter().filter_map(|topic| model.sends.topic_index(topic)) {
+            let indexes = inputs.sends[topic as usize].iter().copied();
+            unprocessed.extend(indexes.filter(|index| !self.processed.contains(model.sends.sends[*index].uid)));
+        }
+        unprocessed.sort_unstable();
+        for send in unprocessed.into_iter().map(|index| &model.sends.sends[index]) {
             let stored = send
                 .location()
                 .map(|(index, offset)| (&model.partitions[index], offset));

@@ -214,12 +214,14 @@ impl Model {
         if self.ids.contains_key(&id) {
             return Change::None;
         }
-        let declared = self.topics.iter().position(|topic| topic.name == name);
+        let declared = self.topic_indexes.get(name).copied();
         let index = declared.unwrap_or_else(|| {
+            self.topic_indexes.insert(name.to_owned(), self.topics.len());
             self.topics.push(Topic {
                 name: name.to_owned(),
                 promise: Promise::least(&self.config),
                 partitions: None,
+                logs: Vec::new(),
             });
             self.topics.len() - 1
         });
@@ -233,7 +235,9 @@ impl Model {
         }
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.set_topic(index, &self.topics[index]);
+            self.topics[index].logs.push(partition.index);
         }
+        self.topics[index].logs.sort_unstable();
         self.configure_new_topic(fact);
         Change::None
     }

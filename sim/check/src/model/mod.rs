@@ -97,12 +97,16 @@ pub(crate) struct Topic {
     pub promise: Promise,
     /// How many partitions the scenario gives it; none for another's topic.
     pub partitions: Option<u32>,
+    /// The indexes in [`Model::partitions`] of all partitions that ever had its name, ascending.
+    logs: Vec<usize>,
 }
 
 /// Partitions and topics.
 pub(crate) struct Model {
     /// The scenario's topics, then others as they are created.
     pub topics: Vec<Topic>,
+    /// Indexes into `topics`, by name.
+    topic_indexes: IndexedMap<String, usize>,
     /// Every partition that was ever named, in the order of first naming.
     pub partitions: Activity<Partition>,
     places: IndexedMap<TopicPartition, usize>,
@@ -173,9 +177,16 @@ impl Model {
             name: topic.name.clone(),
             promise: Promise::of(&topic.config, &contract.config),
             partitions: Some(topic.partitions),
+            logs: Vec::new(),
         });
         Model {
             topics: topics.collect(),
+            topic_indexes: contract
+                .topics
+                .iter()
+                .map(|topic| topic.name.clone())
+                .zip(0..)
+                .collect(),
             partitions: Activity::new(),
             places: IndexedMap::new(),
             deleted: Vec::new(),
@@ -215,6 +226,9 @@ impl Model {
         let index = self.partitions.len();
         let partition = Partition::new(id, self);
         self.places.insert(id, index);
+        if let Some(topic) = partition.topic {
+            self.topics[topic].logs.push(index);
+        }
         self.partitions.push(partition);
         self.note_recreation(index);
         index
@@ -232,10 +246,13 @@ impl Model {
 
     /// The partitions of the topic of this name, and of those that had it before.
     pub fn partitions_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Partition> {
-        let topic = self.topics.iter().position(|known| known.name == topic);
-        self.partitions
-            .iter()
-            .filter(move |partition| topic.is_some() && partition.topic == topic)
+        self.partitions_at(self.topic_indexes.get(topic).copied())
+    }
+
+    /// The same by the topic's index in [`Model::topics`].
+    fn partitions_at(&self, topic: Option<usize>) -> impl Iterator<Item = &Partition> {
+        let logs = topic.map_or(&[][..], |topic| &self.topics[topic].logs);
+        logs.iter().map(|index| &self.partitions[*index])
     }
 
     /// The partition of this id.

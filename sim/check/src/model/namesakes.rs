@@ -12,9 +12,9 @@ impl Model {
     /// The partitions with the topic name and the index of this one, which comes first.
     pub fn namesakes(&self, id: TopicPartition) -> impl Iterator<Item = TopicPartition> {
         let topic = self.find(id).and_then(|partition| partition.topic);
-        let others = self.partitions.iter().filter(move |other| {
-            topic.is_some() && other.topic == topic && other.id.partition == id.partition && other.id != id
-        });
+        let others = self
+            .partitions_at(topic)
+            .filter(move |other| other.id.partition == id.partition && other.id != id);
         core::iter::once(id).chain(others.map(|other| other.id))
     }
 

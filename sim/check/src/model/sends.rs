@@ -51,6 +51,8 @@ pub(crate) struct Sends {
     is_from_wire: bool,
     /// The scenario's topics, then others that something was sent to.
     topics: Vec<Topic>,
+    /// Indexes into `topics`, by name.
+    topic_indexes: IndexedMap<String, u32>,
     healed: Option<At>,
     pending: u64,
     /// For each run of a program its sends from the oldest pending one on.
@@ -175,6 +177,12 @@ impl Sends {
             texts: SortedMap::new(),
             is_from_wire: contract.is_from_wire,
             topics: topics.collect(),
+            topic_indexes: contract
+                .topics
+                .iter()
+                .map(|topic| topic.name.clone())
+                .zip(0..)
+                .collect(),
             healed: None,
             pending: 0,
             open: Vec::new(),
@@ -187,7 +195,7 @@ impl Sends {
 
     /// A topic was recreated with at least this many partitions.
     pub fn recreated(&mut self, name: &TopicName, partitions: usize) {
-        let index = topic_place(&mut self.topics, name);
+        let index = self.add_topic(name) as usize;
         let topic = &mut self.topics[index];
         (topic.partitions, topic.is_recreated) = (partitions, true);
     }
@@ -210,7 +218,7 @@ impl Sends {
         }
         *number = u32::try_from(self.sends.end() + 1).expect("a trial has fewer than 2^32 sends");
         let program = self.program(entry);
-        let topic = topic_place(&mut self.topics, &record.topic) as u32;
+        let topic = self.add_topic(&record.topic);
         self.keys.push(record.key.as_deref().unwrap_or_default());
         if let Some(text) = record.value.as_deref().and_then(|value| self.shown(value)) {
             self.texts.insert(record.uid, text);
@@ -450,7 +458,22 @@ impl Sends {
 
     /// The [`Send::topic`] of a topic.
     pub fn topic_index(&self, name: &str) -> Option<u32> {
-        Some(self.topics.iter().position(|topic| *topic.name.0 == *name)? as u32)
+        self.topic_indexes.get(name).copied()
+    }
+
+    /// The same for a topic that may be new.
+    fn add_topic(&mut self, name: &TopicName) -> u32 {
+        self.topic_index(&name.0).unwrap_or_else(|| {
+            let index = self.topics.len() as u32;
+            self.topic_indexes.insert(name.to_string(), index);
+            self.topics.push(Topic {
+                name: name.clone(),
+                partitions: 1,
+                is_recreated: false,
+                forgotten: 0,
+            });
+            index
+        })
     }
 
     /// The name of a topic that something was sent to.
@@ -595,18 +618,6 @@ fn expected(contract: &Contract) -> usize {
     let of_group = |group: &ProducerGroup| group.records(core::time::Duration::ZERO, contract.duration);
     let records: f64 = contract.producers.iter().map(of_group).sum();
     (records * 1.1).min(1e6) as usize
-}
-
-fn topic_place(topics: &mut Vec<Topic>, name: &TopicName) -> usize {
-    topics.iter().position(|known| known.name == *name).unwrap_or_else(|| {
-        topics.push(Topic {
-            name: name.clone(),
-            partitions: 1,
-            is_recreated: false,
-            forgotten: 0,
-        });
-        topics.len() - 1
-    })
 }
 
 #[cfg(test)]
