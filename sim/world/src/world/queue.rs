@@ -4,15 +4,19 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// How many events may wait in front of the heap.
-const SOON: usize = 16;
+const SOON: usize = 64;
+/// How far ahead they may be, in nanoseconds. Distant timers would fill their list for good.
+const HORIZON: u64 = 10_000_000;
 
 /// Events to come. Most are messages, which arrive before any timer rings: in the heap each would rise to the top and sink
-/// again. So what is earlier than the whole heap waits in a short sorted list instead.
+/// again. So what is due soon waits in a short sorted list instead.
 pub(super) struct Queue<E> {
     /// The latest first.
     soon: Vec<Scheduled<E>>,
     later: BinaryHeap<Scheduled<E>>,
     sequence: u64,
+    /// The time of the event that was taken last.
+    now: u64,
 }
 
 /// Of two, the earlier is the greater.
@@ -55,6 +59,7 @@ impl<E> Queue<E> {
             soon: Vec::with_capacity(SOON),
             later: BinaryHeap::new(),
             sequence: 0,
+            now: 0,
         }
     }
 
@@ -63,15 +68,11 @@ impl<E> Queue<E> {
         let sequence = self.sequence;
         self.sequence += 1;
         let scheduled = Scheduled { time, sequence, event };
-        if self.soon.len() == SOON || self.later.peek().is_none_or(|first| first.time <= time) {
+        if self.soon.len() == SOON || time.saturating_sub(self.now) > HORIZON {
             return self.later.push(scheduled);
         }
-        let mut place = self.soon.len();
-        self.soon.push(scheduled);
-        while place > 0 && self.soon[place - 1].time <= time {
-            self.soon.swap(place - 1, place);
-            place -= 1;
-        }
+        let later = self.soon.iter().rposition(|other| other.time > time);
+        self.soon.insert(later.map_or(0, |index| index + 1), scheduled);
     }
 
     /// Gives each event the time that `new_time` returns for it.
@@ -95,8 +96,9 @@ impl<E> Queue<E> {
         let first = match self.soon.last() > self.later.peek() {
             true => self.soon.pop(),
             false => self.later.pop(),
-        };
-        first.map(|first| (first.time, first.event))
+        }?;
+        self.now = first.time;
+        Some((first.time, first.event))
     }
 }
 
@@ -119,20 +121,21 @@ mod tests {
     }
 
     proptest! {
-        /// Most steps push, so that the short list runs over.
-        #[test]
-        fn it_behaves_like_a_sorted_set(steps in prop::collection::vec(prop::option::weighted(0.7, 0..40_u64), 0..200)) {
-            let (mut queue, mut model) = (Queue::new(), BTreeSet::new());
-            for (number, step) in steps.into_iter().enumerate() {
-                match step {
-                    Some(time) => {
-                        queue.push(time, number);
-                        model.insert((time, number));
+            /// Most steps push, so that the short list runs over.
+            #[test]
+            fn it_behaves_like_a_sorted_set(steps in prop::collection::vec(prop::option::weighted(0.7, 0..40_u64), 0..200)) {
+                let (mut queue, mut model) = (Queue::new(), BTreeSet::new());
+                for (number, step) in steps.into_iter().enumerate() {
+                    match step {
+                        Some(time) => {
+    let time = time * HORIZON / 36;
+                            queue.push(time, number);
+                            model.insert((time, number));
+                        }
+                        None => prop_assert_eq!(queue.pop(), model.pop_first()),
                     }
-                    None => prop_assert_eq!(queue.pop(), model.pop_first()),
+                    prop_assert_eq!(queue.next_time(), model.first().map(|(time, _)| *time));
                 }
-                prop_assert_eq!(queue.next_time(), model.first().map(|(time, _)| *time));
             }
         }
-    }
 }
