@@ -193,7 +193,7 @@ pub fn from_seconds(seconds: f64) -> SimTime {
     SimTime((seconds * 1e9).round() as u64)
 }
 
-#[inline]
+#[inline(always)]
 fn write_varint(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);
@@ -202,7 +202,7 @@ fn write_varint(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number as u8);
 }
 
-#[inline]
+#[inline(always)]
 fn read_varint(bytes: &mut &[u8]) -> u64 {
     let mut number = 0;
     let mut shift = 0;

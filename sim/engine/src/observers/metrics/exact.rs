@@ -53,9 +53,7 @@ impl Exact {
     }
 
     pub fn get(&self, quantity: Quantity, name: &str) -> Option<&Steps> {
-        self.each(quantity)
-            .find(|(known, _)| *known == name)
-            .map(|(_, steps)| steps)
+        self.quantities.get(&(quantity, name.to_owned()))
     }
 
     /// A quantity of all names together.

@@ -136,10 +136,7 @@ impl Groups {
     /// Work on a record ended.
     pub fn ended(&mut self, time: SimTime, ended: &ProcessEnded, last_uid: Uid) {
         let Some(group) = &ended.processing.group else { return };
-        if !self.groups.contains_key(group) {
-            self.groups.insert(group.clone(), Gathered::default());
-        }
-        let group = self.groups.get_mut(group).expect("it was just put there");
+        let group = self.groups.entry(group.clone()).or_default();
         let useful = group.useful.get_or_insert_default();
         if ended.outcome == ProcessOutcome::Processed {
             useful.add(time, ended.processing.partition.topic, ended.processing.uid, last_uid);

@@ -32,6 +32,8 @@ pub struct Timer {
     unprocessed: IndexedMap<(NodeId, TopicPartition), Wait>,
     /// The first node of the same name, for each.
     first_of_name: IndexedMap<NodeId, NodeId>,
+    /// The send times of the records of one batch. The buffer is reused.
+    batch: Vec<SimTime>,
 }
 
 #[derive(Default)]
@@ -46,7 +48,8 @@ struct Sent {
 #[derive(Default)]
 struct Taken {
     early: Early,
-    latencies: Latencies,
+    /// In the order of [`SPANS`].
+    latencies: [Option<Distribution>; SPANS.len()],
     /// Whether `each` is kept.
     keeps_each: bool,
     each: IndexedMap<(Quantity, Option<NodeId>, TopicId), Samples>,
@@ -84,15 +87,17 @@ struct Part {
     times: Vec<Vec<Time>>,
 }
 
-const LATENCIES: [(Quantity, Span); 3] = [
-    (Quantity::PublishLatency, Span::Publish),
-    (Quantity::EndToEndLatency, Span::EndToEnd),
-    (Quantity::ProcessedLatency, Span::Processed),
-];
+/// What a timer takes, in the order in which [`Span`] declares it.
+const SPANS: [Span; 3] = [Span::Publish, Span::EndToEnd, Span::Processed];
 
 /// Which latency a quantity is, if any.
 fn span_of(quantity: Quantity) -> Option<Span> {
-    LATENCIES.iter().find(|(of, _)| *of == quantity).map(|(_, span)| *span)
+    match quantity {
+        Quantity::PublishLatency => Some(Span::Publish),
+        Quantity::EndToEndLatency => Some(Span::EndToEnd),
+        Quantity::ProcessedLatency => Some(Span::Processed),
+        _ => None,
+    }
 }
 
 impl Timer {
@@ -108,6 +113,7 @@ impl Timer {
         Timer {
             warm_up,
             first_of_name,
+            batch: Vec::new(),
             unprocessed: IndexedMap::new(),
             programs,
             topics: SortedMap::new(),
@@ -166,28 +172,48 @@ impl Timer {
         }
     }
 
-    /// The node that stands for all instances of the entry's program.
+    /// The node that stands for all instances of the entry's program, if times are kept by program.
     fn program(&self, entry: &Entry) -> NodeId {
+        if !self.taken.keeps_each {
+            return entry.process;
+        }
         self.first_of_name.get(&entry.process).copied().unwrap_or(entry.process)
     }
 
     fn acknowledged(&mut self, now: SimTime, process: NodeId, ok: &SendsOk) {
-        let sent = ok.uids.iter().filter_map(|uid| self.sent.at(*uid));
+        self.batch.clear();
+        for uid in &ok.uids {
+            if let Some(sent) = self.sent.at(*uid) {
+                self.batch.push(sent);
+            }
+        }
         self.taken
-            .add(Quantity::PublishLatency, Some(process), ok.partition, now, sent.clone());
+            .add(Quantity::PublishLatency, Some(process), ok.partition, now, &self.batch);
         if self.taken.keeps_each
-            && let Some(first) = sent.min()
+            && let Some(&first) = self.batch.iter().min()
         {
             let since = self.waits.entry(ok.partition).or_default().serve(first, now);
-            self.taken.add(Quantity::Gap, None, ok.partition, now, [since]);
+            self.taken.add(Quantity::Gap, None, ok.partition, now, &[since]);
         }
     }
 
     fn polled(&mut self, now: SimTime, process: NodeId, records: &[PolledRecord]) {
         for run in records.chunk_by(|a, b| a.partition == b.partition) {
-            let sent = run.iter().filter_map(|record| self.sent.at(record.uid?));
-            self.taken
-                .add(Quantity::EndToEndLatency, Some(process), run[0].partition, now, sent);
+            self.batch.clear();
+            for record in run {
+                if let Some(uid) = record.uid
+                    && let Some(sent) = self.sent.at(uid)
+                {
+                    self.batch.push(sent);
+                }
+            }
+            self.taken.add(
+                Quantity::EndToEndLatency,
+                Some(process),
+                run[0].partition,
+                now,
+                &self.batch,
+            );
         }
     }
 
@@ -198,7 +224,7 @@ impl Timer {
         };
         if ended.outcome == ProcessOutcome::Processed {
             self.taken
-                .add(Quantity::ProcessedLatency, Some(process), partition, now, [sent]);
+                .add(Quantity::ProcessedLatency, Some(process), partition, now, &[sent]);
         }
         if self.taken.keeps_each && ended.outcome != ProcessOutcome::WillRetry {
             let since = self
@@ -206,7 +232,7 @@ impl Timer {
                 .entry((process, partition))
                 .or_default()
                 .serve(sent, now);
-            self.taken.add(Quantity::Pause, Some(process), partition, now, [since]);
+            self.taken.add(Quantity::Pause, Some(process), partition, now, &[since]);
         }
     }
 
@@ -235,9 +261,10 @@ impl Timer {
             is_from_request: false,
             times,
         });
+        let latencies = SPANS.into_iter().zip(self.taken.latencies);
         Times {
             early: self.taken.early,
-            latencies: self.taken.latencies,
+            latencies: latencies.filter_map(|(span, taken)| Some((span, taken?))).collect(),
             parts: parts.collect(),
             exact: None,
         }
@@ -268,31 +295,30 @@ impl Taken {
         process: Option<NodeId>,
         partition: TopicPartition,
         now: SimTime,
-        begun: impl IntoIterator<Item = SimTime, IntoIter: Clone>,
+        begun: &[SimTime],
     ) {
-        let nanos = begun.into_iter().map(|begun| now.0 - begun.0);
-        if let Some(span) = span_of(quantity).filter(|_| nanos.clone().next().is_some()) {
-            let distribution = self.latencies.entry(span).or_default();
+        if !begun.is_empty()
+            && let Some(span) = span_of(quantity)
+        {
+            let distribution = self.latencies[span as usize].get_or_insert_default();
             // The records of a batch are often sent at the same time.
-            let mut rest = nanos.clone().peekable();
-            while let Some(nanos) = rest.next() {
-                let repeats = core::iter::from_fn(|| rest.next_if_eq(&nanos)).count();
-                distribution.record_many(nanos, 1 + repeats as u64);
+            let mut rest = begun;
+            while let [first, ..] = rest {
+                let mut count = 0;
+                while let [next, later @ ..] = rest
+                    && next.0 == first.0
+                {
+                    count += 1;
+                    rest = later;
+                }
+                let nanos = now.0 - first.0;
+                distribution.record_many(nanos, count);
+                self.early.record(span, Time { at: now, nanos, count });
             }
-            nanos.clone().for_each(|nanos| {
-                self.early.record(
-                    span,
-                    Time {
-                        at: now,
-                        nanos,
-                        count: 1,
-                    },
-                )
-            });
         }
         if self.keeps_each {
             let each = self.each.entry((quantity, process, partition.topic)).or_default();
-            each.extend(now, nanos);
+            each.extend(now, begun.iter().map(|begun| now.0 - begun.0));
         }
     }
 }
