@@ -706,6 +706,7 @@ pub enum AcknowledgementMode {
 
 /// A setting in milliseconds as a duration.
 #[must_use]
+#[inline]
 pub fn millis(setting: u64) -> Duration {
     Duration::from_millis(setting)
 }

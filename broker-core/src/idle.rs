@@ -26,6 +26,7 @@ impl IdleCheck {
     }
 
     /// When to ask [`IdleCheck::next`].
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         Some(self.next).filter(|next| *next < Instant::NEVER)
     }

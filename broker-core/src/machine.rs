@@ -42,6 +42,7 @@ impl core::ops::Add<Duration> for Instant {
     type Output = Instant;
 
     /// Saturates at the end of time, so that "never" timeouts of `u64::MAX` milliseconds are safe.
+    #[inline]
     fn add(self, rhs: Duration) -> Instant {
         let nanos = u64::try_from(rhs.as_nanos()).unwrap_or(u64::MAX);
         Instant(self.0.saturating_add(nanos))

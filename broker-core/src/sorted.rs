@@ -61,6 +61,7 @@ impl<K, V> SortedMap<K, V> {
 
     /// Whether it has none.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -78,6 +79,7 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The entries in the order of their keys.
+    #[inline]
     pub fn iter(&self) -> Iter<'_, K, V> {
         Iter(self.entries.iter())
     }
@@ -88,11 +90,13 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The keys in order.
+    #[inline]
     pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> + ExactSizeIterator + Clone {
         self.entries.iter().map(|(key, _)| key)
     }
 
     /// The values in the order of their keys.
+    #[inline]
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator + Clone {
         self.entries.iter().map(|(_, value)| value)
     }
@@ -247,6 +251,7 @@ impl<'a, K, V> Entry<'a, K, V> {
 impl<T> SortedSet<T> {
     /// An empty set.
     #[must_use]
+    #[inline]
     pub const fn new() -> SortedSet<T> {
         SortedSet { items: Vec::new() }
     }
@@ -259,12 +264,14 @@ impl<T> SortedSet<T> {
 
     /// Whether it has none.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
     /// The smallest.
     #[must_use]
+    #[inline]
     pub fn first(&self) -> Option<&T> {
         self.items.first()
     }
@@ -286,11 +293,13 @@ impl<T> SortedSet<T> {
     }
 
     /// All of them in order.
+    #[inline]
     pub fn iter(&self) -> slice::Iter<'_, T> {
         self.items.iter()
     }
 
     /// Removes everything.
+    #[inline]
     pub fn clear(&mut self) {
         self.items.clear();
     }
@@ -398,6 +407,7 @@ impl<K, V> Clone for Iter<'_, K, V> {
 impl<'a, K, V> Iterator for Iter<'a, K, V> {
     type Item = (&'a K, &'a V);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         self.0.next().map(|(key, value)| (key, value))
     }

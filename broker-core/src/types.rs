@@ -120,12 +120,14 @@ impl Offset {
     /// The offset `count` records further on. Saturates at the ends of the range, which no log reaches: a peer may say
     /// what it likes.
     #[must_use]
+    #[inline]
     pub fn plus(self, count: i64) -> Offset {
         Offset(self.0.saturating_add(count))
     }
 
     /// The next offset.
     #[must_use]
+    #[inline]
     pub fn next(self) -> Offset {
         self.plus(1)
     }
@@ -185,6 +187,7 @@ pub enum Compression {
 impl Compression {
     /// The codec of this number, if there is one.
     #[must_use]
+    #[inline]
     pub fn of_number(number: i16) -> Option<Compression> {
         use Compression::{Gzip, Lz4, None, Snappy, Zstd};
         let all = [None, Gzip, Snappy, Lz4, Zstd];
@@ -209,6 +212,7 @@ impl Sequence {
 
     /// The sequence number `count` (at least 0) records further on, wrapping past `i32::MAX` to 0.
     #[must_use]
+    #[inline]
     pub fn plus(self, count: i32) -> Sequence {
         match self.0.checked_add(count) {
             Some(sum) => Sequence(sum),

@@ -120,6 +120,7 @@ impl Forwarding {
     }
 
     /// When an attempt is due, or has taken too long.
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         let timeouts = self.in_flight.values().map(|attempt| attempt.give_up_at);
         timeouts.chain(self.waiting.iter().map(|(at, _)| *at)).min()

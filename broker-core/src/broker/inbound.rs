@@ -151,6 +151,7 @@ impl Inbound {
 
 impl Running {
     /// Takes a request that has come over a connection: now, or once the one before it is answered.
+    #[inline]
     pub(super) fn read(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: Request) {
         let ReplyTo { connection, id, .. } = reply_to;
         // The connection may have been closed before its requests were read.

@@ -100,6 +100,7 @@ impl Lifecycle {
     }
 
     /// The registration, once there is one.
+    #[inline]
     pub fn broker_epoch(&self) -> Option<BrokerEpoch> {
         self.broker_epoch
     }
@@ -225,6 +226,7 @@ impl Lifecycle {
         }
     }
 
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         let next = match self.in_flight {
             Some((_, give_up_at)) => Some(give_up_at),

@@ -118,6 +118,7 @@ impl ProducerIds {
         }
     }
 
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.in_flight.map(|(_, _, give_up_at)| give_up_at)
     }

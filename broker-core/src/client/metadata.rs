@@ -211,6 +211,7 @@ impl Metadata {
     }
 
     /// When a request is due; `None` while one is out or there is nothing to ask.
+    #[inline]
     pub fn refresh_at(&self) -> Option<Instant> {
         if self.is_asked || self.topics.is_empty() && self.pattern.is_none() {
             return None;
@@ -224,6 +225,7 @@ impl Metadata {
 
     /// When some broker will be asked what is `due`, if that is before the `next` thing to happen anyway. `None` also
     /// while that waits for a broker.
+    #[inline]
     pub fn asks_at<K>(&self, network: &Network<K>, due: Option<Instant>, next: Option<Instant>) -> Option<Instant> {
         // This is asked for all the time, and metadata is good for minutes: the brokers are hardly ever looked at.
         let due = due.filter(|due| next.is_none_or(|next| *due < next))?;

@@ -115,6 +115,7 @@ impl KafkaVersion {
 
     /// Whether it has the API with this number, of those that Trial implements.
     #[must_use]
+    #[inline]
     pub fn has_api(self, key: i16) -> bool {
         Difference::of_api(key).is_none_or(|difference| self.has(difference))
     }

@@ -282,6 +282,7 @@ impl Controller {
 
     /// When something is due next.
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         match &self.state {
             State::Active(active) => active.due.iter().copied().min(),

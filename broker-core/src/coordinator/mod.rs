@@ -305,6 +305,7 @@ impl<S: Shard> Runtime<S> {
     }
 
     /// When something is due next.
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline
     }

@@ -243,6 +243,7 @@ impl Log {
     }
 
     /// A batch stands in the active segment's file: segment, epochs, producers and tail learn of it.
+    #[inline]
     pub(super) fn take_in(&mut self, batch: RecordBatch) {
         let active = self.segments.last_mut().expect("a log has an active segment");
         let entry = BatchEntry::new(&batch, active.size);
@@ -251,6 +252,7 @@ impl Log {
     }
 
     /// The same for a batch that is known by its header, without the tail.
+    #[inline]
     pub(super) fn take_in_entry(&mut self, entry: BatchEntry) {
         if entry.leader_epoch >= LeaderEpoch(0) && self.epochs.latest() != Some(entry.leader_epoch) {
             // An epoch that was begun here, as leader, has no record: the log goes on without it.

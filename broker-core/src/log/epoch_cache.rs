@@ -33,6 +33,7 @@ impl EpochCache {
 
     /// The newest epoch.
     #[must_use]
+    #[inline]
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|entry| entry.leader_epoch)
     }
@@ -61,6 +62,7 @@ impl EpochCache {
     /// `log_end_offset`. `None` if the epoch is newer than all that are here. An epoch older than all that are here
     /// ends, empty, where the first of them starts.
     #[must_use]
+    #[inline]
     pub fn end_offset_for(&self, leader_epoch: LeaderEpoch, log_end_offset: Offset) -> Option<EpochEndOffset> {
         if leader_epoch < LeaderEpoch(0) {
             return None;

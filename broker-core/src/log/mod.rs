@@ -255,6 +255,7 @@ pub enum Read {
 impl Read {
     /// How many bytes it has or asks for.
     #[must_use]
+    #[inline]
     pub fn bytes(&self) -> u64 {
         match self {
             Read::Batches(batches) => batches.iter().map(RecordBatch::size).sum(),
@@ -370,12 +371,14 @@ impl Log {
 
     /// The first offset.
     #[must_use]
+    #[inline]
     pub fn log_start_offset(&self) -> Offset {
         self.start
     }
 
     /// The offset that the next record will get.
     #[must_use]
+    #[inline]
     pub fn log_end_offset(&self) -> Offset {
         self.active().end
     }
@@ -389,6 +392,7 @@ impl Log {
     /// Everything below may be acknowledged, fetched further and counted into high watermarks: the log end under
     /// lazy flush, the flushed end with `flush.messages=1`.
     #[must_use]
+    #[inline]
     pub fn ackable_end(&self) -> Offset {
         if self.config.flush_messages == 1 {
             self.flushed_end
@@ -399,12 +403,14 @@ impl Log {
 
     /// The disk failed; nothing is appended, cut or read any more.
     #[must_use]
+    #[inline]
     pub fn is_offline(&self) -> bool {
         self.offline
     }
 
     /// The epoch of the newest entry of the epoch cache.
     #[must_use]
+    #[inline]
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()
     }
@@ -412,6 +418,7 @@ impl Log {
     /// Where `epoch`, or the largest epoch below it that the log has, ends (KIP-101, KIP-279). `None` if `epoch` is
     /// above all that the log has; see [`EpochCache::end_offset_for`].
     #[must_use]
+    #[inline]
     pub fn end_offset_for(&self, epoch: LeaderEpoch) -> Option<EpochEndOffset> {
         self.epochs.end_offset_for(epoch, self.log_end_offset())
     }

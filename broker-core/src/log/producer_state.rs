@@ -249,6 +249,7 @@ impl ProducerStates {
     }
 
     /// Takes in a batch that is in the log now. Nothing is checked: what a leader appended is true.
+    #[inline]
     pub fn update(&mut self, batch: &ProducerBatch) {
         let entry = self
             .producers

@@ -33,6 +33,7 @@ impl Log {
     ///
     /// # Errors
     /// When `from` is below the start or above the end.
+    #[inline]
     pub fn readable_bytes(&self, from: Offset, limit: Offset, enough: u64) -> Result<u64, OffsetOutOfRange> {
         if !self.has_to_read(from, limit)? {
             return Ok(0);

@@ -79,6 +79,7 @@ impl Log {
 
     /// Lets the log start at `to`, if that is later than now and committed: the leader's does, or a client asked for it. What
     /// lies below goes with the next [`Log::delete_old_segments`], and does not come back if the node ends before.
+    #[inline]
     pub fn raise_start(&mut self, ctx: &mut Context<'_>, to: Offset, high_watermark: Offset, cause: StartCause) {
         if to > self.start && to <= high_watermark && !self.is_offline() {
             self.start_at(ctx, to, cause);
@@ -227,6 +228,7 @@ impl Log {
     }
 
     /// The files of the segments that were deleted since the last call. The caller removes them after `file.delete.delay.ms`.
+    #[inline]
     pub fn take_deleted_files(&mut self) -> impl Iterator<Item = FileName> + '_ {
         let partition = self.partition;
         self.deleted_files

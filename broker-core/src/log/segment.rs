@@ -44,6 +44,7 @@ enum BatchKind {
 }
 
 impl BatchEntry {
+    #[inline]
     pub(super) fn new(batch: &RecordBatch, position: u64) -> BatchEntry {
         BatchEntry {
             base_offset: batch.base_offset(),
@@ -103,6 +104,7 @@ impl BatchEntry {
     }
 
     /// The batch as its producer's, if it has an idempotent one.
+    #[inline]
     pub(super) fn producer_batch(&self) -> Option<ProducerBatch> {
         let delta = self.last_offset.0 - self.base_offset.0;
         self.has_producer().then(|| ProducerBatch {

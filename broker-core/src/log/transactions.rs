@@ -107,6 +107,7 @@ impl Log {
     }
 
     /// Forgets the completed transactions below the high watermark, which only falls if the log is truncated below it.
+    #[inline]
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         let unreplicated = &mut self.transactions.unreplicated;
         while unreplicated.front().is_some_and(|(_, marker)| *marker < high_watermark) {

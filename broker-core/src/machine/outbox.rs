@@ -31,6 +31,7 @@ pub struct Context<'a> {
 
 impl<'a> Context<'a> {
     /// For the input that came at `now`.
+    #[inline]
     pub fn new(now: Now, rng: &'a mut Random, out: &'a mut Outbox) -> Context<'a> {
         let Now { monotonic, wall } = now;
         Context {
@@ -135,6 +136,7 @@ impl Context<'_> {
     }
 
     /// Opens a connection to `to` for this purpose unless there is one; returns its number.
+    #[inline]
     pub(crate) fn connect(&mut self, channel: Channel, to: NodeId) -> u64 {
         let connections = &self.out.connections;
         match connections.to(channel, to) {
@@ -202,6 +204,7 @@ impl Outbox {
 
     /// When the first connection is given up that is not established by then.
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         // This is asked for all the time, and connections are hardly ever being set up.
         if self.connections.connecting == 0 {
@@ -302,6 +305,7 @@ impl Outbox {
 
     /// Whether this request has just been answered.
     #[must_use]
+    #[inline]
     pub fn has_answered(&self, connection: ConnectionId, id: RequestId) -> bool {
         self.answered.contains(&(connection, id))
     }
@@ -313,6 +317,7 @@ impl Outbox {
     }
 
     /// Queues a disk operation and returns its id.
+    #[inline]
     pub fn disk(&mut self, what: DiskOp) -> OpId {
         self.operations += 1;
         let op = OpId(self.operations);

@@ -296,6 +296,7 @@ impl ApiKey {
     ];
 
     /// Whether a node of this version takes such requests on this listener.
+    #[inline]
     pub(crate) fn is_offered(self, listener: Listener, version: KafkaVersion) -> bool {
         self.is_served_by(listener) && version.has_api(self.version().api_key)
     }

@@ -52,6 +52,7 @@ pub(crate) enum Route {
 }
 
 impl Route {
+    #[inline]
     pub fn is_served_by(self, listener: Listener) -> bool {
         match self {
             Route::AnyNode | Route::Forwarded => true,

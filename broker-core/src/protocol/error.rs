@@ -104,6 +104,7 @@ pub enum ErrorCode {
 impl ErrorCode {
     /// True for success.
     #[must_use]
+    #[inline]
     pub fn is_ok(self) -> bool {
         self == ErrorCode::None
     }

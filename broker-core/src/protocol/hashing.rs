@@ -11,6 +11,7 @@ use super::{
     IncrementalAlterConfigsRequest, InitProducerIdRequest, OffsetFetchResponse, ProduceRequest, ProduceResponse,
 };
 
+#[inline]
 fn hash_if_set<T: Hash + Default + PartialEq>(field: &T, state: &mut impl Hasher) {
     if *field != T::default() {
         field.hash(state);

@@ -21,6 +21,7 @@ pub(super) fn write_varlong(out: &mut Vec<u8>, value: i64) {
 }
 
 /// How many bytes `value` takes, as a varint or a varlong.
+#[inline]
 pub(super) fn size_of(value: i64) -> usize {
     // One byte for seven bits, without a division.
     let highest_bit = 63 - (zigzag(value) | 1).leading_zeros() as usize;
@@ -34,6 +35,7 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Reads these bytes.
+    #[inline]
     pub(super) fn new(bytes: &'a [u8]) -> Reader<'a> {
         Reader { rest: bytes }
     }
@@ -107,6 +109,7 @@ impl<'a> Reader<'a> {
     }
 }
 
+#[inline]
 fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }

@@ -21,6 +21,7 @@ const API_VERSIONS: u64 = 102;
 impl Request {
     /// Whether the sender reads an answer: at `acks=0` it does not.
     #[must_use]
+    #[inline]
     pub fn is_answered(&self) -> bool {
         !matches!(self, Request::Produce(body) if body.acks == Acks::None)
     }

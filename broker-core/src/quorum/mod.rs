@@ -205,6 +205,7 @@ impl Quorum {
 
     /// The leader of the current epoch, if known.
     #[must_use]
+    #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Leader(_) => Some(self.id),
@@ -405,11 +406,13 @@ impl Quorum {
 
     /// When something is due next.
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline
     }
 
     /// Takes the next fact; ask after every call above until there is none.
+    #[inline]
     pub fn next_fact(&mut self) -> Option<QuorumFact> {
         self.facts.pop_front()
     }

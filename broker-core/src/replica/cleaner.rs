@@ -42,6 +42,7 @@ impl Cleaner {
         }
     }
 
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         (self.is_wanted && self.work.is_none()).then_some(self.next)
     }

@@ -33,6 +33,7 @@ impl Replicas {
     }
 
     /// Whether [`Replicas::next_fact`] has one.
+    #[inline]
     pub(crate) fn has_facts(&self) -> bool {
         !self.facts.is_empty()
     }

@@ -100,6 +100,7 @@ enum Reader {
 }
 
 impl Reader {
+    #[inline]
     fn of(session: &Session) -> Reader {
         match session.replica {
             Some(_) => Reader::Follower,
@@ -218,6 +219,7 @@ impl Replicas {
 
     /// Something changed at a partition: those who read it look at it with their next answer. Until now each follower's
     /// fetches found it as it was.
+    #[inline]
     pub(super) fn notify_readers(&mut self, id: TopicPartition, concerns: impl Fn(&Session) -> bool) {
         let Replicas {
             sessions, partitions, ..
@@ -504,11 +506,13 @@ fn news(
 }
 
 /// Whether nothing but a change brings something new to this reader. A follower outside the ISR may join it at any fetch.
+#[inline]
 fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>, selector: &Selector<'_>) -> bool {
     !selector.has_rack()
         && replica.is_none_or(|replica| partition.is_some_and(|partition| partition.isr().contains(&replica.id)))
 }
 
+#[inline]
 fn is_withheld(over_rate: Option<OverRate<'_>>, id: TopicPartition, partition: Option<&Partition>) -> bool {
     over_rate
         .zip(partition)

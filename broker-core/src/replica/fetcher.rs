@@ -38,6 +38,7 @@ struct InFlight {
 }
 
 impl Fetcher {
+    #[inline]
     fn deadline(&self) -> Option<Instant> {
         match &self.in_flight {
             Some(in_flight) => Some(in_flight.give_up_at),
@@ -339,6 +340,7 @@ impl Replicas {
 }
 
 /// What the next fetch asks of a partition.
+#[inline]
 fn wanted(id: TopicPartition, partition: &Partition, config: &BrokerConfig, quirks: Quirks) -> FetchPartition {
     let log = partition.log();
     FetchPartition {

@@ -42,6 +42,7 @@ impl AlterPartitions {
         self.wanted.remove(&id);
     }
 
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         match &self.in_flight {
             Some(in_flight) => Some(in_flight.give_up_at),
@@ -52,6 +53,7 @@ impl AlterPartitions {
 
 impl Replicas {
     /// Proposals go to this controller from now on; one that is on its way to another is sent again.
+    #[inline]
     pub fn set_controller(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
         if self.alter.controller != controller {
             // Nothing would time the abandoned request out, and later ones would queue behind it.

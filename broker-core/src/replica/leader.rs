@@ -58,6 +58,7 @@ pub(super) struct FollowerFetch {
 
 impl FollowerFetch {
     /// What `replica` wants of one partition.
+    #[inline]
     pub fn new(replica: FetchingReplica, fetch: &FetchPartition) -> FollowerFetch {
         FollowerFetch {
             follower: replica.id,
@@ -123,6 +124,7 @@ impl Leader {
     }
 
     /// Whether this leader has heard that `broker` has a replica.
+    #[inline]
     pub fn has_follower(&self, broker: NodeId) -> bool {
         self.followers.iter().any(|follower| follower.id == broker)
     }
@@ -138,6 +140,7 @@ impl Leader {
     }
 
     /// Whether there is a proposal that no request has carried yet.
+    #[inline]
     pub fn has_unsent_proposal(&self) -> bool {
         self.proposal.as_ref().is_some_and(|proposal| !proposal.sent)
     }
@@ -175,6 +178,7 @@ impl Leader {
     ///
     /// # Errors
     /// For a node that is no replica, and for a registration older than one that fetched already.
+    #[inline]
     pub fn note_fetch(&mut self, now: Instant, fetch: FollowerFetch, leader_end: Offset) -> Result<bool, ErrorCode> {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);
         let follower = follower.ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -197,6 +201,7 @@ impl Leader {
     }
 
     /// Notes where a follower's log begins. True if that is news.
+    #[inline]
     pub fn note_start(&mut self, fetch: FollowerFetch) -> bool {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);
         let before = follower.map(|follower| follower.start.replace(fetch.log_start_offset));
@@ -234,6 +239,7 @@ impl Leader {
 
     /// The ISR with `follower` added, if it has earned that: it has all committed records and everything below the
     /// epoch's start, and it is registered as it fetched, unfenced (KIP-841, KIP-903). One proposal at a time.
+    #[inline]
     pub fn wants_to_add(&self, follower: NodeId, high_watermark: Offset, view: View<'_>) -> Option<Vec<NodeId>> {
         if self.proposal.is_some() || self.isr.contains(&follower) {
             return None;

@@ -555,6 +555,7 @@ fn not_led(partition: Option<&Partition>) -> ErrorCode {
 }
 
 /// The partition, if it is led here in the epoch that the reader believes in.
+#[inline]
 fn led(partition: Option<&Partition>, believed: Option<LeaderEpoch>) -> Result<&Partition, ErrorCode> {
     let here = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     here.check_epoch(believed)?;

@@ -18,14 +18,17 @@ impl<V> Default for PartitionMap<V> {
 }
 
 impl<V> PartitionMap<V> {
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
+    #[inline]
     pub fn get(&self, id: &TopicPartition) -> Option<&V> {
         self.0.get(&id.topic)?.get(number(id)?)?.as_deref()
     }
 
+    #[inline]
     pub fn get_mut(&mut self, id: &TopicPartition) -> Option<&mut V> {
         self.0.get_mut(&id.topic)?.get_mut(number(id)?)?.as_deref_mut()
     }

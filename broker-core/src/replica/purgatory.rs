@@ -59,6 +59,7 @@ impl<T> Parked<T> {
         self.requests.binary_search_by_key(&id, |(other, _)| *other).ok()
     }
 
+    #[inline]
     pub fn get(&self, id: ParkedId) -> Option<&T> {
         Some(&self.requests[self.index_of(id)?].1)
     }
@@ -98,6 +99,7 @@ impl<T> Parked<T> {
     }
 
     /// When the next request is given up.
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.requests.front().map(|(first, _)| first.deadline)
     }
@@ -136,6 +138,7 @@ impl Waiting {
     }
 
     /// The next request that waits for nothing above `reached`.
+    #[inline]
     pub fn pop_reached(&mut self, partition: TopicPartition, reached: Offset) -> Option<ParkedId> {
         self.0.get_mut(&partition)?.pop_reached(reached)
     }

@@ -47,6 +47,7 @@ impl<'a> Selector<'a> {
     }
 
     /// Whether the reader has a rack. What it is told may then change although the partition's log does not.
+    #[inline]
     pub fn has_rack(&self) -> bool {
         self.rack.is_some()
     }
@@ -72,6 +73,7 @@ impl<'a> Selector<'a> {
         }
     }
 
+    #[inline]
     fn is_unknown_follower(&self, partition: &Partition) -> bool {
         self.follower
             .zip(partition.as_leader())

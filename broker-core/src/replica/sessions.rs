@@ -215,11 +215,13 @@ impl Sessions {
     }
 
     /// A session, if there is one.
+    #[inline]
     pub fn get(&self, id: SessionId) -> Option<&Session> {
         self.sessions.get(&id)
     }
 
     /// A session, if there is one.
+    #[inline]
     pub fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
         self.sessions.get_mut(&id)
     }
@@ -248,6 +250,7 @@ impl Sessions {
 
     /// Something about a partition changed that the sessions may have to answer for which `concerns` holds. Calls
     /// `first` for each session that had nothing to say about it before.
+    #[inline]
     pub fn notify(
         &mut self,
         id: TopicPartition,
@@ -265,6 +268,7 @@ impl Sessions {
     }
 
     /// Who reads a partition, in the order in which their sessions began.
+    #[inline]
     pub fn readers(&self, id: TopicPartition) -> &[SessionId] {
         self.readers.get(&id).map_or(&[], |readers| readers)
     }
@@ -308,6 +312,7 @@ impl Session {
         }
     }
 
+    #[inline]
     fn note_news(&mut self, id: TopicPartition) -> bool {
         let Some(wanted) = self.partitions.get(&id) else {
             return false;
@@ -340,6 +345,7 @@ impl Session {
     }
 
     /// What is wanted of a partition.
+    #[inline]
     pub fn wanted(&self, id: TopicPartition) -> Option<&FetchPartition> {
         self.partitions.get(&id).map(|wanted| &wanted.fetch)
     }

@@ -60,6 +60,7 @@ impl Throttles {
     }
 
     /// Whether this broker's replica of a partition is throttled on that side.
+    #[inline]
     pub fn lists(&self, side: ThrottleSide, id: TopicPartition) -> bool {
         let listed = self.topics.get(&id.topic);
         listed.is_some_and(|listed| listed.contains(side, id.partition, self.broker))
@@ -78,6 +79,7 @@ impl Throttles {
     }
 
     /// What a reader has to do without, if it is a follower and the leader's rate `is_exceeded`.
+    #[inline]
     pub fn over_rate(&self, is_exceeded: bool, reader: Option<FetchingReplica>) -> Option<OverRate<'_>> {
         let follower = reader.filter(|_| is_exceeded)?.id;
         Some(OverRate {

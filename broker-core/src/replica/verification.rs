@@ -76,6 +76,7 @@ impl Verifications {
             .filter_map(|pending| Some(&mut pending.produce.as_mut()?.waiter))
     }
 
+    #[inline]
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.retries.deadline()
     }

@@ -51,6 +51,7 @@ pub(crate) fn deletes(policy: CleanupPolicy) -> bool {
 }
 
 /// Whether the exception of an error code is a `RetriableException` (`Errors.java`).
+#[inline]
 pub(crate) fn is_retriable(error: ErrorCode) -> bool {
     matches!(
         error as i16,

@@ -30,6 +30,7 @@ impl<T> SparseVec<T> {
 
     /// The index of the next item.
     #[must_use]
+    #[inline]
     pub fn end(&self) -> usize {
         self.tail_start + self.tail.len()
     }

@@ -30,6 +30,7 @@ impl Steps {
         Steps::from_iter([(SimTime(0), value)])
     }
 
+    #[inline]
     pub fn last(&self) -> i64 {
         self.latest.1
     }
@@ -185,6 +186,7 @@ impl Iterator for Cursor<'_> {
 }
 
 /// Time 0 belongs to the first millisecond, so that every total is 0 when the trial starts.
+#[inline]
 pub fn end_of_millisecond(time: SimTime) -> SimTime {
     SimTime(time.0.max(1).next_multiple_of(MILLISECOND))
 }

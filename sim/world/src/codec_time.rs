@@ -27,6 +27,7 @@ thread_local! {
 }
 
 /// How many nanoseconds the codecs of this thread would have taken since this was asked for last.
+#[inline]
 pub(crate) fn take() -> u64 {
     SPENT.take()
 }

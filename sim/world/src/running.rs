@@ -37,6 +37,7 @@ pub fn call(node: HostId, name: String) {
 }
 
 /// Programs run, at this time at the latest; or none runs any more.
+#[inline]
 pub fn since(time: Option<SimTime>) {
     RUNNING.set(time);
 }

@@ -120,6 +120,7 @@ impl Accumulator {
         partitions.any(|partition| partition.leader().is_none() && partition.waiting_batches() > 0)
     }
 
+    #[inline]
     pub fn partition(&self, index: usize) -> &Partition {
         &self.partitions[index]
     }
@@ -269,12 +270,14 @@ impl Accumulator {
     }
 
     /// A node with something due for which `is_ready` says yes.
+    #[inline]
     pub fn next_due_node(&self, is_ready: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let due = self.nodes.iter().filter(|(_, queue)| !queue.due.is_empty());
         due.map(|(node, _)| *node).find(|node| is_ready(*node))
     }
 
     /// The nodes with something due.
+    #[inline]
     pub fn due_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         let due = self.nodes.iter().filter(|(_, queue)| !queue.due.is_empty());
         due.map(|(node, _)| *node)
@@ -365,6 +368,7 @@ impl Accumulator {
     }
 
     /// When the next timer comes.
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }

@@ -87,6 +87,7 @@ impl OpenBatch {
 }
 
 impl Batch {
+    #[inline]
     pub fn count(&self) -> u64 {
         self.sends.len() as u64
     }

@@ -56,6 +56,7 @@ impl Identity {
     }
 
     /// When a request is due.
+    #[inline]
     pub fn due(&self) -> Option<Instant> {
         (self.wants_id && !self.is_asked).then_some(self.retry_at)
     }

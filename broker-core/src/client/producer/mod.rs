@@ -372,6 +372,7 @@ impl Producer {
     }
 
     /// The next batch whose sends ended.
+    #[inline]
     pub fn next_completion(&mut self) -> Option<SendCompletion> {
         self.completions.pop_front()
     }

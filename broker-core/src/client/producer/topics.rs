@@ -124,6 +124,7 @@ impl Topics {
     }
 
     /// When the next parked record has waited for too long.
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         if self.parked == 0 {
             return None;

@@ -269,6 +269,7 @@ impl GroupCoordinator {
 
     /// When something is due next.
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.runtime.deadline()
     }

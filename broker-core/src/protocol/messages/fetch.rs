@@ -51,12 +51,14 @@ impl FetchMetadata {
 
     /// Whether the request names all partitions that are read.
     #[must_use]
+    #[inline]
     pub fn is_full(self) -> bool {
         self.epoch <= 0
     }
 
     /// What comes after this request in the session `session_id`.
     #[must_use]
+    #[inline]
     pub fn next(self, session_id: i32) -> FetchMetadata {
         let epoch = match self.epoch {
             i32::MAX => 1,
@@ -211,6 +213,7 @@ pub struct FetchPartitionResponse {
 impl FetchPartitionResponse {
     /// An answer without records.
     #[must_use]
+    #[inline]
     pub fn error(partition: TopicPartition, error: ErrorCode) -> FetchPartitionResponse {
         FetchPartitionResponse {
             partition,
@@ -228,6 +231,7 @@ impl FetchPartitionResponse {
     }
 
     /// The bytes of the log that were sent, including the partial batch.
+    #[inline]
     pub(crate) fn records_size(&self) -> u64 {
         self.records.iter().map(RecordBatch::size).sum::<u64>() + self.partial_batch.len() as u64
     }

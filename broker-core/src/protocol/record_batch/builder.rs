@@ -107,6 +107,7 @@ impl BatchBuilder {
 
     /// The size in bytes that the batch would have now.
     #[must_use]
+    #[inline]
     pub fn size(&self) -> u64 {
         self.bytes.len() as u64
     }

@@ -50,6 +50,7 @@ impl RecordBatch {
     ///
     /// # Errors
     /// When they were not compressed by a codec of the host, or are damaged.
+    #[inline]
     pub fn decompressed(&self, codecs: Codecs) -> Result<RecordBatch, CorruptBatch> {
         self.decompressed_within(codecs, MOST)
     }
@@ -58,6 +59,7 @@ impl RecordBatch {
     ///
     /// # Errors
     /// Also if the records take more than `max_bytes` once they are decompressed.
+    #[inline]
     pub fn decompressed_within(&self, codecs: Codecs, max_bytes: usize) -> Result<RecordBatch, CorruptBatch> {
         let unknown = CorruptBatch::Compressed(self.compression());
         let codec = Compression::of_number(self.compression()).ok_or(unknown)?;

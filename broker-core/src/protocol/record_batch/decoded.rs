@@ -39,6 +39,7 @@ impl Span {
         }
     }
 
+    #[inline]
     fn range(self) -> Range<usize> {
         self.from as usize..self.to as usize
     }

@@ -121,6 +121,7 @@ impl RecordBatch {
 
     /// Whether the CRC in the header is that of the content. Brokers serve batches from their disks without verifying it.
     #[must_use]
+    #[inline]
     pub fn is_intact(&self) -> bool {
         self.crc() == self.actual_crc()
     }
@@ -295,6 +296,7 @@ impl RecordBatch {
 
     /// True for batches of a transaction.
     #[must_use]
+    #[inline]
     pub fn is_transactional(&self) -> bool {
         self.attributes() & TRANSACTIONAL != 0
     }
@@ -394,6 +396,7 @@ impl RecordBatch {
         Records::new(self)
     }
 
+    #[inline]
     fn field<const N: usize>(&self, at: usize) -> [u8; N] {
         field(&self.0, at)
     }

@@ -101,11 +101,13 @@ impl Partition {
     }
 
     /// Everything below is committed, as far as this replica knows.
+    #[inline]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
     /// Every transaction that starts below is decided, and its marker is committed.
+    #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         let stable = self.log.last_stable_offset(self.high_watermark);
         if self.quirks.lso_off_by_one && stable < self.high_watermark {
@@ -128,21 +130,25 @@ impl Partition {
     }
 
     /// Its log.
+    #[inline]
     pub fn log(&self) -> &Log {
         &self.log
     }
 
     /// The leader epoch as this broker knows it.
+    #[inline]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.state.leader_epoch
     }
 
     /// The ISR as this broker knows it to be committed.
+    #[inline]
     pub fn isr(&self) -> &[NodeId] {
         &self.state.isr
     }
 
     /// What it knows of its followers; `None` if it follows.
+    #[inline]
     pub(super) fn as_leader(&self) -> Option<&Leader> {
         self.leader.as_ref()
     }
@@ -203,11 +209,13 @@ impl Partition {
     }
 
     /// Whether this replica leads and its disk works.
+    #[inline]
     pub fn leads(&self) -> bool {
         self.leader.is_some() && !self.log.is_offline()
     }
 
     /// The leader as this broker knows it.
+    #[inline]
     pub fn current_leader(&self) -> LeaderIdAndEpoch {
         LeaderIdAndEpoch {
             leader: self.state.leader,
@@ -216,6 +224,7 @@ impl Partition {
     }
 
     /// The ISR that `acks=all` and the high watermark ask for; never more than there are replicas.
+    #[inline]
     pub fn min_insync_replicas(&self) -> usize {
         (self.config.min_insync_replicas as usize).min(self.state.replicas.len())
     }
@@ -320,6 +329,7 @@ impl Partition {
     }
 
     /// Whether a follower's fetch says how far it is: it agrees with this leader's log, and about the epoch.
+    #[inline]
     pub fn accepts_follower(&self, fetch: &FetchPartition) -> bool {
         self.leads()
             && self.check_epoch(fetch.current_leader_epoch).is_ok()
@@ -449,6 +459,7 @@ impl Partition {
 
     /// Appends what the leader sent and takes over its high watermark and its log's start. Returns false if the batches do
     /// not continue the log. If one of them is corrupt, none is appended (Kafka `UnifiedLog.analyzeAndValidateRecords`).
+    #[inline]
     pub fn append_fetched(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> bool {
         if !answer.records.iter().all(RecordBatch::is_intact) {
             return false;
@@ -558,6 +569,7 @@ impl Partition {
     }
 
     /// Refuses a request of another epoch (KIP-320).
+    #[inline]
     pub fn check_epoch(&self, believed: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
         match believed {
             _ if self.quirks.fetch_epoch_unfenced => Ok(()),
@@ -649,11 +661,13 @@ impl Partition {
     }
 
     /// Its log, for maintenance that concerns neither replication nor the high watermark.
+    #[inline]
     pub fn log_mut(&mut self) -> &mut Log {
         &mut self.log
     }
 
     /// How long the files of its deleted segments stay on the disk.
+    #[inline]
     pub fn file_delete_delay(&self) -> Duration {
         millis(self.config.file_delete_delay_ms)
     }

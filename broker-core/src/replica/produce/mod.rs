@@ -199,6 +199,7 @@ impl Replicas {
     }
 
     /// Answers the produce requests of a partition that wait no longer.
+    #[inline]
     pub(super) fn complete_appends(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         while let Some((request, error)) = self.next_reached(id) {
             self.complete_append(ctx, request, id, error);

@@ -59,6 +59,7 @@ impl Rule for SendOrder {
         }
     }
 
+    #[inline]
     fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
         let Response::Produce(response) = response else { return };
         for of in &response.partitions {

@@ -19,6 +19,7 @@ pub(crate) struct LogOrder;
 impl Rule for LogOrder {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn log_appended(&mut self, scene: &mut Scene<'_>, log: Log<'_>, append: &Append<'_>) {
         let (batch, end) = (append.batch, append.end);
         if batch.base_offset() != end {
@@ -41,6 +42,7 @@ impl Rule for LogOrder {
         }
     }
 
+    #[inline]
     fn log_high_watermark(&mut self, scene: &mut Scene<'_>, log: Log<'_>, to: Offset) {
         let end = log.mirror.end();
         if to > end {
@@ -65,6 +67,7 @@ impl Rule for BatchFormat {
         }
     }
 
+    #[inline]
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         // What a follower copies was decoded when its leader appended it.
         if append.role == ReplicaRole::Follower {
@@ -93,6 +96,7 @@ pub(crate) struct TopicLimits;
 impl Rule for TopicLimits {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         let (batch, promise) = (append.batch, &replica.partition.promise);
         let (size, time) = (batch.size(), batch.max_timestamp().0);

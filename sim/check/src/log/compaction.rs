@@ -25,6 +25,7 @@ pub(crate) struct CompactedRecords;
 impl Rule for CompactedRecords {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         if let Some(removed) = &append.compacted {
             check_batch(scene, replica, append.batch, Offset::ZERO, removed);

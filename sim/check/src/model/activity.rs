@@ -62,12 +62,14 @@ impl<T> Deref for Activity<T> {
 impl<T> Index<usize> for Activity<T> {
     type Output = T;
 
+    #[inline]
     fn index(&self, place: usize) -> &T {
         &self.items[place]
     }
 }
 
 impl<T> IndexMut<usize> for Activity<T> {
+    #[inline]
     fn index_mut(&mut self, place: usize) -> &mut T {
         self.is_active[place] = true;
         &mut self.items[place]

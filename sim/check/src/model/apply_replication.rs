@@ -172,6 +172,7 @@ impl<'a> Partition {
         })
     }
 
+    #[inline]
     pub(super) fn set_high_watermark(
         &mut self,
         scene: &Scene<'_>,

@@ -179,6 +179,7 @@ pub(crate) struct QuorumRoleChange<'a> {
 impl Change<'_> {
     /// Whether the fact has yet to be applied. A restarted node reports no recovery for a log without files, so its first
     /// other fact about that log implies one, which is a change of its own.
+    #[inline]
     pub fn is_implied(&self) -> bool {
         match self {
             Change::Replica(_, _, Update::Restarted(restart)) => restart.log.fact.is_none(),

@@ -116,6 +116,7 @@ impl Ledger {
     }
 
     /// How many committed batches lie wholly below `offset`.
+    #[inline]
     pub fn count_below(&self, offset: Offset) -> usize {
         count_below(&self.batches, offset)
     }

@@ -253,6 +253,7 @@ impl Mirror {
     }
 
     /// Its batches, oldest first, with those that retention has deleted: what is gone was what it was.
+    #[inline]
     pub fn batches(&self) -> &[Batch] {
         &self.batches
     }
@@ -303,6 +304,7 @@ impl Mirror {
     }
 
     /// The offset after its last record.
+    #[inline]
     pub fn end(&self) -> Offset {
         // A log may be reset in the middle of a batch that it does not have yet.
         self.batches
@@ -470,6 +472,7 @@ impl Mirror {
     }
 
     /// Whether nothing behind its last cut is known to be durable.
+    #[inline]
     pub fn has_unsynced_cut(&self) -> bool {
         self.uncut.last().is_some_and(|last| last.to >= self.flushed)
     }
@@ -561,6 +564,7 @@ impl Mirror {
     }
 
     /// Whether its first `count` batches are those of `others`.
+    #[inline]
     pub fn shares(&self, others: &[Batch], count: usize) -> bool {
         let Some(last) = count.checked_sub(1) else { return true };
         match (self.batches.get(last), others.get(last)) {
@@ -612,6 +616,7 @@ impl Mirror {
     }
 
     /// Takes back from [`Mirror::lost`] what the log has again, judged by `committed`.
+    #[inline]
     pub fn regain(&mut self, committed: &[Batch]) {
         let Some(lost) = &self.lost else { return };
         let held = self.common(committed);

@@ -256,6 +256,7 @@ impl Model {
     }
 
     /// The partition of this id.
+    #[inline]
     pub fn partition(&mut self, id: TopicPartition) -> &mut Partition {
         let place = self.place(id);
         &mut self.partitions[place]

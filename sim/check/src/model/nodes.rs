@@ -198,6 +198,7 @@ impl Nodes {
     }
 
     /// Which run of the node's process this is.
+    #[inline]
     pub fn life(&self, node: NodeId) -> usize {
         self.affected.get(&node).map_or(0, |node| node.crashes.len())
     }
@@ -208,6 +209,7 @@ impl Nodes {
     }
 
     /// Whether that run of its process lasts.
+    #[inline]
     pub fn is_in_run(&self, node: NodeId, life: usize) -> bool {
         self.affected
             .get(&node)

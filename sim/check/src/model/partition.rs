@@ -254,11 +254,13 @@ impl Partition {
     }
 
     /// Whether it belongs to the offsets topic.
+    #[inline]
     pub fn is_offsets_log(&self) -> bool {
         self.is_internal && !self.is_transaction_log && !self.is_share_log
     }
 
     /// The slot of the replica on `node`, which is added if it is new.
+    #[inline]
     pub(super) fn slot(&mut self, node: NodeId) -> usize {
         self.slot_of(node).unwrap_or_else(|| {
             self.replicas.push(Replica::new(node));
@@ -275,6 +277,7 @@ impl Partition {
         self.replicas.iter().position(|replica| replica.node == node)
     }
 
+    #[inline]
     pub fn replica(&self, slot: usize) -> ReplicaRef<'_> {
         ReplicaRef::new(self, slot)
     }
@@ -371,6 +374,7 @@ impl Partition {
     }
 
     /// Whether the replica has every committed record.
+    #[inline]
     pub fn holds_all(&self, slot: usize) -> bool {
         let committed = &self.ledger.batches;
         self.replicas[slot].mirror.shares(committed, committed.len())
@@ -383,6 +387,7 @@ impl Partition {
     }
 
     /// Whether a permitted unclean election is under way: what the new leader lacks is given up.
+    #[inline]
     pub fn is_giving_up(&self) -> bool {
         self.unclean_pending && self.promise.may_elect_unclean || self.last_known_pending
     }

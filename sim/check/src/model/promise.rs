@@ -31,6 +31,7 @@ pub(crate) struct Promise {
 impl Deref for Promise {
     type Target = TopicConfig;
 
+    #[inline]
     fn deref(&self) -> &TopicConfig {
         &self.config
     }

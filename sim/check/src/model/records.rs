@@ -70,6 +70,7 @@ impl Records {
     }
 
     /// The offset after the last record.
+    #[inline]
     pub fn end(&self) -> Offset {
         Offset(self.kept.end() as i64)
     }

@@ -55,6 +55,7 @@ impl Replica {
     }
 
     /// How many replicas it knew of as the leader at that moment. That caps the `min.insync.replicas` that it enforces.
+    #[inline]
     pub fn known_replicas(&self, at: At) -> u32 {
         let adopted = self.replica_counts.iter().rfind(|(step, _)| *step <= at.step);
         adopted.map_or(u32::MAX, |(_, count)| *count)
@@ -152,6 +153,7 @@ impl Leading {
         }
     }
 
+    #[inline]
     pub fn fetched_by(&self, follower: usize) -> Option<Fetched> {
         self.fetched.get(follower).copied().flatten()
     }
@@ -217,6 +219,7 @@ pub(crate) struct ReplicaRef<'a> {
 impl Deref for ReplicaRef<'_> {
     type Target = Replica;
 
+    #[inline]
     fn deref(&self) -> &Replica {
         self.replica
     }
@@ -233,10 +236,12 @@ impl<'a> ReplicaRef<'a> {
     }
 
     /// Another replica of its partition.
+    #[inline]
     pub fn peer(self, slot: usize) -> ReplicaRef<'a> {
         self.partition.replica(slot)
     }
 
+    #[inline]
     pub fn log(self) -> Log<'a> {
         let (node, mirror, notes) = (self.node, &self.replica.mirror, &self.partition.notes);
         Log { node, mirror, notes }
@@ -255,10 +260,12 @@ impl<'a> ReplicaRef<'a> {
         if self.leading.is_some() { "leader" } else { "follower" }
     }
 
+    #[inline]
     pub fn is_live(self, scene: &Scene<'_>) -> bool {
         self.partition.is_live(self.slot, scene.nodes)
     }
 
+    #[inline]
     pub fn is_in_sync(self) -> bool {
         self.partition.is_in_sync(self.slot)
     }
@@ -270,6 +277,7 @@ impl<'a> ReplicaRef<'a> {
     }
 
     /// Its state as the leader of `epoch`.
+    #[inline]
     pub fn leading_in(self, epoch: LeaderEpoch) -> Option<&'a Leading> {
         self.replica.leading.as_ref().filter(|_| self.epoch == epoch)
     }

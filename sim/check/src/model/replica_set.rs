@@ -18,11 +18,13 @@ impl FromIterator<usize> for ReplicaSet {
 
 impl ReplicaSet {
     /// Whether it is among them.
+    #[inline]
     pub fn contains(self, slot: usize) -> bool {
         slot < 64 && self.0 & 1 << slot != 0
     }
 
     /// How many.
+    #[inline]
     pub fn len(self) -> u32 {
         self.0.count_ones()
     }

@@ -106,6 +106,7 @@ const _: () = assert!(size_of::<Send>() <= 64);
 
 impl Send {
     /// The partition's index and the offset at which it is committed at the end.
+    #[inline]
     pub fn location(&self) -> Option<(usize, Offset)> {
         let (partition, offset) = self.location?;
         Some((partition.get() as usize - 1, Offset(offset.into())))

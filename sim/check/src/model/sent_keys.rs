@@ -20,6 +20,7 @@ impl SentKeys {
     }
 
     /// The key of the send with this index.
+    #[inline]
     pub fn get(&self, send: usize) -> &[u8] {
         &self.bytes[self.ranges[send].clone()]
     }

@@ -25,6 +25,7 @@ impl Rule for CommittedPrefix {
         check_prefix(scene, replica);
     }
 
+    #[inline]
     fn high_watermark_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         if replica.high_watermark >= change.before {
             check_prefix(scene, replica);
@@ -156,6 +157,7 @@ impl Rule for IsrCompleteness {
 }
 
 impl IsrCompleteness {
+    #[inline]
     fn check(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
         let partition = replica.partition;
         if !replica.is_in_sync() || partition.is_giving_up() || !replica.is_live(scene) {
@@ -199,6 +201,7 @@ pub(crate) struct Truncations;
 impl Rule for Truncations {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn appended(&mut self, scene: &mut Scene<'_>, follower: ReplicaRef<'_>, append: &Append<'_>) {
         let (epoch, log) = (follower.epoch, &follower.mirror);
         if append.role == ReplicaRole::Follower

@@ -61,6 +61,7 @@ impl Rule for Epochs {
         }
     }
 
+    #[inline]
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         if append.role == ReplicaRole::Follower {
             return;

@@ -23,6 +23,7 @@ impl Rule for PromptCommits {
         *self.due.of(replica) = None;
     }
 
+    #[inline]
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &Append<'_>) {
         self.check(scene, replica);
     }

@@ -78,6 +78,7 @@ pub(crate) struct FlushBeforeAck;
 impl Rule for FlushBeforeAck {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn high_watermark_changed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, change: &Watermark<'_>) {
         let fact = change.fact;
         if fact.role == ReplicaRole::Leader

@@ -34,6 +34,7 @@ impl Rule for HighWatermarks {
         check_committed(scene, replica, change.ever_committed, shape);
     }
 
+    #[inline]
     fn high_watermark_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         let (epoch, before, to) = (change.fact.leader_epoch, change.before, change.fact.to);
         match (change.fact.role, replica.leading_in(epoch)) {
@@ -161,6 +162,7 @@ impl Rule for Checkpoints {
         checkpoint.most = checkpoint.most.max(Some(before.high_watermark)).filter(|_| had_time);
     }
 
+    #[inline]
     fn high_watermark_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         let to = replica.high_watermark;
         // Unless a truncation lowered it, the old value was committed all the same.

@@ -14,6 +14,7 @@ pub(crate) struct FetchLimits;
 impl Rule for FetchLimits {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let link = exchange.link;
         let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {

@@ -16,6 +16,7 @@ pub(crate) struct ConsumerLimits;
 impl Rule for ConsumerLimits {
     const EVIDENCE: Tier = Tier::Clients;
 
+    #[inline]
     fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
         if matches!(request, Request::Produce(_)) || matches!(request, Request::Fetch(fetch) if fetch.replica.is_some())
         {

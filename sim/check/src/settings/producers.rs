@@ -20,6 +20,7 @@ pub(crate) struct ProducerLimits;
 impl Rule for ProducerLimits {
     const EVIDENCE: Tier = Tier::Clients;
 
+    #[inline]
     fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
         let Request::Produce(request) = request else { return };
         let Some(config) = model.wire.clients.producer(scene.node) else {

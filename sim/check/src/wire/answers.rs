@@ -23,6 +23,7 @@ pub(crate) struct UnexpectedErrors;
 impl Rule for UnexpectedErrors {
     const EVIDENCE: Tier = Tier::Requests;
 
+    #[inline]
     fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         /// A fetch that a fault delayed may start a session in place of a newer one.
         const DELAYED: Duration = slack::PROGRESS.saturating_add(slack::TICK);
@@ -176,6 +177,7 @@ pub(crate) struct LeaderResponses;
 impl Rule for LeaderResponses {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let nodes = scene.nodes;
         let led = |id: TopicPartition| {

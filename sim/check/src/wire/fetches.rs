@@ -18,6 +18,7 @@ pub(crate) struct FetchSessions;
 impl Rule for FetchSessions {
     const EVIDENCE: Tier = Tier::Requests;
 
+    #[inline]
     fn request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, connection: &Connection, request: &Request) {
         let [(last_session, last), (session, epoch)] = connection.fetch_epochs;
         if matches!(request, Request::Fetch(_)) && session == last_session && epoch > 0 && last > 0 && epoch - 1 != last
@@ -42,6 +43,7 @@ pub(crate) struct FetchContents {
 impl Rule for FetchContents {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
             return;
@@ -124,6 +126,7 @@ struct Wanted {
 impl Rule for FetchFairness {
     const EVIDENCE: Tier = Tier::Requests;
 
+    #[inline]
     fn request_sent(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
         if fetch.max_bytes >= ROOMY_FETCH {
@@ -140,6 +143,7 @@ impl Rule for FetchFairness {
         }
     }
 
+    #[inline]
     fn response_received(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
             return;

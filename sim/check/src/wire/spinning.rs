@@ -33,6 +33,7 @@ impl Rule for Backoffs {
             .or_default() += 1;
     }
 
+    #[inline]
     fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if let (Some(Request::ConsumerGroupHeartbeat(request)), Response::ConsumerGroupHeartbeat(response)) =
             (exchange.request(), response)

@@ -80,6 +80,7 @@ impl<'a> Backlog<'a> {
     }
 
     /// Takes all of these lines.
+    #[inline]
     pub(super) fn entries(&mut self, entries: &mut Vec<Entry>) {
         // Also routine traffic is judged by what is wrong at its time.
         let is_urgent = entries.iter().any(|entry| matches!(entry.what, What::Environment(_)));

@@ -111,6 +111,7 @@ impl Disk {
     ///
     /// # Panics
     /// When `at` lies behind the end of the file: machines never leave holes.
+    #[inline]
     pub(super) fn write(&mut self, name: FileName, at: u64, bytes: Bytes) {
         self.sequence += 1;
         let file = self.files.entry(name).or_default();
@@ -306,6 +307,7 @@ impl Disk {
     }
 
     /// Bytes of all files as processes see them.
+    #[inline]
     pub(super) fn size(&self) -> u64 {
         self.size
     }
@@ -452,6 +454,7 @@ impl File {
 }
 
 /// The folder that a file lies in, below the node's own.
+#[inline]
 pub(super) fn partition_of(name: FileName) -> Option<TopicPartition> {
     match name {
         FileName::Segment { partition, .. }

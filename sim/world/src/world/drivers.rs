@@ -102,6 +102,7 @@ impl Drivers {
     }
 
     /// Whether some program may have a step to take.
+    #[inline]
     pub(super) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }

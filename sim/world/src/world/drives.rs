@@ -59,6 +59,7 @@ impl Drives {
     }
 
     /// Whether a page cache takes what is written.
+    #[inline]
     pub(super) fn has_cache(&self) -> bool {
         self.drives[0].write_back.is_some()
     }
@@ -83,6 +84,7 @@ impl Drives {
     }
 
     /// Something is written to `file` at `now` that takes its disk `time`. Returns how long the writer waits.
+    #[inline]
     pub(super) fn write(&mut self, file: FileName, now: u64, time: u64) -> u64 {
         let drive = self.drive(Some(file));
         let reading = drive.reading_until.saturating_sub(now);
@@ -120,6 +122,7 @@ impl Drives {
 
     /// The disk that a file lies on. A new partition goes to the one that has got the fewest (Kafka
     /// `LogManager.nextLogDirs`); what is not of a partition lies on the first.
+    #[inline]
     fn drive(&mut self, file: Option<FileName>) -> &mut Drive {
         let partition = file.and_then(partition_of).filter(|_| self.drives.len() > 1);
         let Some(partition) = partition else {

@@ -62,6 +62,7 @@ pub(super) enum Body {
 }
 
 impl Body {
+    #[inline]
     pub(super) fn size(&self) -> u64 {
         match self {
             Body::Request(body) => body.wire_size(),
@@ -73,6 +74,7 @@ impl Body {
         }
     }
 
+    #[inline]
     pub(super) fn direction(&self) -> Direction {
         match self {
             Body::Request(_) => Direction::ToServer,
@@ -83,6 +85,7 @@ impl Body {
 }
 
 /// How long a request may wait for replicas, if it says so.
+#[inline]
 fn timeout(request: &Request) -> Option<Duration> {
     match request {
         Request::Produce(body) => Some(body.timeout),
@@ -231,6 +234,7 @@ impl ConnectionState {
     }
 
     /// The server answers a request. What is wrong with that.
+    #[inline]
     pub(super) fn answered(&mut self, id: RequestId, response: &Response, now: u64) -> Option<Neglect> {
         if self.unanswered.front()?.id != id {
             let place = self.unanswered.iter().position(|waiting| waiting.id == id)?;
@@ -368,11 +372,13 @@ impl Network {
     }
 
     /// Whether messages from one to the other are lost.
+    #[inline]
     pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.faults > 0 && self.cuts(from, to) > 0
     }
 
     /// Whether a message that arrives now is lost to a cut, which has then met traffic.
+    #[inline]
     pub(super) fn meets_cut(&mut self, from: usize, to: usize) -> bool {
         let is_cut = self.is_cut(from, to);
         if is_cut {
@@ -518,6 +524,7 @@ impl Network {
     }
 
     /// What the receiver of a direction calls a connection.
+    #[inline]
     pub(super) fn name(&self, connection: Connection, receiver: Direction) -> ConnectionId {
         match receiver {
             Direction::ToServer => ConnectionId::Inbound(u64::from(connection)),
@@ -526,6 +533,7 @@ impl Network {
     }
 
     /// Sender and receiver of a direction.
+    #[inline]
     pub(super) fn ends(&self, connection: Connection, direction: Direction) -> (usize, usize) {
         let ConnectionState { client, server, .. } = self.connections[connection as usize];
         match direction {
@@ -535,6 +543,7 @@ impl Network {
     }
 
     /// The same with what leads to them.
+    #[inline]
     pub(super) fn route(&self, connection: Connection, direction: Direction) -> Route {
         let (from, to) = self.ends(connection, direction);
         Route {
@@ -556,6 +565,7 @@ impl Network {
     }
 
     /// When something that would arrive at `arrival` does so without overtaking.
+    #[inline]
     pub(super) fn in_order(&mut self, connection: Connection, direction: Direction, arrival: u64) -> u64 {
         let last = &mut self.connections[connection as usize].last[direction as usize];
         *last = arrival.max(*last);

@@ -143,6 +143,7 @@ pub(super) enum Taken {
 }
 
 impl Taken {
+    #[inline]
     pub(super) fn as_machine(&mut self) -> &mut dyn Machine {
         match self {
             Taken::Server(machine) => &mut **machine,
@@ -223,6 +224,7 @@ impl Node {
 
     /// Why an operation of this run fails, if it does. After the first failure nothing of a run succeeds: its later writes
     /// would leave a hole.
+    #[inline]
     pub(super) fn fails(&mut self, what: &DiskOp) -> Option<DiskError> {
         let written = match what {
             DiskOp::Write { bytes, .. } | DiskOp::Replace { bytes, .. } => Some(bytes.len() as u64),
@@ -314,6 +316,7 @@ impl Node {
     }
 
     /// Whether its machine gets an input at once, with no core to wait for.
+    #[inline]
     pub(super) fn takes_input(&self, now: u64) -> bool {
         self.cores.is_none() && self.is_free(now)
     }
@@ -324,6 +327,7 @@ impl Node {
     }
 
     /// Whether this run of its process ended before `time`.
+    #[inline]
     pub(super) fn died_before(&self, incarnation: u32, time: u64) -> bool {
         self.deaths.get(incarnation as usize).is_some_and(|death| *death < time)
     }
@@ -415,6 +419,7 @@ pub(super) struct Costs {
 pub(super) struct PerByte(u64);
 
 impl PerByte {
+    #[inline]
     pub(super) fn bytes(self, count: u64) -> u64 {
         ((u128::from(count) * u128::from(self.0)) >> 20) as u64
     }
@@ -441,6 +446,7 @@ impl Costs {
     }
 
     /// The CPU time of a message that a node receives.
+    #[inline]
     pub(super) fn cpu(&self, kind: Kind, bytes: u64) -> u64 {
         match kind {
             Kind::Client(_) if self.has_cores => self.cpu_per_request,

@@ -38,6 +38,7 @@ impl PageCache {
     }
 
     /// Caches a range that is read or written. Returns how many bytes were missing.
+    #[inline]
     pub(super) fn touch(&mut self, file: FileName, at: u64, len: u64) -> u64 {
         if self.capacity == 0 || len == 0 {
             return len;

@@ -222,6 +222,7 @@ impl Names for World<'_> {
 }
 
 /// About how many bytes a line of history takes in memory.
+#[inline]
 fn size_of_entry(entry: &Entry) -> u64 {
     let more = match &entry.what {
         What::SendInvoked(sent) => sent.key.as_ref().map_or(0, |key| key.len()),

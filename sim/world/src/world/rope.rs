@@ -11,6 +11,7 @@ pub(super) struct Rope {
 }
 
 impl Rope {
+    #[inline]
     pub(super) fn len(&self) -> u64 {
         self.len
     }
@@ -38,6 +39,7 @@ impl Rope {
     }
 
     /// Cuts everything from `len` on.
+    #[inline]
     pub(super) fn truncate(&mut self, len: u64) {
         if len >= self.len {
             return;
@@ -73,6 +75,7 @@ impl Rope {
         joined.freeze()
     }
 
+    #[inline]
     fn append(&mut self, bytes: Bytes) {
         let start = self.len;
         self.len += bytes.len() as u64;

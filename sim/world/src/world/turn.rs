@@ -641,6 +641,7 @@ impl World<'_> {
     }
 }
 
+#[inline]
 fn disk_time(node: &Node, disk: PerByte, bytes: u64) -> u64 {
     slow(node, disk.bytes(bytes))
 }

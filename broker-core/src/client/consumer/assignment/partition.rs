@@ -166,6 +166,7 @@ impl Assigned {
     }
 
     /// What it needs next.
+    #[inline]
     pub fn stage(&self) -> Stage {
         self.stage
     }

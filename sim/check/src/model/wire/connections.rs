@@ -82,6 +82,7 @@ pub(crate) struct Fetch {
 impl Index<Link> for Connections {
     type Output = Connection;
 
+    #[inline]
     fn index(&self, link: Link) -> &Connection {
         &self.all[link.number]
     }
@@ -146,6 +147,7 @@ impl Connections {
 }
 
 impl Connection {
+    #[inline]
     pub fn asked(&mut self, now: SimTime, id: RequestId, request: &Request) {
         (self.opening, self.used) = (None, now);
         let asked = match request {
@@ -188,6 +190,7 @@ impl Connection {
         });
     }
 
+    #[inline]
     fn index_of(&self, id: RequestId) -> Option<usize> {
         self.exchanges.iter().position(|exchange| exchange.id == id)
     }
@@ -286,6 +289,7 @@ impl Exchange {
     }
 
     /// The whole request, unless it is a Produce or Fetch request.
+    #[inline]
     pub fn request(&self) -> Option<&Request> {
         match &self.asked {
             Asked::Other(request) => Some(request),

@@ -49,6 +49,7 @@ pub(crate) enum ClientMachine {
 }
 
 impl ClientMachine {
+    #[inline]
     pub(crate) fn as_machine(&mut self) -> &mut dyn Machine {
         match self {
             ClientMachine::Producer(machine) => &mut **machine,

@@ -297,6 +297,7 @@ impl Station {
     }
 
     /// How many tasks were woken since the last call.
+    #[inline]
     pub(crate) fn take_woken(&mut self) -> u32 {
         mem::take(&mut self.woken)
     }
@@ -317,6 +318,7 @@ impl Station {
     }
 
     /// The next client that was touched.
+    #[inline]
     pub(crate) fn next_touched(&mut self) -> Option<usize> {
         let touched = self.touched.pop_front()?;
         self.clients[touched].is_touched = false;
@@ -439,6 +441,7 @@ impl Station {
     }
 
     /// Whether the topics exist.
+    #[inline]
     pub(crate) fn has_topics(&self) -> bool {
         self.topics_ready
     }
