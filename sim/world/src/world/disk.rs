@@ -8,19 +8,26 @@ use std::collections::{BTreeMap, VecDeque};
 use broker_core::disk::{DiskOp, DiskReply, FileName, SECTOR};
 use broker_core::protocol::RecordBatch;
 use broker_core::random::Random;
+use broker_core::sorted::IndexedMap;
 use broker_core::types::{Offset, TopicPartition};
 use bytes::Bytes;
 
+use super::piece::{self, Piece};
 use super::rope::Rope;
+
+/// A disk that holds more than this compresses its segments. Smaller trials keep the time that this takes.
+const LARGE_DISK: u64 = 128 << 20;
+/// A segment is compressed each time that it has grown by this much. By default, brokers keep as much in memory anyway.
+const COMPRESSION_INTERVAL: u64 = 4 << 20;
 
 /// All files of a node.
 #[derive(Default)]
 pub struct Disk {
-    files: BTreeMap<FileName, File>,
+    files: IndexedMap<FileName, Box<File>>,
     /// Counts operations; a sync covers those with a lower number.
     sequence: u64,
-    /// Names that writes and removals made and took away, and that no later sync has made durable yet, in order.
-    names: Vec<(u64, FileName)>,
+    /// Names that writes and removals made and took away, and that no later sync has made durable yet: by folder, in order.
+    names: BTreeMap<Option<TopicPartition>, Vec<(u64, FileName)>>,
     /// Bytes of all files as processes see them.
     size: u64,
     /// How many of these are segments.
@@ -38,11 +45,15 @@ struct File {
     pending: VecDeque<(u64, Pending)>,
     /// Bytes of the pending writes.
     dirty: u64,
+    /// The point of the latest sync that has begun.
+    last_sync: u64,
+    /// Bytes written since it was last compressed.
+    uncompressed: u64,
 }
 
 /// A change that is not durable yet.
 enum Pending {
-    Write { at: u64, bytes: Bytes },
+    Write { at: u64, piece: Piece },
     Truncate { len: u64 },
     Replace { bytes: Bytes },
     Remove,
@@ -51,16 +62,29 @@ enum Pending {
 impl Pending {
     /// The base offset of the batch that it writes, with which the batch begins.
     fn writes_batch(&self) -> Option<Offset> {
-        let Pending::Write { bytes, .. } = self else {
+        let Pending::Write { piece, .. } = self else {
             return None;
         };
-        bytes.first_chunk().map(|base| Offset(i64::from_be_bytes(*base)))
+        piece
+            .bytes()
+            .first_chunk()
+            .map(|base| Offset(i64::from_be_bytes(*base)))
+    }
+
+    /// Makes the change in an image of its file.
+    fn apply(&self, image: &mut Option<Rope>) {
+        match self {
+            Pending::Write { at, piece } => image.get_or_insert_default().write(*at, piece.clone()),
+            Pending::Truncate { len } => image.get_or_insert_default().truncate(*len),
+            Pending::Replace { bytes } => image.insert(Rope::default()).write(0, bytes.clone().into()),
+            Pending::Remove => *image = None,
+        }
     }
 
     /// How many bytes it writes in place.
     fn written(&self) -> u64 {
         match self {
-            Pending::Write { bytes, .. } => bytes.len() as u64,
+            Pending::Write { piece, .. } => piece.len() as u64,
             Pending::Truncate { .. } | Pending::Replace { .. } | Pending::Remove => 0,
         }
     }
@@ -116,7 +140,10 @@ impl Disk {
         self.sequence += 1;
         let file = self.files.entry(name).or_default();
         if file.cache.is_none() {
-            self.names.push((self.sequence, name));
+            self.names
+                .entry(partition_of(name))
+                .or_default()
+                .push((self.sequence, name));
             self.segments += is_segment(name);
         }
         let cache = file.cache.get_or_insert_default();
@@ -126,10 +153,15 @@ impl Disk {
             cache.len()
         );
         let before = cache.len();
-        cache.write(at, bytes.clone());
+        cache.write(at, bytes.clone().into());
         self.size += cache.len() - before;
         file.dirty += bytes.len() as u64;
-        file.pending.push_back((self.sequence, Pending::Write { at, bytes }));
+        file.uncompressed += bytes.len() as u64;
+        let piece = bytes.into();
+        file.pending.push_back((self.sequence, Pending::Write { at, piece }));
+        if self.size > LARGE_DISK && file.uncompressed > COMPRESSION_INTERVAL {
+            file.compress();
+        }
     }
 
     /// Cuts the cached file, if it is there.
@@ -159,7 +191,10 @@ impl Disk {
             self.size -= cache.len();
             self.segments -= is_segment(name);
             file.pending.push_back((self.sequence, Pending::Remove));
-            self.names.push((self.sequence, name));
+            self.names
+                .entry(partition_of(name))
+                .or_default()
+                .push((self.sequence, name));
         }
     }
 
@@ -168,7 +203,7 @@ impl Disk {
         self.sequence += 1;
         let file = self.files.entry(name).or_default();
         let mut cache = Rope::default();
-        cache.write(0, bytes.clone());
+        cache.write(0, bytes.clone().into());
         self.size += cache.len();
         match file.cache.replace(cache) {
             Some(before) => self.size -= before.len(),
@@ -180,10 +215,10 @@ impl Disk {
 
     /// Begins a sync: what it covers, and how many bytes it has to write.
     pub(super) fn sync(&mut self, name: FileName) -> (SyncPoint, u64) {
-        let dirty = self
-            .files
-            .get_mut(&name)
-            .map_or(0, |file| std::mem::take(&mut file.dirty));
+        let dirty = self.files.get_mut(&name).map_or(0, |file| {
+            file.last_sync = self.sequence;
+            std::mem::take(&mut file.dirty)
+        });
         (SyncPoint(self.sequence), dirty)
     }
 
@@ -197,9 +232,10 @@ impl Disk {
                 file.durable.clone_from(&file.cache);
             }
         }
-        let is_covered =
-            |(sequence, other): &(u64, FileName)| *sequence <= point.0 && partition_of(*other) == partition_of(name);
-        for (sequence, name) in self.names.extract_if(.., |change| is_covered(change)) {
+        let Some(names) = self.names.get_mut(&partition_of(name)) else {
+            return;
+        };
+        for (sequence, name) in names.extract_if(.., |(sequence, _)| *sequence <= point.0) {
             // A file that was removed twice is forgotten with the first removal.
             if let Some(file) = self.files.get_mut(&name) {
                 file.make_name_durable(sequence);
@@ -324,20 +360,52 @@ fn is_segment(name: FileName) -> u64 {
 }
 
 impl File {
+    /// Holds the same content in less memory, as far as it compresses well.
+    #[cold]
+    fn compress(&mut self) {
+        self.uncompressed = 0;
+        if let Some(compressed) = self.durable.as_ref().and_then(Rope::compressed) {
+            self.durable = Some(compressed);
+        }
+        self.compress_appends();
+        // The cached image would keep the plain pieces alive.
+        self.cache.clone_from(&self.durable);
+        for (_, change) in &self.pending {
+            change.apply(&mut self.cache);
+        }
+    }
+
+    /// Joins and compresses the latest pending appends. No sync covers any of them, so the next will cover them all.
+    fn compress_appends(&mut self) {
+        let mut start = self.cache.as_ref().map_or(0, Rope::len);
+        let mut appends = Vec::new();
+        for (sequence, change) in self.pending.iter().rev() {
+            match change {
+                Pending::Write { at, piece } if *sequence > self.last_sync && at + change.written() == start => {
+                    start = *at;
+                    appends.push(piece);
+                }
+                _ => break,
+            }
+        }
+        let first = self.pending.len() - appends.len();
+        if let Some(&(sequence, _)) = self.pending.get(first)
+            && let Some(pieces) = piece::compress(appends.into_iter().rev())
+        {
+            self.pending.truncate(first);
+            for piece in pieces {
+                let at = start;
+                start += piece.len() as u64;
+                self.pending.push_back((sequence, Pending::Write { at, piece }));
+            }
+        }
+    }
+
     /// Carries everything up to `point` over to the durable image.
     fn make_durable(&mut self, point: u64) {
         while self.pending.front().is_some_and(|(sequence, _)| *sequence <= point) {
             let (_, change) = self.pending.pop_front().expect("just seen");
-            match change {
-                Pending::Write { at, bytes } => self.durable.get_or_insert_default().write(at, bytes),
-                Pending::Truncate { len } => self.durable.get_or_insert_default().truncate(len),
-                Pending::Replace { bytes } => {
-                    let mut content = Rope::default();
-                    content.write(0, bytes);
-                    self.durable = Some(content);
-                }
-                Pending::Remove => self.durable = None,
-            }
+            change.apply(&mut self.durable);
         }
     }
 
@@ -369,10 +437,12 @@ impl File {
         let mut pending = pending.into_iter().map(|(_, change)| change).peekable();
         while let Some(change) = pending.next() {
             match change {
-                Pending::Write { at, bytes } if name_survives => {
-                    lost += self.write_some_sectors(at, &bytes, eagerness, random);
+                Pending::Write { at, piece } if name_survives => {
+                    for (at, bytes) in piece.originals(at) {
+                        lost += self.write_some_sectors(at, &bytes, eagerness, random);
+                    }
                 }
-                Pending::Write { bytes, .. } => lost += bytes.len() as u64,
+                Pending::Write { .. } => lost += change.written(),
                 Pending::Truncate { len } => {
                     if let Some(durable) = &mut self.durable
                         && random.chance(eagerness)
@@ -380,11 +450,9 @@ impl File {
                         durable.truncate(len);
                     }
                 }
-                Pending::Replace { bytes } => {
+                Pending::Replace { .. } => {
                     if random.chance(eagerness) {
-                        let mut content = Rope::default();
-                        content.write(0, bytes);
-                        self.durable = Some(content);
+                        change.apply(&mut self.durable);
                     } else {
                         // What was done to the new file has not touched the old one.
                         while let Some(change) =
@@ -417,7 +485,7 @@ impl File {
             let to = bytes.len().min(from + rest_of_sector);
             if random.chance(eagerness) {
                 let durable = self.durable.get_or_insert_default();
-                durable.write(at + from as u64, bytes.slice(from..to));
+                durable.write(at + from as u64, bytes.slice(from..to).into());
             } else {
                 lost += (to - from) as u64;
             }
@@ -430,20 +498,30 @@ impl File {
     fn flip(&mut self, at: u64, mask: u8) {
         for content in [&mut self.cache, &mut self.durable].into_iter().flatten() {
             if let [byte] = content.read(at, 1)[..] {
-                content.write(at, Bytes::copy_from_slice(&[byte ^ mask]));
+                content.write(at, Bytes::copy_from_slice(&[byte ^ mask]).into());
             }
         }
-        for (_, change) in &mut self.pending {
-            let (begin, bytes) = match change {
-                Pending::Write { at, bytes } => (*at, bytes),
-                Pending::Replace { bytes } => (0, bytes),
-                Pending::Truncate { .. } | Pending::Remove => continue,
-            };
-            let place = at.checked_sub(begin).filter(|place| *place < bytes.len() as u64);
-            if let Some(place) = place {
-                let mut changed = bytes.to_vec();
-                changed[place as usize] ^= mask;
-                *bytes = changed.into();
+        let flipped = |start: u64, bytes: Bytes| {
+            if !(start..start + bytes.len() as u64).contains(&at) {
+                return bytes;
+            }
+            let mut changed = bytes.to_vec();
+            changed[(at - start) as usize] ^= mask;
+            changed.into()
+        };
+        for (sequence, change) in std::mem::take(&mut self.pending) {
+            match change {
+                Pending::Write { at: start, piece } if (start..start + piece.len() as u64).contains(&at) => {
+                    for (at, bytes) in piece.originals(start) {
+                        let piece = flipped(at, bytes).into();
+                        self.pending.push_back((sequence, Pending::Write { at, piece }));
+                    }
+                }
+                Pending::Replace { bytes } => {
+                    let bytes = flipped(0, bytes);
+                    self.pending.push_back((sequence, Pending::Replace { bytes }));
+                }
+                other => self.pending.push_back((sequence, other)),
             }
         }
     }
@@ -720,6 +798,45 @@ mod tests {
         let mut disk = Disk::default();
         disk.write(FILE, 0, bytes.clone());
         assert_eq!(disk.read(FILE, 0, 4096).as_ptr(), bytes.as_ptr());
+    }
+
+    #[test]
+    fn compression_changes_neither_reads_nor_what_a_power_loss_leaves() {
+        let name = FileName::Segment {
+            partition: TopicPartition::CLUSTER_METADATA,
+            base_offset: Offset::ZERO,
+        };
+        let contents = |seed: u64, compresses: bool| {
+            let mut random = Random::new(seed, "script");
+            let mut disk = Disk::default();
+            let mut syncs = VecDeque::new();
+            let mut seen = Vec::new();
+            for _ in 0..6 {
+                for byte in 0..40 {
+                    let len = 20_000 + random.below(10_000) as usize;
+                    disk.write(name, disk.size(), vec![byte; len].into());
+                }
+                let at = random.below(disk.size());
+                let file = disk.files.get_mut(&name).unwrap();
+                if compresses {
+                    let writes = file.pending.len();
+                    file.compress();
+                    assert!(file.pending.len() < writes, "nothing was compressed");
+                }
+                match random.below(4) {
+                    0 => file.flip(at, 1),
+                    1 => disk.truncate(name, at),
+                    2 if !syncs.is_empty() => disk.done(name, syncs.pop_front().unwrap()),
+                    _ => syncs.push_back(disk.sync(name).0),
+                }
+                seen.push(disk.read(name, at / 2, at));
+            }
+            let lost = disk.lose_power(&mut random);
+            (seen, lost, disk.read(name, 0, u64::MAX))
+        };
+        for seed in 0..12 {
+            assert!(contents(seed, true) == contents(seed, false), "seed {seed}");
+        }
     }
 
     /// Only what a sync has covered is durable, and nothing behind a cut that none has.

@@ -37,6 +37,7 @@ mod network;
 mod node;
 mod operations;
 mod page_cache;
+mod piece;
 mod pingpong;
 mod plan;
 mod queue;

@@ -2,11 +2,13 @@
 
 use bytes::{Bytes, BytesMut};
 
+use super::piece::{self, Piece};
+
 /// Bytes in pieces, without gaps.
 #[derive(Clone, Default)]
 pub(super) struct Rope {
     /// Where each piece begins, and its bytes; none is empty.
-    pieces: Vec<(u64, Bytes)>,
+    pieces: Vec<(u64, Piece)>,
     len: u64,
 }
 
@@ -16,25 +18,28 @@ impl Rope {
         self.len
     }
 
-    /// Puts `bytes` at `at`, over what is there; a gap before it is filled with zeros.
-    pub(super) fn write(&mut self, at: u64, bytes: Bytes) {
-        if bytes.is_empty() {
+    /// Puts `piece` at `at`, over what is there; a gap before it is filled with zeros.
+    pub(super) fn write(&mut self, at: u64, piece: Piece) {
+        if piece.len() == 0 {
             return;
+        }
+        if at == self.len {
+            return self.append(piece);
         }
         if at > self.len {
             let gap = (at - self.len) as usize;
-            self.append(BytesMut::zeroed(gap).freeze());
+            self.append(BytesMut::zeroed(gap).freeze().into());
         }
-        let end = at + bytes.len() as u64;
+        let end = at + piece.len() as u64;
         let behind = if end < self.len {
             self.pieces_from(end)
         } else {
             Vec::new()
         };
         self.truncate(at);
-        self.append(bytes);
-        for piece in behind {
-            self.append(piece);
+        self.append(piece);
+        for later in behind {
+            self.append(later);
         }
     }
 
@@ -46,8 +51,8 @@ impl Rope {
         }
         let keep = self.pieces.partition_point(|(start, _)| *start < len);
         self.pieces.truncate(keep);
-        if let Some((start, bytes)) = self.pieces.last_mut() {
-            bytes.truncate((len - *start) as usize);
+        if let Some((start, last)) = self.pieces.last_mut() {
+            *last = last.bytes().slice(..(len - *start) as usize).into();
         }
         self.len = len;
     }
@@ -59,36 +64,44 @@ impl Rope {
             return Bytes::new();
         }
         let first = self.pieces.partition_point(|(start, _)| *start <= at) - 1;
-        let (start, bytes) = &self.pieces[first];
-        if end <= start + bytes.len() as u64 {
-            return bytes.slice((at - start) as usize..(end - start) as usize);
+        let (start, piece) = &self.pieces[first];
+        if end <= start + piece.len() as u64 {
+            return piece.bytes().slice((at - start) as usize..(end - start) as usize);
         }
         let mut joined = BytesMut::with_capacity((end - at) as usize);
-        for (start, bytes) in &self.pieces[first..] {
+        for (start, piece) in &self.pieces[first..] {
             if *start >= end {
                 break;
             }
             let from = at.saturating_sub(*start) as usize;
-            let to = (end - start).min(bytes.len() as u64) as usize;
-            joined.extend_from_slice(&bytes[from..to]);
+            let to = (end - start).min(piece.len() as u64) as usize;
+            joined.extend_from_slice(&piece.bytes()[from..to]);
         }
         joined.freeze()
     }
 
-    #[inline]
-    fn append(&mut self, bytes: Bytes) {
-        let start = self.len;
-        self.len += bytes.len() as u64;
-        self.pieces.push((start, bytes));
+    /// The same bytes in less memory, or `None` if they do not compress well.
+    pub(super) fn compressed(&self) -> Option<Rope> {
+        let mut rope = Rope::default();
+        for piece in piece::compress(self.pieces.iter().map(|(_, piece)| piece))? {
+            rope.append(piece);
+        }
+        Some(rope)
     }
 
-    fn pieces_from(&self, at: u64) -> Vec<Bytes> {
+    #[inline]
+    fn append(&mut self, piece: Piece) {
+        let start = self.len;
+        self.len += piece.len() as u64;
+        self.pieces.push((start, piece));
+    }
+
+    fn pieces_from(&self, at: u64) -> Vec<Piece> {
         let first = self.pieces.partition_point(|(start, _)| *start <= at) - 1;
-        let pieces = self.pieces[first..].iter();
+        let (start, cut) = &self.pieces[first];
+        let mut pieces = vec![cut.bytes().slice((at - start) as usize..).into()];
+        pieces.extend(self.pieces[first + 1..].iter().map(|(_, piece)| piece.clone()));
         pieces
-            .map(|(start, bytes)| bytes.slice(at.saturating_sub(*start) as usize..))
-            .filter(|bytes| !bytes.is_empty())
-            .collect()
     }
 }
 
@@ -112,7 +125,7 @@ mod tests {
                     if len > 0 {
                         model[at as usize..end].fill(step as u8 + 1);
                     }
-                    rope.write(at, vec![step as u8 + 1; len].into());
+                    rope.write(at, Bytes::from(vec![step as u8 + 1; len]).into());
                 } else {
                     model.truncate(at as usize);
                     rope.truncate(at);
@@ -130,7 +143,7 @@ mod tests {
     fn one_piece_is_read_without_a_copy() {
         let bytes = Bytes::from(vec![7; 100]);
         let mut rope = Rope::default();
-        rope.write(0, bytes.clone());
+        rope.write(0, bytes.clone().into());
         assert_eq!(rope.read(10, 20).as_ptr(), bytes[10..].as_ptr());
     }
 }
