@@ -207,7 +207,7 @@ impl<'a> Partition {
         if epoch < ledger.floor {
             // A deposed leader that does not know it yet commits what is already lost.
             if let Some((at, next)) = ledger.continued_by(log, epoch) {
-                from(next).for_each(|(index, batch)| ledger.freeze_lost(at, *batch, log.records(index)));
+                from(next).for_each(|(index, batch)| ledger.freeze_lost(at, batch.clone(), log.records(index)));
             }
         } else if log.shares(&ledger.batches, first) {
             let isr = replica.leading.as_ref().map(|leading| leading.maximal_isr);
@@ -216,7 +216,7 @@ impl<'a> Partition {
                     at: scene.at,
                     isr: isr.unwrap_or_default(),
                 };
-                ledger.freeze(*batch, commit, log.records(index));
+                ledger.freeze(batch.clone(), commit, log.records(index));
             }
         }
         let committed = first..ledger.batches.len();

@@ -13,32 +13,36 @@ pub(crate) struct Disks(SortedMap<NodeId, SortedMap<TopicPartition, Vec<Segment>
 
 struct Segment {
     base: Offset,
-    /// The intact batches at its front that continue each other.
-    batches: Vec<Intact>,
+    /// The first and the last of the intact batches at its front that continue each other.
+    first: Option<Intact>,
+    last: Option<Intact>,
     /// It has nothing else.
     is_whole: bool,
 }
 
 impl Segment {
     fn read(base: Offset, mut bytes: &[u8]) -> Segment {
-        let mut batches: Vec<Intact> = Vec::new();
+        let mut first = None;
+        let mut last: Option<Intact> = None;
         while let Some((batch, size)) = Intact::read(bytes)
-            && batches.last().map_or(batch.base == base, |last| {
+            && last.map_or(batch.base == base, |last| {
                 batch.base == last.next && batch.epoch >= last.epoch
             })
         {
-            batches.push(batch);
+            first.get_or_insert(batch);
+            last = Some(batch);
             bytes = &bytes[size..];
         }
         Segment {
             base,
-            batches,
+            first,
+            last,
             is_whole: bytes.is_empty(),
         }
     }
 
     fn end(&self) -> Offset {
-        self.batches.last().map_or(self.base, |last| last.next)
+        self.last.map_or(self.base, |last| last.next)
     }
 }
 
@@ -61,10 +65,10 @@ impl Disks {
                 // The cleaner had put its records into the one before.
                 continue;
             }
-            if segment.base != end || segment.batches.first().is_some_and(|batch| Some(batch.epoch) < epoch) {
+            if segment.base != end || segment.first.is_some_and(|batch| Some(batch.epoch) < epoch) {
                 break;
             }
-            (end, epoch) = (segment.end(), segment.batches.last().map(|batch| batch.epoch).or(epoch));
+            (end, epoch) = (segment.end(), segment.last.map(|batch| batch.epoch).or(epoch));
             if !segment.is_whole {
                 break;
             }

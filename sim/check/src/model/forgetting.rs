@@ -211,6 +211,8 @@ impl Model {
     pub(crate) fn bytes(&self) -> usize {
         /// For each record of a compacted partition or a share group, each copy, and each output.
         const DETAILS: usize = 128;
+        /// A batch's outline, its append and its commit.
+        const BATCH: usize = 184;
         let partitions = self.partitions.iter().map(|partition| {
             let ledger = &partition.ledger;
             let shares = self
@@ -220,8 +222,7 @@ impl Model {
                 .filter(|group| group.partitions.contains_key(&partition.id));
             let details = (shares.count() + usize::from(ledger.keys.is_some())) * ledger.end().0 as usize;
             let lost: usize = ledger.versions.iter().map(|lost| lost.records.bytes()).sum();
-            // Each replica has the outlines too. The commits and the appends together take as much as those.
-            let outlines = size_of_val(&ledger.batches[..]) * (partition.replicas.len() + 2);
+            let outlines = ledger.batches.len() * (BATCH + size_of::<super::Batch>() * partition.replicas.len());
             ledger.records.bytes() + lost + outlines + details * DETAILS
         });
         let work = self.groups.list().iter().map(|group| group.work.bytes());

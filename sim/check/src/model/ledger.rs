@@ -159,9 +159,9 @@ impl Ledger {
             keys.read(batch.chain, content);
             keys.commit(batch.chain);
         }
+        self.ever_end = self.ever_end.max(batch.next);
         self.batches.push(batch);
         self.commits.push(commit);
-        self.ever_end = self.ever_end.max(batch.next);
         self.index(self.batches.len() - 1);
     }
 
@@ -223,10 +223,10 @@ impl Ledger {
     /// Takes all batches from index `first` on out of what is committed.
     pub fn lose(&mut self, first: usize, rulings: Vec<Ruling>, at: At, notes: Vec<Note>, epoch: LeaderEpoch) {
         let base = self.batches[first].base;
-        for (&batch, ruling) in self.batches[first..].iter().zip(&rulings) {
+        for (batch, ruling) in self.batches[first..].iter().zip(&rulings) {
             let cut = (base, at.time);
             self.newly_lost.push(LostBatch {
-                batch,
+                batch: batch.clone(),
                 ruling: ruling.clone(),
                 cut,
             });
@@ -310,13 +310,13 @@ impl Ledger {
         }
         let cut = (version.base, at.time);
         self.newly_lost.push(LostBatch {
-            batch,
+            batch: batch.clone(),
             ruling: ruling.clone(),
             cut,
         });
+        self.ever_end = self.ever_end.max(batch.next);
         version.batches.push(batch);
         version.rulings.push(ruling);
-        self.ever_end = self.ever_end.max(batch.next);
     }
 
     /// Marks the records from `start` on that a cleaned batch lacks. Returns those that no replica had removed before.

@@ -51,7 +51,7 @@ impl Model {
         for run in batches.chunk_by(|one, next| one.cut == next.cut && one.ruling == next.ruling) {
             let lost = Lost {
                 log,
-                batches: run.iter().map(|lost| lost.batch).collect(),
+                batches: run.iter().map(|lost| lost.batch.clone()).collect(),
                 cause: self.partitions[log].after_loss(&run[0].ruling),
                 cut: run[0].cut,
                 until: at.time,

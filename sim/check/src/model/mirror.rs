@@ -1,7 +1,8 @@
 //! The outline of one replica's log, kept from the facts that its node states.
 
-use core::ops::Range;
+use core::ops::{Deref, Range};
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use broker_core::protocol::RecordBatch;
 use broker_core::sorted::partition_point_near_end;
@@ -12,9 +13,22 @@ use crate::history::{Decision, SimTime};
 use crate::model::format;
 use crate::words;
 
-/// A batch without its records.
+/// A batch without its records. A long trial has millions, so the ledger and the replicas that agree share each one.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Batch(Arc<Outline>);
+
+impl Deref for Batch {
+    type Target = Outline;
+
+    #[inline]
+    fn deref(&self) -> &Outline {
+        &self.0
+    }
+}
+
+/// What is known of a [`Batch`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Batch {
+pub(crate) struct Outline {
     /// The offset of its first record.
     pub base: Offset,
     /// The offset after its last record.
@@ -34,10 +48,19 @@ pub(crate) struct Batch {
     pub chain: u64,
 }
 
+impl Outline {
+    /// Its chain behind a batch with the chain `before`.
+    #[inline]
+    fn chain_behind(&self, before: u64) -> u64 {
+        let content = (self.epoch.0 as u64) << 32 | u64::from(self.crc);
+        mix(mix(mix(before, self.base.0 as u64), self.next.0 as u64), content)
+    }
+}
+
 impl Batch {
     /// `batch` behind a batch with the chain `before`.
     pub fn behind(before: u64, batch: &RecordBatch) -> Batch {
-        let outline = Batch {
+        let mut outline = Outline {
             base: batch.base_offset(),
             next: batch.next_offset(),
             epoch: batch.leader_epoch(),
@@ -47,17 +70,17 @@ impl Batch {
             size: batch.size() as u32,
             chain: 0,
         };
-        outline.moved_behind(before)
+        outline.chain = outline.chain_behind(before);
+        Batch(Arc::new(outline))
     }
 
     /// The same batch behind another.
     fn moved_behind(self, before: u64) -> Batch {
-        let mut chain = before;
-        let content = (self.epoch.0 as u64) << 32 | u64::from(self.crc);
-        for part in [self.base.0 as u64, self.next.0 as u64, content] {
-            chain = mix(chain, part);
+        let chain = self.chain_behind(before);
+        if chain == self.chain {
+            return self;
         }
-        Batch { chain, ..self }
+        Batch(Arc::new(Outline { chain, ..*self.0 }))
     }
 
     /// Its idempotent producer.
@@ -328,7 +351,7 @@ impl Mirror {
     /// Adds batches that the cleaner has made into one.
     pub fn append_originals(&mut self, originals: &[Batch]) {
         for original in originals {
-            self.batches.push(original.moved_behind(chain(&self.batches)));
+            self.batches.push(original.clone().moved_behind(chain(&self.batches)));
         }
         self.recent.clear();
     }
@@ -368,8 +391,14 @@ impl Mirror {
                     Some(originals) => self.append_originals(originals),
                     None => self.append(batch, None),
                 },
-                Found::Known(batch, Some(records)) => self.append(records, Some(*batch)),
-                Found::Known(batch, None) => self.append_originals(&[*batch]),
+                Found::Known(batch, Some(records)) => self.append(records, Some(batch.clone())),
+                Found::Known(batch, None) => self.append_originals(core::slice::from_ref(batch)),
+            }
+        }
+        // Batches that were found unchanged stay shared.
+        for (batch, written) in self.batches.iter_mut().skip(kept).zip(written) {
+            if *batch == written {
+                *batch = written;
             }
         }
     }
@@ -383,7 +412,7 @@ impl Mirror {
         let batches = uncut.map_or(&self.batches, |uncut| &uncut.batches);
         (count_below(batches, start)..count_below(batches, end)).map(move |index| {
             let records = self.records(index).filter(|_| uncut.is_none());
-            Found::Known(batches[index], records.cloned())
+            Found::Known(batches[index].clone(), records.cloned())
         })
     }
 
@@ -393,14 +422,14 @@ impl Mirror {
         let mut recognised = Vec::with_capacity(found.len());
         for batch in found {
             let (originals, one) = match batch {
-                Found::Known(batch, _) => (None, [*batch]),
+                Found::Known(batch, _) => (None, [batch.clone()]),
                 Found::Read(batch) => (
                     self.is_cleaned.then(|| originals(&self.batches, batch)).flatten(),
                     [Batch::behind(before, batch)],
                 ),
             };
             for batch in originals.unwrap_or(&one) {
-                let batch = batch.moved_behind(before);
+                let batch = batch.clone().moved_behind(before);
                 before = batch.chain;
                 recognised.push(batch);
             }
@@ -469,6 +498,11 @@ impl Mirror {
     /// The batches whose records it still keeps: those that are not committed.
     pub fn recent(&self) -> impl Iterator<Item = &RecordBatch> {
         self.recent.iter()
+    }
+
+    /// Frees the room that the records of a recovered log took.
+    pub fn shrink(&mut self) {
+        self.recent.shrink_to_fit();
     }
 
     /// Whether nothing behind its last cut is known to be durable.
@@ -600,7 +634,7 @@ impl Mirror {
     /// The outline of the batch at `index`, if that is this very piece of memory.
     pub fn outline_of(&self, index: usize, batch: &RecordBatch) -> Option<Batch> {
         let (mine, theirs) = (self.records(index)?.bytes(), batch.bytes());
-        (mine.as_ptr() == theirs.as_ptr() && mine.len() == theirs.len()).then(|| self.batches[index])
+        (mine.as_ptr() == theirs.as_ptr() && mine.len() == theirs.len()).then(|| self.batches[index].clone())
     }
 
     /// Forgets the records of the first batches, as far as they are those of `settled`.

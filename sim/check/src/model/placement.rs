@@ -61,7 +61,7 @@ impl Model {
     /// Gives the sends of `placed.batch` their places, and fills in its records.
     pub(crate) fn place_batch(&mut self, placed: &mut PlacedBatch) {
         let ledger = &mut self.partitions[placed.partition].ledger;
-        let batch = ledger.batches[placed.batch];
+        let batch = &ledger.batches[placed.batch];
         ledger.placed = placed.batch + 1;
         placed.records.clear();
         for offset in (batch.base.0..batch.next.0).map(Offset) {

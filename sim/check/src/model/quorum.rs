@@ -311,7 +311,7 @@ impl Quorum {
 /// Extends what is committed with the batches of `log` below `to`, if it continues them.
 fn commit(committed: &mut Vec<Batch>, log: &Mirror, to: Offset) {
     if log.shares(committed, committed.len()) {
-        committed.extend(
+        committed.extend_from_slice(
             log.batches()
                 .get(committed.len()..count_below(log.batches(), to))
                 .unwrap_or(&[]),

@@ -138,7 +138,7 @@ impl Rule for AtomicOffsets {
                 .numbered
                 .is_some_and(|of| of.kind == Kind::Marker(Decision::Commit))
         {
-            self.markers.push((scene.at, partition.index, *batch));
+            self.markers.push((scene.at, partition.index, batch.clone()));
         }
     }
 
