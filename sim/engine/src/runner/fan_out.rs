@@ -46,21 +46,29 @@ impl FanOut {
 macro_rules! forward {
     ($(fn $callback:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $callback(&mut self, $($argument: $type),*) {
-            let FanOut { checks, tolerated: _, timer, send_times, causes, own, reached, metrics, journey, timeline } = self;
-            forward!(@each $callback ($($argument),*):
-                Some(timer), send_times, Some(causes), own, reached, metrics, journey, timeline, Some(checks));
-            if self.timeline.as_ref().is_some_and(Recorder::is_full) {
-                self.thin_timeline();
-            }
+            forward!(@all self $callback ($($argument),*));
         }
     )*};
+    (@all $self:ident $callback:ident $arguments:tt) => {
+        let FanOut { checks, tolerated: _, timer, send_times, causes, own, reached, metrics, journey, timeline } = $self;
+        forward!(@call $callback timer $arguments);
+        forward!(@call $callback causes $arguments);
+        forward!(@each $callback $arguments: send_times, own, reached, metrics, journey);
+        forward!(@call $callback checks $arguments);
+        if let Some(timeline) = timeline {
+            forward!(@call $callback timeline $arguments);
+            if timeline.is_full() {
+                $self.thin_timeline();
+            }
+        }
+    };
     (@each $callback:ident $arguments:tt: $($observer:expr),*) => {$(
         if let Some(observer) = $observer {
             forward!(@call $callback observer $arguments);
         }
     )*};
-    (@call $callback:ident $observer:ident ($($argument:ident),*)) => {
-        Observer::$callback($observer, $(Clone::clone(&$argument)),*)
+    (@call $callback:ident $observer:ident ($($argument:expr),*)) => {
+        Observer::$callback($observer, $($argument),*)
     };
 }
 
@@ -93,9 +101,12 @@ impl Observer for FanOut {
         }
     }
 
+    fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
+        forward!(@all self not_durable (at, node, partition, offsets.clone()));
+    }
+
     forward! {
         fn fact(at: At, node: NodeId, event: &Event);
-        fn not_durable(at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>);
         fn segments(node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]);
         fn spins(at: At, node: NodeId, wakes: u32);
         fn neglected(at: At, node: NodeId, client: NodeId, how: Neglect);
