@@ -154,8 +154,15 @@ topics = [{ name = 'orders' }]
 producers = [{ name = 'shop', topic = 'orders', rate = 20, record_size = 20000 }]",
     );
     let said = place.real("run large.toml --seed 0 --set limits.memory=1MiB").ended(2);
-    assert!(said.err.starts_with("warning: large: the logs grow to"), "{}", said.err);
+    assert!(
+        said.err.starts_with("warning: large: logs and history grow to"),
+        "{}",
+        said.err
+    );
     assert!(said.out.contains("more than 1 MiB of logs"), "{}", said.out);
-    let said = place.real("run large.toml --seed 0 --no-keep").ended(0);
+    // The 4 MB of records count once, although three replicas have them.
+    let said = place
+        .real("run large.toml --seed 0 --no-keep --set limits.memory=6MB")
+        .ended(0);
     assert!(!said.err.contains("warning"), "{}", said.err);
 }

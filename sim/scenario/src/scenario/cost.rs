@@ -5,13 +5,14 @@
 //! its replicas; a consumer fetches what comes, and a group commits after each poll, which is a batch of its own.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use broker_core::config::AcksSetting;
 
 use super::{Scenario, Transactions, WorkerProgram};
 
-/// Events that one core handles in a second, in a release build.
-const EVENTS_A_SECOND: f64 = 500_000.0;
+/// Events that one core handles in a second, in the dev build on a 2 GHz Xeon.
+const EVENTS_A_SECOND: f64 = 200_000.0;
 
 /// Events of a request that writes to three replicas.
 const REPLICATED_WRITE: f64 = 7.0;
@@ -31,6 +32,21 @@ pub struct Cost {
 /// The cost of one trial.
 #[must_use]
 pub fn estimate(scenario: &Scenario) -> Cost {
+    let events = counts(scenario).events;
+    Cost {
+        events: events as u64,
+        wall: Duration::from_secs_f64((events / EVENTS_A_SECOND).min(1e12)),
+    }
+}
+
+/// How much happens in one trial.
+pub(super) struct Counts {
+    events: f64,
+    /// Those that the producers write.
+    pub batches: f64,
+}
+
+pub(super) fn counts(scenario: &Scenario) -> Counts {
     let cluster = &scenario.cluster;
     // Spare brokers are there to be added.
     let brokers = f64::from(cluster.brokers + cluster.spare_brokers);
@@ -38,14 +54,7 @@ pub fn estimate(scenario: &Scenario) -> Cost {
     let time = scenario.duration.as_secs_f64();
     let round = 2.0 * cluster.network.latency_mean.as_secs_f64();
     let workers: f64 = scenario.workers.iter().map(|group| f64::from(group.count)).sum();
-    let mut groups: Vec<&str> = scenario.workers.iter().map(|workers| &*workers.group).collect();
-    groups.sort_unstable();
-    groups.dedup();
-    let retries = scenario
-        .workers
-        .iter()
-        .filter(|workers| workers.outputs().next().is_some());
-    let groups = groups.len() as f64 + 0.5 * retries.count() as f64;
+    let outputs: BTreeSet<&str> = scenario.workers.iter().flat_map(|workers| workers.outputs()).collect();
 
     let at_rest = brokers * (brokers - 1.0) * 4.0 + brokers * 3.0 + nodes * 8.0;
     let idle_readers = scenario.consumers.iter().map(|group| {
@@ -56,6 +65,7 @@ pub fn estimate(scenario: &Scenario) -> Cost {
     });
     let clients = idle_readers.sum::<f64>() + workers * (brokers * 4.0 + 2.0);
     let mut events = nodes * BOOT + time * (at_rest + clients);
+    let mut all_batches = 0.0;
     for group in &scenario.producers {
         let stop = group.stop.unwrap_or(scenario.duration).min(scenario.duration);
         let span = stop.saturating_sub(group.start).as_secs_f64();
@@ -102,13 +112,34 @@ pub fn estimate(scenario: &Scenario) -> Cost {
                 .filter(|group| group.topic == topic.name)
                 .count() as f64;
             let copies = f64::from(topic.replication_factor) - 1.0;
+            let groups = reading_groups(scenario, &topic.name, &outputs);
+            all_batches += batches;
             events += batches * (2.0 + 2.5 * copies.min(2.0) + 2.0 * readings + 7.0 * groups);
         }
     }
-    Cost {
-        events: events as u64,
-        wall: Duration::from_secs_f64((events / EVENTS_A_SECOND).min(1e12)),
+    Counts {
+        events,
+        batches: all_batches,
     }
+}
+
+/// How many groups read a topic, or may get its records through the workers' `outputs`. Workers that write add a half.
+fn reading_groups(scenario: &Scenario, topic: &str, outputs: &BTreeSet<&str>) -> f64 {
+    let mut groups = BTreeSet::new();
+    let mut writers = 0.0;
+    for workers in &scenario.workers {
+        if workers
+            .topics
+            .iter()
+            .any(|input| input == topic || outputs.contains(input.as_str()))
+        {
+            groups.insert(&workers.group);
+            if workers.outputs().next().is_some() {
+                writers += 0.5;
+            }
+        }
+    }
+    groups.len() as f64 + writers
 }
 
 /// How many transactions these records take, if their programs run for this many seconds in all.

@@ -19,7 +19,7 @@ section! {
     sim_time: Duration => plain().or(planned.saturating_mul(2)),
         key("sim_time", PositiveDuration, Words("twice duration and settle together"), "simulated time altogether");
     memory: u64,
-        key("memory", Bytes(1, u64::MAX), Value("\"1GiB\""), "bytes of logs and history that are held at one time");
+        key("memory", Bytes(1, u64::MAX), Value("\"3GiB\""), "bytes of logs and history that are held at one time");
     busy: Option<Duration>,
         key("busy", PositiveDuration, Words("10 s"),
             "CPU time that a thread of a program in virtual time may use without letting time pass");

@@ -8,30 +8,47 @@ use super::Lint;
 use super::retention::{retention_time, roll_time};
 use crate::faults::delete_records::DeleteRecords;
 use crate::faults::delete_topic::DeleteTopic;
-use crate::scenario::{ProducerGroup, Topic};
+use crate::scenario::{ProducerGroup, Topic, cost};
 use crate::units::show_duration;
 use crate::verdict::Check;
+
+/// What the checks hold for each record until retention deletes it, in bytes.
+const HISTORY_PER_RECORD: f64 = 170.0;
+/// What they hold for each batch until the trial ends.
+const HISTORY_PER_BATCH: f64 = 250.0;
+/// What a batch adds to its records in a log.
+const BATCH_HEADER: f64 = 61.0;
 
 impl<'a> Lint<'a> {
     pub(super) fn memory(&mut self) {
         let scenario = self.scenario;
-        let in_a_trial = self.kept_within(scenario.duration.as_secs_f64());
+        let mut in_a_trial = cost::counts(scenario).batches * (HISTORY_PER_BATCH + BATCH_HEADER);
+        for topic in &scenario.topics {
+            // Replicas share their bytes.
+            let bytes = self.kept(topic, scenario.duration.as_secs_f64()) / f64::from(topic.replication_factor);
+            let record_size = scenario.writers(topic).map(|group| group.record_size).fold(1, u32::max);
+            in_a_trial += bytes + bytes / f64::from(record_size) * HISTORY_PER_RECORD;
+        }
         if in_a_trial > scenario.limits.memory as f64 {
             let message = format!(
-                "the logs grow to about {}, above `limits.memory`: trials may be inconclusive",
+                "logs and history grow to about {}, above `limits.memory`: trials may be inconclusive",
                 size(in_a_trial as u64)
             );
             self.add(
                 "producers",
                 message,
-                "lower `record_size` or `rate`, or raise `limits.memory`",
+                "lower `duration`, `rate` or `record_size`, or raise `limits.memory`",
             );
         }
     }
 
     pub(super) fn disks(&mut self) {
         let scenario = self.scenario;
-        let in_the_end = self.kept_within(f64::INFINITY);
+        let in_the_end: f64 = scenario
+            .topics
+            .iter()
+            .map(|topic| self.kept(topic, f64::INFINITY))
+            .sum();
         let brokers = f64::from(scenario.cluster.brokers);
         let room = scenario.cluster.hardware.disk_size;
         let Some(room) = room.filter(|room| in_the_end / brokers > *room as f64 && !self.expects(Check::FullDisk))
@@ -54,10 +71,6 @@ impl<'a> Lint<'a> {
             "raise `disk_size`, or lower `retention.ms` or `retention.bytes`; only whole segments are deleted, so also \
              lower `segment.ms` or `segment.bytes` (at least 1,048,576)",
         );
-    }
-
-    fn kept_within(&self, seconds: f64) -> f64 {
-        self.scenario.topics.iter().map(|topic| self.kept(topic, seconds)).sum()
     }
 
     /// A lower bound of the bytes per second that reach all replicas of a topic together.
