@@ -8,7 +8,7 @@ use crate::types::LeaderEpoch;
 
 use super::SendId;
 use super::compressor::Compressor;
-use super::sequence::{Ordinal, ProducerIdentity};
+use super::sequence::{Ordinal, ProducerIdentity, wrapped};
 
 /// A batch that still takes records.
 pub(super) struct OpenBatch {
@@ -16,6 +16,8 @@ pub(super) struct OpenBatch {
     /// What it takes of `buffer.memory`, however many records come into it.
     pub charged: u64,
     pub builder: BatchBuilder,
+    /// Its sequence numbers, if they are known when it is closed. That saves computing its CRC twice.
+    pub sequence: Option<(ProducerIdentity, Ordinal)>,
     pub sends: Vec<SendId>,
 }
 
@@ -61,18 +63,23 @@ impl OpenBatch {
             created: now,
             charged,
             builder: BatchBuilder::with_capacity(bytes as usize),
+            sequence: None,
             sends: Vec::with_capacity(records),
         }
     }
 
     pub fn close(self, position: u64, compressor: &mut Compressor) -> Batch {
+        let records = match self.sequence {
+            Some((identity, ordinal)) => self.builder.build_for(identity.id, identity.epoch, wrapped(ordinal)),
+            None => self.builder.build(),
+        };
         Batch {
             position,
             created: self.created,
             sends: self.sends,
-            records: compressor.compress(self.builder.build()),
+            records: compressor.compress(records),
             charged: self.charged,
-            sequence: None,
+            sequence: self.sequence,
             attempts: 0,
             retry_at: Instant(0),
             sent_epoch: LeaderEpoch::NONE,
@@ -100,8 +107,7 @@ impl Batch {
     /// Takes the sequence numbers and stamps them on the records.
     pub fn set_sequence(&mut self, identity: ProducerIdentity, ordinal: Ordinal) {
         self.sequence = Some((identity, ordinal));
-        self.records
-            .set_producer(identity.id, identity.epoch, super::sequence::wrapped(ordinal));
+        self.records.set_producer(identity.id, identity.epoch, wrapped(ordinal));
     }
 
     /// Its records in batches of at most `batch_size`, for a broker that finds it too large. They count as never sent, but keep

@@ -116,6 +116,11 @@ impl Partition {
 
     pub fn put_in_flight(&mut self, identity: Option<ProducerIdentity>) {
         if self.queue.is_empty() {
+            if identity.is_some()
+                && let Some(open) = &mut self.open
+            {
+                open.sequence = Some(self.sequence.take(open.sends.len() as u64));
+            }
             self.close();
         }
         let Some(mut batch) = self.queue.pop_front() else {

@@ -126,6 +126,11 @@ impl BatchBuilder {
     /// Without a record (a batch has at least one), or beyond 2 GiB.
     #[must_use]
     pub fn build(self) -> RecordBatch {
+        self.build_for(ProducerId::NONE, ProducerEpoch::NONE, Sequence::NONE)
+    }
+
+    /// The same under a producer's id, epoch and first sequence number.
+    pub(crate) fn build_for(self, id: ProducerId, epoch: ProducerEpoch, base_sequence: Sequence) -> RecordBatch {
         assert!(self.count > 0, "a batch has at least one record");
         let mut bytes = self.bytes;
         let length = i32::try_from(bytes.len() - LOG_OVERHEAD).expect("a batch is smaller than 2 GiB");
@@ -136,7 +141,7 @@ impl BatchBuilder {
         bytes[23..27].copy_from_slice(&(self.count - 1).to_be_bytes());
         bytes[27..35].copy_from_slice(&self.base_timestamp.0.to_be_bytes());
         bytes[35..43].copy_from_slice(&self.max_timestamp.0.to_be_bytes());
-        write_producer(&mut bytes, ProducerId::NONE, ProducerEpoch::NONE, Sequence::NONE);
+        write_producer(&mut bytes, id, epoch, base_sequence);
         bytes[57..61].copy_from_slice(&self.count.to_be_bytes());
         seal(&mut bytes);
         RecordBatch(bytes.into())
