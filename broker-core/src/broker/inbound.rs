@@ -120,16 +120,11 @@ impl Inbound {
     }
 
     /// A request was answered: what waits behind it, if it was the one in progress.
-    fn answered(&mut self, now: Instant, connection: ConnectionId, request: RequestId) -> Waiting {
-        let Some(connection) = self.open.get_mut(&connection) else {
-            return Waiting::new();
-        };
+    fn answered(&mut self, now: Instant, connection: ConnectionId, request: RequestId) -> Option<Waiting> {
+        let connection = self.open.get_mut(&connection)?;
         connection.used_at = now;
-        if connection.in_progress != Some(request) {
-            return Waiting::new();
-        }
-        connection.in_progress = None;
-        core::mem::take(&mut connection.behind)
+        connection.in_progress.take_if(|in_progress| *in_progress == request)?;
+        (!connection.behind.is_empty()).then(|| core::mem::take(&mut connection.behind))
     }
 
     /// The connection is gone, and what nobody has read of it.
@@ -183,8 +178,11 @@ impl Running {
         let mut has_read = false;
         self.inbound.notice_throttled(ctx);
         while let Some((connection, id)) = ctx.out.next_answered() {
+            let Some(waiting) = self.inbound.answered(ctx.now, connection, id) else {
+                continue;
+            };
             // The first one may wait for its answer again, and the others behind it.
-            for (reply_to, request) in self.inbound.answered(ctx.now, connection, id) {
+            for (reply_to, request) in waiting {
                 has_read = true;
                 self.read(ctx, reply_to, request);
             }

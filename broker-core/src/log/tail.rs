@@ -101,10 +101,12 @@ impl Tail {
     /// tried first: the way to them through all the others is long, and cold in the processor's caches.
     fn index_of(&self, from: Offset) -> usize {
         let is_before = |batch: &RecordBatch| batch.last_offset() < from;
-        let mut newest = (0..self.batches.len()).rev().take(NEWEST);
-        match newest.find(|index| is_before(&self.batches[*index])) {
-            Some(last_before) => last_before + 1,
-            None => self.batches.partition_point(is_before),
+        let len = self.batches.len();
+        for index in (len.saturating_sub(NEWEST)..len).rev() {
+            if is_before(&self.batches[index]) {
+                return index + 1;
+            }
         }
+        self.batches.partition_point(is_before)
     }
 }

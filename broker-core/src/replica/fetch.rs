@@ -411,9 +411,13 @@ impl Replicas {
 
     /// Answers the fetches that waited for what changed at a partition and now find enough.
     pub(super) fn complete_fetches(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
+        let readers = self.sessions.readers(id);
+        if readers.is_empty() {
+            return;
+        }
         let mut woken = core::mem::take(&mut self.woken);
         let partition = self.partitions.get(&id);
-        for session in self.sessions.readers(id) {
+        for session in readers {
             let session = self.sessions.get(*session);
             let parked = session.and_then(|session| Some((session.parked?, session.wanted(id)?, session)));
             let Some((parked, fetch, session)) = parked else {

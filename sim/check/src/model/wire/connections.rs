@@ -192,6 +192,9 @@ impl Connection {
 
     #[inline]
     fn index_of(&self, id: RequestId) -> Option<usize> {
+        if self.exchanges.front()?.id == id {
+            return Some(0);
+        }
         self.exchanges.iter().position(|exchange| exchange.id == id)
     }
 
