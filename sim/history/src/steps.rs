@@ -3,6 +3,10 @@
 //! Lag can only be computed after the trial, when it is known which transactions aborted and where each group began.
 //! Changes are therefore kept, as differences of about five bytes each.
 
+use core::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
+
 use crate::history::SimTime;
 
 pub const MILLISECOND: u64 = 1_000_000;
@@ -50,7 +54,6 @@ impl Steps {
     }
 
     /// Adds to a running total at the end of the current millisecond, so that memory does not grow with the rate.
-    #[inline]
     pub fn count(&mut self, time: SimTime, count: u64) {
         self.set(end_of_millisecond(time), self.last() + count as i64);
     }
@@ -134,7 +137,35 @@ impl Steps {
     }
 
     pub fn sum<'a>(parts: impl IntoIterator<Item = &'a Steps>) -> Steps {
-        Steps::reduce(&Vec::from_iter(parts), i64::saturating_add)
+        Steps::merge(parts.into_iter().map(|part| part.cursor(SimTime(0))).collect())
+    }
+
+    /// Adds up levels in one pass, which reads and writes each change once.
+    fn merge(mut cursors: Vec<Cursor<'_>>) -> Steps {
+        let mut total: i128 = cursors.iter().map(|cursor| i128::from(cursor.value)).sum();
+        let mut ahead = BinaryHeap::new();
+        for (index, cursor) in cursors.iter().enumerate() {
+            ahead.extend(cursor.next.map(|(time, _)| Reverse((time, index))));
+        }
+        let clamp = |total: i128| total.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
+        let mut sum = Steps::default();
+        let mut now = SimTime(0);
+        while let Some(mut first) = ahead.peek_mut() {
+            let Reverse((time, index)) = *first;
+            if time > now {
+                sum.set(now, clamp(total));
+                now = time;
+            }
+            let cursor = &mut cursors[index];
+            total -= i128::from(cursor.value);
+            total += i128::from(cursor.advance_to(time));
+            match cursor.next {
+                Some((next, _)) => *first = Reverse((next, index)),
+                None => _ = PeekMut::pop(first),
+            }
+        }
+        sum.set(now, clamp(total));
+        sum
     }
 }
 
