@@ -188,11 +188,8 @@ impl<'a> World<'a> {
             .iter()
             .map(|node| node.name.strip_prefix("client ").unwrap_or(&node.name));
         let zone = |name| {
-            scenario
-                .cluster
-                .zones
-                .iter()
-                .position(|zone| Some(&**zone) == scenario.zone_of(name))
+            let own = scenario.zone_of(name)?;
+            scenario.cluster.zones.iter().position(|zone| zone == own)
         };
         let zones = names.map(zone).collect();
         let chance_of = |node: &Node| Random::new(seed, &format!("stalls {}", node.id));

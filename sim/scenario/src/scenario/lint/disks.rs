@@ -97,11 +97,12 @@ impl<'a> Lint<'a> {
         if is_emptied {
             return 0.0;
         }
+        let writers = Vec::from_iter(self.known_writers(topic));
         // What the producers send within any stretch of this length, at least.
         let sent_in = |stretch: f64| {
             let (mut steady, mut temporary) = (0.0, 0.0_f64);
             let mut total = 0.0;
-            for group in self.known_writers(topic).filter(|group| group.bytes_per_topic() > 0.0) {
+            for group in writers.iter().filter(|group| group.bytes_per_topic() > 0.0) {
                 let stop = group.stop.map_or(seconds, |stop| stop.as_secs_f64().min(seconds));
                 let active = (stop - group.start.as_secs_f64()).max(0.0);
                 let bytes = group.bytes_per_topic() * active.min(stretch);
@@ -112,15 +113,15 @@ impl<'a> Lint<'a> {
                 }
             }
             // Producers that stop need not be active at the same time as the others.
-            let last_stop = self.known_writers(topic).filter_map(|group| group.stop).max();
+            let last_stop = writers.iter().filter_map(|group| group.stop).max();
             match last_stop.is_none_or(|stop| stop.as_secs_f64() <= stretch) {
                 true => total,
                 false => temporary.max(steady),
             }
         };
-        let keys: Option<u64> = self.known_writers(topic).map(ProducerGroup::partitioning_keys).sum();
+        let keys: Option<u64> = writers.iter().map(|group| group.partitioning_keys()).sum();
         let is_spread = keys.is_none_or(|keys| keys >= 20 * u64::from(topic.partitions))
-            && self.known_writers(topic).all(|group| group.hottest_share() < 0.5);
+            && writers.iter().all(|group| group.hottest_share() < 0.5);
         let partitions = if is_spread { f64::from(topic.partitions) } else { 1.0 };
         // Neither retention nor compaction frees part of a segment. On average the oldest one is half expired.
         let segments = sent_in(roll_time(config).as_secs_f64()).min(config.segment_bytes as f64 * partitions);
