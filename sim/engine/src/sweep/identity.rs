@@ -1,7 +1,7 @@
 //! What distinguishes one scenario, one sweep and one build of Trial from another.
 
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Seek as _};
 use std::sync::OnceLock;
 
 use crate::load::files::Loaded;
@@ -22,12 +22,28 @@ pub fn build() -> &'static str {
     static BUILD: OnceLock<String> = OnceLock::new();
     BUILD.get_or_init(|| {
         let version = env!("CARGO_PKG_VERSION");
-        match std::env::current_exe().and_then(File::open).and_then(fingerprint) {
+        match std::env::current_exe()
+            .and_then(File::open)
+            .and_then(executable_fingerprint)
+        {
             Ok(fingerprint) => format!("{version}+{:08x}", fingerprint >> 32),
             // An executable that was removed while it runs still runs.
             Err(_) => version.to_owned(),
         }
     })
+}
+
+/// A hash that stands for an executable. If its first page has a build id, the linker has already hashed the rest.
+fn executable_fingerprint(mut file: File) -> io::Result<u64> {
+    /// The type and the name of that ELF note.
+    const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
+    let mut page = Vec::new();
+    (&mut file).take(4096).read_to_end(&mut page)?;
+    if page.windows(BUILD_ID.len()).any(|bytes| bytes == BUILD_ID) {
+        return Ok(xxh3_64_with_seed(&page, file.metadata()?.len()));
+    }
+    file.rewind()?;
+    fingerprint(file)
 }
 
 /// A hash of a file's contents.
