@@ -713,6 +713,7 @@ pub fn millis(setting: u64) -> Duration {
 
 /// A setting in milliseconds as requests carry it.
 #[must_use]
+#[inline]
 pub fn wire_millis(setting: u64) -> u32 {
     u32::try_from(setting).unwrap_or(u32::MAX)
 }

@@ -89,6 +89,7 @@ impl FetchSession {
     }
 
     /// What is wanted of a partition, if something is.
+    #[inline]
     pub fn get(&self, id: TopicPartition) -> Option<&FetchPartition> {
         self.partitions.get(&id).map(|wanted| &wanted.fetch)
     }
@@ -100,6 +101,7 @@ impl FetchSession {
     }
 
     /// Whether nothing is wanted.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }

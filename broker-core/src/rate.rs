@@ -64,6 +64,7 @@ impl Rate {
     }
 
     /// Counts bytes, or takes them back if the number is negative.
+    #[inline]
     pub fn record(&mut self, now: Instant, bytes: i64) {
         let now = as_millis(now);
         match self.samples.get(self.current) {

@@ -49,6 +49,7 @@ pub fn partition_point_near_end<T>(items: &[T], is_before: impl Fn(&T) -> bool) 
 impl<K, V> SortedMap<K, V> {
     /// An empty map.
     #[must_use]
+    #[inline]
     pub const fn new() -> SortedMap<K, V> {
         SortedMap { entries: Vec::new() }
     }
@@ -85,6 +86,7 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The same, to change the values.
+    #[inline]
     pub fn iter_mut(&mut self) -> impl DoubleEndedIterator<Item = (&K, &mut V)> + ExactSizeIterator {
         self.entries.iter_mut().map(|(key, value)| (&*key, value))
     }
@@ -122,6 +124,7 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// Keeps the entries for which `keep` says yes.
+    #[inline]
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.entries.retain_mut(|(key, value)| keep(key, value));
     }
@@ -258,6 +261,7 @@ impl<T> SortedSet<T> {
 
     /// How many items it has.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.items.len()
     }
@@ -305,6 +309,7 @@ impl<T> SortedSet<T> {
     }
 
     /// Keeps the items for which `keep` says yes.
+    #[inline]
     pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
         self.items.retain(keep);
     }
@@ -312,6 +317,7 @@ impl<T> SortedSet<T> {
 
 impl<T: Ord> SortedSet<T> {
     /// Keeps the items for which `keep` holds, which sees them in order and may change them.
+    #[inline]
     pub fn retain_mut(&mut self, keep: impl FnMut(&mut T) -> bool) {
         self.items.retain_mut(keep);
         if !self.items.is_sorted_by(|one, next| one < next) {
@@ -322,6 +328,7 @@ impl<T: Ord> SortedSet<T> {
 
     /// Whether it has `item`.
     #[must_use]
+    #[inline]
     pub fn contains<Q: Ord + ?Sized>(&self, item: &Q) -> bool
     where
         T: Borrow<Q>,

@@ -106,6 +106,7 @@ pub struct ReplicaKey {
 
 /// The first one counts for nothing, so that only trials in which a disk is replaced have other digests for it.
 impl Hash for DirectoryId {
+    #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
         if *self != DirectoryId::FIRST {
             self.0.hash(state);

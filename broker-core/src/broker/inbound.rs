@@ -113,6 +113,7 @@ impl Inbound {
     }
 
     /// A request waits for its answer, and what comes behind it for that.
+    #[inline]
     fn mute(&mut self, connection: ConnectionId, request: RequestId) {
         if let Some(connection) = self.open.get_mut(&connection) {
             connection.in_progress = Some(request);

@@ -78,6 +78,7 @@ differences! {
 impl Difference {
     /// The one that brings the API with this number. `None` if every version has the API.
     #[must_use]
+    #[inline]
     pub const fn of_api(key: i16) -> Option<Difference> {
         match key {
             76..=79 | 83..=87 | 90..=92 => Some(Difference::ShareGroups),

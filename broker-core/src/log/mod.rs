@@ -476,6 +476,7 @@ impl Log {
         self.producers = producers;
     }
 
+    #[inline]
     fn active(&self) -> &Segment {
         self.segments.last().expect("a log has an active segment")
     }

@@ -65,6 +65,7 @@ impl Log {
     }
 
     /// Whether there is anything in `from..limit`.
+    #[inline]
     fn has_to_read(&self, from: Offset, limit: Offset) -> Result<bool, OffsetOutOfRange> {
         if from < self.log_start_offset() || from > self.log_end_offset() {
             return Err(OffsetOutOfRange);

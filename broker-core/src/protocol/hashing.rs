@@ -21,6 +21,7 @@ fn hash_if_set<T: Hash + Default + PartialEq>(field: &T, state: &mut impl Hasher
 macro_rules! hash {
     ($($message:ident { $($field:ident),* ; $($optional:ident),* })*) => {$(
         impl Hash for $message {
+            #[inline]
             fn hash<H: Hasher>(&self, state: &mut H) {
                 let $message { $($field,)* $($optional,)* } = self;
                 $($field.hash(state);)*

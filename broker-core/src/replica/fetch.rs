@@ -234,6 +234,7 @@ impl Replicas {
 
     /// Whether a session has the bytes that its reader waits for, or something that does not wait. What turns out to be
     /// no news is looked at no more.
+    #[inline]
     fn has_enough(&mut self, now: Instant, id: SessionId, min_bytes: u64) -> bool {
         let Some(session) = self.sessions.get_mut(id) else {
             return true;
@@ -524,6 +525,7 @@ fn is_withheld(over_rate: Option<OverRate<'_>>, id: TopicPartition, partition: O
 }
 
 /// Reads what a session has to answer, and notes in it what the answer says.
+#[inline]
 fn find(
     partitions: &PartitionMap<Partition>,
     session: &mut Session,
@@ -648,6 +650,7 @@ fn read_partition(
 }
 
 /// The transactions that a reader must skip in these offsets.
+#[inline]
 fn aborted(partition: &Partition, reader: Reader, offsets: Range<Offset>) -> Box<[AbortedTransaction]> {
     if reader != Reader::Consumer(IsolationLevel::ReadCommitted) {
         return Box::default();

@@ -47,6 +47,7 @@ impl Fetcher {
     }
 
     /// Fetches again what has waited for long enough.
+    #[inline]
     fn end_delays(&mut self, now: Instant) {
         let Fetcher { delayed, changed, .. } = self;
         delayed.retain(|id, until| {

@@ -301,6 +301,7 @@ impl Leader {
 
     /// The offset below which every member of the maximal ISR has everything. It waits also for replicas that are
     /// about to join (Kafka `shouldWaitForReplicaToJoinIsr`), or they never would under steady load.
+    #[inline]
     pub fn replicated_to_all(&self, now: Instant, view: View<'_>, ackable_end: Offset, leader_end: Offset) -> Offset {
         let mut reached = ackable_end;
         for follower in &self.followers {

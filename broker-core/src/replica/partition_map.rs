@@ -83,6 +83,7 @@ impl<V> Index<&TopicPartition> for PartitionMap<V> {
     }
 }
 
+#[inline]
 fn number(id: &TopicPartition) -> Option<usize> {
     usize::try_from(id.partition.0).ok()
 }

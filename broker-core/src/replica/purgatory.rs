@@ -49,6 +49,7 @@ impl<T> Parked<T> {
         id
     }
 
+    #[inline]
     fn index_of(&self, id: ParkedId) -> Option<usize> {
         let len = self.requests.len();
         for index in (len.saturating_sub(NEWEST)..len).rev() {
@@ -117,6 +118,7 @@ impl AppendQueue {
     }
 
     /// The next request that waits for nothing above `reached`.
+    #[inline]
     fn pop_reached(&mut self, reached: Offset) -> Option<ParkedId> {
         let (required, _) = self.0.front()?;
         if *required > reached {

@@ -275,6 +275,7 @@ impl Sessions {
 
     /// The session's id as its reader learns it, after an answer; ends one that was for this fetch only, or has nothing
     /// left to read. 0: there is no session to continue.
+    #[inline]
     pub fn answered(&mut self, id: SessionId) -> i32 {
         match self.sessions.get(&id) {
             Some(session) if session.is_kept && !session.is_empty() => id.0,
@@ -340,6 +341,7 @@ impl Session {
     }
 
     /// Whether nothing is wanted.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
@@ -351,6 +353,7 @@ impl Session {
     }
 
     /// What is wanted where there may be something to say, in the order in which it is read.
+    #[inline]
     pub fn news(&self) -> impl Iterator<Item = &FetchPartition> {
         self.news.iter().map(|(_, id)| &self.partitions[id].fetch)
     }
@@ -361,6 +364,7 @@ impl Session {
     }
 
     /// Whether the answer that is due names all partitions. From now on answers name what is new.
+    #[inline]
     pub fn take_answers_all(&mut self) -> bool {
         let answers_all = core::mem::take(&mut self.answers_all);
         if answers_all {
@@ -371,6 +375,7 @@ impl Session {
 
     /// Makes an answer of what there may be to say, in the order in which it is read: `say` is given what is wanted of a
     /// partition and what the reader knows of it, and returns what the answer says.
+    #[inline]
     pub fn answer(&mut self, mut say: impl FnMut(&FetchPartition, Option<High>) -> Said) {
         self.news.retain_mut(|(turn, id)| {
             let Some(wanted) = self.partitions.get_mut(id) else {
@@ -387,6 +392,7 @@ impl Session {
     }
 
     /// How many partitions an answer may have.
+    #[inline]
     pub fn news_count(&self) -> usize {
         self.news.len()
     }
@@ -398,6 +404,7 @@ impl Session {
     }
 
     /// Looks no more at the partitions for which `is_settled` holds. It is called as `say` of [`Session::answer`] is.
+    #[inline]
     pub fn settle(&mut self, mut is_settled: impl FnMut(&FetchPartition, Option<High>) -> bool) {
         self.news.retain(|(_, id)| {
             let wanted = &self.partitions[id];

@@ -50,6 +50,7 @@ impl Upkeep {
     }
 
     /// Schedules the removal of the files that a log has deleted.
+    #[inline]
     pub fn delete_files_at(&mut self, due: Instant, log: &mut Log) {
         self.deleted_files
             .extend(log.take_deleted_files().map(|file| (due, file)));
@@ -62,10 +63,12 @@ impl Upkeep {
         }
     }
 
+    #[inline]
     pub fn next_file_deletion(&self) -> Option<Instant> {
         self.deleted_files.first().map(|(due, _)| *due)
     }
 
+    #[inline]
     pub fn deadline(&self) -> Instant {
         let periodic = self.retention.min(self.producers).min(self.flush);
         self.truncated.front().map_or(periodic, |(due, _)| periodic.min(*due))
@@ -74,6 +77,7 @@ impl Upkeep {
 
 impl Replicas {
     /// Call it after anything that may have deleted segments of the partition.
+    #[inline]
     pub(super) fn schedule_file_deletions(&mut self, now: Instant, id: TopicPartition) {
         if let Some(partition) = self.partitions.get_mut(&id) {
             self.upkeep

@@ -119,6 +119,7 @@ pub fn error_name(error: ErrorCode) -> String {
 
 /// The value of the `acks` setting.
 #[must_use]
+#[inline]
 pub fn acks(acks: Acks) -> &'static str {
     match acks {
         Acks::None => "0",

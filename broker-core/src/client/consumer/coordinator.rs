@@ -25,6 +25,7 @@ enum State {
 }
 
 impl Coordinator {
+    #[inline]
     pub fn node(&self) -> Option<NodeId> {
         match self.state {
             State::Known(node) => Some(node),

@@ -76,6 +76,7 @@ impl Consumer {
 
     /// Whether a rebalance waits for the next [`Consumer::polled`].
     #[must_use]
+    #[inline]
     pub fn needs_poll(&self) -> bool {
         self.needs_poll
     }
@@ -88,6 +89,7 @@ impl Consumer {
 
     /// What the application must be notified of next, before it gets more records.
     #[must_use]
+    #[inline]
     pub fn rebalance(&self) -> Option<&Rebalance> {
         self.session.membership()?.rebalance(self.session.is_open())
     }

@@ -269,6 +269,7 @@ impl Consumer {
 
     /// Whether [`Consumer::take_records`] would give any.
     #[must_use]
+    #[inline]
     pub fn has_records(&self) -> bool {
         self.assigned.has_ready() && self.config.max_poll_records > 0 && self.rebalance().is_none()
     }

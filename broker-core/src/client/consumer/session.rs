@@ -59,6 +59,7 @@ impl Session {
         }
     }
 
+    #[inline]
     pub fn group(&self) -> Option<&GroupId> {
         self.group.as_ref()
     }
@@ -67,14 +68,17 @@ impl Session {
         self.coordinator.node()
     }
 
+    #[inline]
     pub fn membership(&self) -> Option<&Membership> {
         self.membership.as_ref()
     }
 
+    #[inline]
     pub fn is_open(&self) -> bool {
         self.closing == Closing::Open
     }
 
+    #[inline]
     pub fn is_closed(&self) -> bool {
         self.closing == Closing::Closed
     }
@@ -179,6 +183,7 @@ impl Session {
         }
     }
 
+    #[inline]
     pub fn attend(&mut self, step: &mut Step<'_>, duty: Duty) {
         // An earlier duty may have ended the membership.
         let Some(membership) = self.membership.as_mut().filter(|membership| membership.is_active()) else {

@@ -88,6 +88,7 @@ impl Step<'_> {
         self.is_polling
     }
 
+    #[inline]
     pub fn wake_at(&mut self, at: Instant) {
         self.wake = earliest([self.wake, Some(at)]);
     }

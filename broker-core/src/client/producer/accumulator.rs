@@ -260,6 +260,7 @@ impl Accumulator {
     }
 
     /// Whether some partition waits for the next epoch.
+    #[inline]
     pub fn needs_new_epoch(&self) -> bool {
         self.identity.is_some() && !self.to_renumber.is_empty()
     }
@@ -357,6 +358,7 @@ impl Accumulator {
     }
 
     /// The partitions whose timer has come; [`Accumulator::update`] sets the next.
+    #[inline]
     pub fn next_timer(&mut self, now: Instant) -> Option<usize> {
         let (at, index) = *self.timers.first()?;
         if at > now {

@@ -30,6 +30,7 @@ impl Compressor {
     }
 
     /// The size that a batch of so many bytes will have.
+    #[inline]
     pub fn expected(&self, size: u64) -> u64 {
         if self.codec == Compression::None {
             return size;

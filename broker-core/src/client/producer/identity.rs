@@ -32,6 +32,7 @@ impl Identity {
     }
 
     /// Asks for an id, if there is none.
+    #[inline]
     pub fn want(&mut self) {
         self.wants_id |= self.current.is_none();
     }

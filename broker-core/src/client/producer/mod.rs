@@ -454,6 +454,7 @@ impl Machine for Producer {
 }
 
 /// The largest size that a batch of this record alone could have.
+#[inline]
 pub(super) fn size_upper_bound(record: &ProducerRecord) -> u64 {
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     // Two lengths of at most 5 bytes each.

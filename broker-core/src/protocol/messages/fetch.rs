@@ -131,6 +131,7 @@ pub struct FetchResponse {
 impl FetchResponse {
     /// The answer to a request that names all partitions, without a session to continue.
     #[must_use]
+    #[inline]
     pub fn of_all(partitions: Vec<FetchPartitionResponse>) -> FetchResponse {
         FetchResponse {
             throttle_time_ms: 0,
@@ -147,6 +148,7 @@ impl Api for FetchRequest {
     const VERSIONS: RangeInclusive<i16> = 4..=18;
     const ROUTE: Route = Route::AnyNode;
 
+    #[inline]
     fn route(&self) -> Route {
         match &self.partitions[..] {
             [fetch] if fetch.partition == TopicPartition::CLUSTER_METADATA => Route::Quorum,

@@ -112,6 +112,7 @@ impl RecordBatch {
 
     /// What a log that ends at `from` has not yet of this batch: a part of a placeholder is one, too.
     #[must_use]
+    #[inline]
     pub fn beginning_at(&self, from: Offset) -> Option<RecordBatch> {
         let is_within = self.base_offset() < from && from < self.next_offset();
         (is_within && self.is_placeholder())

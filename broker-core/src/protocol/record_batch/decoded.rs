@@ -31,6 +31,7 @@ struct Span {
 }
 
 impl Span {
+    #[inline]
     fn of(part: &[u8], batch: &[u8]) -> Span {
         let from = part.as_ptr().addr() - batch.as_ptr().addr();
         Span {

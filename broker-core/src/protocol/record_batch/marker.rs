@@ -38,6 +38,7 @@ impl EndTxnMarker {
 impl RecordBatch {
     /// The marker in this batch. `None` for data, for other control batches, and for a control batch that the cleaner has emptied.
     #[must_use]
+    #[inline]
     pub fn end_txn_marker(&self) -> Option<EndTxnMarker> {
         if !self.is_control() {
             return None;

@@ -126,6 +126,7 @@ impl RecordBatch {
         self.crc() == self.actual_crc()
     }
 
+    #[inline]
     fn actual_crc(&self) -> u32 {
         crc32c::crc32c(&self.0[ATTRIBUTES_AT..])
     }
@@ -409,11 +410,13 @@ fn write_producer(bytes: &mut [u8], id: ProducerId, epoch: ProducerEpoch, base_s
 }
 
 /// Sets the CRC of a batch whose other bytes are final.
+#[inline]
 fn seal(bytes: &mut [u8]) {
     let crc = crc32c::crc32c(&bytes[ATTRIBUTES_AT..]);
     bytes[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
 }
 
+#[inline]
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("a batch has a whole header")
 }

@@ -117,6 +117,7 @@ impl Partition {
     }
 
     /// Where a consumer's view of the log ends.
+    #[inline]
     pub fn visible_end(&self, isolation: IsolationLevel) -> Offset {
         match isolation {
             IsolationLevel::ReadUncommitted => self.high_watermark,
@@ -159,6 +160,7 @@ impl Partition {
     }
 
     /// The size in bytes of the largest batch that may be appended (`max.message.bytes`).
+    #[inline]
     pub fn max_message_bytes(&self) -> u64 {
         u64::from(self.config.max_message_bytes)
     }
@@ -339,6 +341,7 @@ impl Partition {
     }
 
     /// Until `at` each fetch of a follower found it at the log's end, as this one says where that was.
+    #[inline]
     pub fn follower_had_all(&mut self, at: Instant, replica: FetchingReplica, fetch: &FetchPartition) {
         if self.accepts_follower(fetch)
             && let Some(leader) = &mut self.leader
@@ -693,6 +696,7 @@ impl Partition {
         self.leader.as_ref().is_some_and(Leader::has_unsent_proposal)
     }
 
+    #[inline]
     fn set_high_watermark(&mut self, ctx: &mut Context<'_>, to: Offset, role: ReplicaRole) {
         let from = core::mem::replace(&mut self.high_watermark, to);
         self.log.on_high_watermark(to);
@@ -707,6 +711,7 @@ impl Partition {
     }
 
     /// States a leader's last stable offset if it has changed, unless it just follows the high watermark.
+    #[inline]
     fn trace_last_stable_offset(&mut self, ctx: &mut Context<'_>) {
         if self.leader.is_none() {
             return;

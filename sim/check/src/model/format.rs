@@ -38,6 +38,7 @@ fn long(bytes: &[u8], at: usize) -> i64 {
 }
 
 /// What is wrong with a stored batch, by its header; `crc` is that of its [`content`].
+#[inline]
 pub(crate) fn flaw(batch: &RecordBatch, crc: u32) -> Option<&'static str> {
     let bytes = &batch.bytes()[..];
     let (delta, count) = (number(bytes, 23), number(bytes, 57));

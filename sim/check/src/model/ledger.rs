@@ -127,6 +127,7 @@ impl Ledger {
     }
 
     /// The committed record at `offset`, to mark it as observed.
+    #[inline]
     pub fn at_mut(&mut self, offset: Offset) -> Option<&mut Committed> {
         self.records.at_mut(offset)
     }

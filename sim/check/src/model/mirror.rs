@@ -75,6 +75,7 @@ impl Batch {
     }
 
     /// The same batch behind another.
+    #[inline]
     fn moved_behind(self, before: u64) -> Batch {
         let chain = self.chain_behind(before);
         if chain == self.chain {
@@ -205,6 +206,7 @@ pub(crate) fn bytes(batches: &[Batch]) -> u64 {
 }
 
 /// How many of `batches` lie wholly below `offset`.
+#[inline]
 pub(crate) fn count_below(batches: &[Batch], offset: Offset) -> usize {
     partition_point_near_end(batches, |batch| batch.next <= offset)
 }

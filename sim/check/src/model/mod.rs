@@ -217,6 +217,7 @@ impl Model {
     }
 
     /// The place of a partition in [`Model::partitions`].
+    #[inline]
     pub fn place(&mut self, id: TopicPartition) -> usize {
         self.place_of(id).unwrap_or_else(|| self.add_partition(id))
     }

@@ -86,6 +86,7 @@ impl Nodes {
     }
 
     /// What a correct wall clock shows at this time.
+    #[inline]
     pub fn wall(&self, time: SimTime) -> Timestamp {
         let start = self
             .wall_clock

@@ -273,6 +273,7 @@ impl Partition {
         nodes.iter().map(|node| self.slot(*node)).collect()
     }
 
+    #[inline]
     pub fn slot_of(&self, node: NodeId) -> Option<usize> {
         self.replicas.iter().position(|replica| replica.node == node)
     }
@@ -363,6 +364,7 @@ impl Partition {
     }
 
     /// Whether the replica is in the committed ISR.
+    #[inline]
     pub fn is_in_sync(&self, slot: usize) -> bool {
         self.state.as_ref().is_some_and(|state| state.isr.contains(slot))
     }
@@ -435,6 +437,7 @@ impl Partition {
     }
 
     /// The newest leader epoch that the controller committed.
+    #[inline]
     pub fn newest_epoch(&self) -> LeaderEpoch {
         self.state
             .as_ref()

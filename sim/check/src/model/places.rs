@@ -55,6 +55,7 @@ impl Places {
     }
 
     /// The cell that holds the name of this digest, or the empty one where it belongs.
+    #[inline]
     fn cell(&self, digest: u64) -> usize {
         let mask = self.cells.len() - 1;
         let mut cell = digest as usize & mask;

@@ -92,6 +92,7 @@ impl WatermarkHistory {
         WatermarkHistory { past, last }
     }
 
+    #[inline]
     pub(super) fn record(&mut self, now: SimTime, to: Offset) {
         let is_due = |(sampled, _): &(SimTime, Offset)| self.last.0.0 - sampled.0 >= 1_000_000_000;
         if self.past.last().is_none_or(is_due) {
@@ -226,6 +227,7 @@ impl Deref for ReplicaRef<'_> {
 }
 
 impl<'a> ReplicaRef<'a> {
+    #[inline]
     pub(super) fn new(partition: &'a Partition, slot: usize) -> ReplicaRef<'a> {
         let replica = &partition.replicas[slot];
         ReplicaRef {
@@ -271,6 +273,7 @@ impl<'a> ReplicaRef<'a> {
     }
 
     /// The leader of the epoch that it is in, if that replica is still in the same epoch.
+    #[inline]
     pub fn leader(self) -> Option<ReplicaRef<'a>> {
         let leader = self.peer(*self.partition.leaders.get(&self.epoch)?);
         (leader.epoch == self.epoch).then_some(leader)
@@ -294,6 +297,7 @@ impl<'a> ReplicaRef<'a> {
     }
 
     /// If it is a deposed leader of `epoch`: a replica that leads or may lead now, and lacks its log below `to`.
+    #[inline]
     pub fn successor_without(self, epoch: LeaderEpoch, to: Offset) -> Option<ReplicaRef<'a>> {
         let state = self
             .partition

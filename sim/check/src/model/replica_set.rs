@@ -45,6 +45,7 @@ impl ReplicaSet {
     }
 
     /// All, in order of their places.
+    #[inline]
     pub fn iter(self) -> impl Iterator<Item = usize> {
         let mut rest = self.0;
         core::iter::from_fn(move || {

@@ -24,6 +24,7 @@ pub(crate) fn fetch_response(response: &FetchResponse) -> u64 {
 }
 
 /// The bytes of a log in a Fetch response, including a batch that is cut off.
+#[inline]
 pub(crate) fn fetched(partition: &FetchPartitionResponse) -> u64 {
     let whole: usize = partition.records.iter().map(|batch| batch.bytes().len()).sum();
     (whole + partition.partial_batch.len()) as u64

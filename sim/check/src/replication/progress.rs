@@ -28,6 +28,7 @@ impl Rule for PromptCommits {
         self.check(scene, replica);
     }
 
+    #[inline]
     fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         self.check(scene, leader);
         if fetch.is_current {
@@ -63,6 +64,7 @@ impl PromptCommits {
     }
 
     /// The leader is active, so it has finished its earlier steps.
+    #[inline]
     fn check(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>) {
         if leader.leading.is_some()
             && let Some((_, due)) = self.due.of(leader).take_if(|(step, _)| *step < scene.at.step)

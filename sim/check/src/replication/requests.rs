@@ -16,6 +16,7 @@ pub(crate) struct FetchFencing;
 impl Rule for FetchFencing {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         let (fact, epoch, nodes) = (fetch.fact, fetch.fact.leader_epoch, scene.nodes);
         if let Some(other) = fact.fetched_in.filter(|other| *other != epoch) {
@@ -89,6 +90,7 @@ impl Rule for FlushBeforeAck {
         }
     }
 
+    #[inline]
     fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         let follower = leader.peer(fetch.follower);
         if leader.partition.promise.flushes_each && follower.epoch == fetch.fact.leader_epoch && follower.is_live(scene)

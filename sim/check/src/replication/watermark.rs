@@ -59,6 +59,7 @@ impl Rule for HighWatermarks {
 
 const FOLLOWER_AHEAD: &str = "a follower's high watermark is beyond every leader's";
 
+#[inline]
 fn check_committed(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, committed: Offset, shape: &str) {
     if replica.high_watermark > committed {
         violation!(scene, replica, Check::R6 => shape,

@@ -118,6 +118,7 @@ fn looks_for_share_coordinator(exchange: &Exchange) -> bool {
 }
 
 /// Whether nothing but a timer is a reason to ask the same again.
+#[inline]
 fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool {
     match (&exchange.asked, response) {
         (Asked::Fetch(fetch), Response::Fetch(answer)) => {

@@ -45,6 +45,7 @@ pub fn headers(hop: &Hop) -> Vec<Header> {
 
 /// The hop that the headers describe; `None` if the record is no copy.
 #[must_use]
+#[inline]
 pub fn read(headers: &[Header]) -> Option<Hop> {
     if headers.is_empty() {
         return None;

@@ -117,6 +117,7 @@ impl ConsumerRecord {
     }
 
     /// Its partition as the history names it.
+    #[inline]
     pub(super) fn partition_id(&self) -> types::TopicPartition {
         self.id
     }

@@ -108,6 +108,7 @@ impl Drivers {
     }
 
     /// The next program that is to take a step.
+    #[inline]
     pub(super) fn next(&mut self) -> Option<(usize, &mut Running)> {
         while let Some(program) = self.ready.pop_front() {
             let is_ready = |running: &Running| running.is_due && !running.is_still;

@@ -306,11 +306,13 @@ impl Node {
     }
 
     /// Whether its process is there, be it running or paused.
+    #[inline]
     pub(super) fn is_alive(&self) -> bool {
         matches!(self.state, State::Running | State::Paused)
     }
 
     /// Whether its process runs, and has nothing to do.
+    #[inline]
     pub(super) fn is_free(&self, now: u64) -> bool {
         self.state == State::Running && self.busy_until <= now && self.inbox.is_empty()
     }

@@ -19,6 +19,7 @@ impl Rope {
     }
 
     /// Puts `piece` at `at`, over what is there; a gap before it is filled with zeros.
+    #[inline]
     pub(super) fn write(&mut self, at: u64, piece: Piece) {
         if piece.len() == 0 {
             return;

@@ -283,6 +283,7 @@ impl World<'_> {
     }
 
     /// Carries out what the machine of a client wants after its program used it.
+    #[inline]
     pub(super) fn drain_client(&mut self, place: usize) {
         let index = self.roles.len() + place;
         let coding = self.station.take_coding(place);
@@ -294,6 +295,7 @@ impl World<'_> {
     }
 
     /// Carries out what a machine wants without an input. A program may not have asked for its library yet.
+    #[inline]
     pub(super) fn drain(&mut self, index: usize) {
         if let Kind::Client(place) = self.nodes[index].kind
             && self.station.clients[place].machine.is_none()
@@ -646,6 +648,7 @@ fn disk_time(node: &Node, disk: PerByte, bytes: u64) -> u64 {
     slow(node, disk.bytes(bytes))
 }
 
+#[inline]
 fn slow(node: &Node, time: u64) -> u64 {
     match &node.disk_slowness[..] {
         [] => time,

@@ -172,6 +172,7 @@ impl Assignment {
     }
 
     /// The partition in a place.
+    #[inline]
     pub fn at(&self, place: usize) -> &Assigned {
         &self.partitions[place]
     }
@@ -206,6 +207,7 @@ impl Assignment {
     }
 
     /// The places of those that have changed or wait for something, ascending: the others have nothing to do.
+    #[inline]
     pub fn unsettled(&self) -> impl Iterator<Item = usize> {
         self.partitions.unsettled()
     }
@@ -289,6 +291,7 @@ impl Assignment {
     }
 
     /// Whether the application can get records.
+    #[inline]
     pub fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }

@@ -34,6 +34,7 @@ impl Places {
     }
 
     /// The places of those that changed since they were [settled](Places::settle), ascending.
+    #[inline]
     pub fn unsettled(&self) -> impl Iterator<Item = usize> {
         self.unsettled.iter().copied()
     }
@@ -63,6 +64,7 @@ impl IntoIterator for Places {
 impl Index<usize> for Places {
     type Output = Assigned;
 
+    #[inline]
     fn index(&self, place: usize) -> &Assigned {
         &self.all[place]
     }
@@ -70,6 +72,7 @@ impl Index<usize> for Places {
 
 impl IndexMut<usize> for Places {
     /// Whoever may change a partition makes it one to be looked at.
+    #[inline]
     fn index_mut(&mut self, place: usize) -> &mut Assigned {
         self.unsettled.insert(place);
         &mut self.all[place]

@@ -29,6 +29,7 @@ pub(in super::super) struct Idle<'a>(&'a mut Source);
 
 impl Source {
     /// The broker, to change what is fetched from it or to fetch; none while a fetch is out.
+    #[inline]
     pub fn idle(&mut self) -> Option<Idle<'_>> {
         match self.state {
             State::Idle => Some(Idle(self)),

@@ -129,6 +129,7 @@ impl Membership {
     }
 
     /// Whether it is a member or wants to be one.
+    #[inline]
     pub fn is_active(&self) -> bool {
         self.standing == Standing::Active
     }

@@ -48,10 +48,12 @@ impl Copies {
         self.all.values()
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
+    #[inline]
     pub fn get(&self, uid: Uid) -> Option<&Copied> {
         self.all.get(&uid)
     }

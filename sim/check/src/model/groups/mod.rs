@@ -106,6 +106,7 @@ impl Groups {
     }
 
     /// Every group that was ever named.
+    #[inline]
     pub fn list(&self) -> &[Group] {
         &self.list
     }

@@ -84,6 +84,7 @@ impl Flags {
     /// Its offset was committed before processing finished.
     pub const COMMITTED_EARLY: Flags = Flags(32);
 
+    #[inline]
     pub fn has(self, flag: Flags) -> bool {
         self.0 & flag.0 != 0
     }
@@ -179,6 +180,7 @@ impl Progress {
             .map(move |offset| (offset, log.and_then(|log| log.ledger.at(offset)?.uid)))
     }
 
+    #[inline]
     fn is_finished(&self, log: Option<&Partition>, offset: Offset) -> bool {
         self.mark(offset).is_some_and(|mark| mark.flags.is_finished())
             || log.is_some_and(|log| self.may_be_hidden(&log.ledger, offset))
@@ -235,6 +237,7 @@ impl Work {
     }
 
     /// The progress in a partition, which starts at `frontier` if it is new.
+    #[inline]
     fn progress(&mut self, partition: TopicPartition, frontier: Offset) -> &mut Progress {
         let progress = self.partitions.entry(partition).or_insert_with(|| Progress {
             frontier,
@@ -245,6 +248,7 @@ impl Work {
     }
 
     /// The mark of this very record.
+    #[inline]
     pub fn mark(&self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Option<&Mark> {
         self.of(partition)?.mark(offset).filter(|mark| mark.uid == uid)
     }

@@ -89,6 +89,7 @@ impl Index<Link> for Connections {
 }
 
 impl IndexMut<Link> for Connections {
+    #[inline]
     fn index_mut(&mut self, link: Link) -> &mut Connection {
         &mut self.all[link.number]
     }

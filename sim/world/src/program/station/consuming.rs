@@ -87,6 +87,7 @@ impl Station {
     }
 
     /// The consumer of client `index`.
+    #[inline]
     pub(crate) fn consumer(&mut self, index: usize) -> &mut Consumer {
         match &mut self.clients[index].machine {
             Some(ClientMachine::Consumer(consumer)) => consumer,

@@ -313,6 +313,7 @@ impl Station {
     }
 
     /// The CPU time that a client's codecs have taken since this was asked for last, in nanoseconds.
+    #[inline]
     pub(crate) fn take_coding(&mut self, index: usize) -> u64 {
         std::mem::take(&mut self.clients[index].coding)
     }
@@ -504,6 +505,7 @@ impl Station {
     }
 
     /// Whether the time of `id` has come; if not, `waker` is woken when it does.
+    #[inline]
     pub(crate) fn has_rung(&mut self, id: SleeperId, waker: &Waker) -> bool {
         let sleeper = &mut self.sleepers[id.slot as usize];
         if !sleeper.rung {

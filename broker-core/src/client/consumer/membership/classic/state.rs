@@ -94,6 +94,7 @@ impl Classic {
         leadership.into_iter().flat_map(Leadership::topics)
     }
 
+    #[inline]
     pub fn is_stable(&self) -> bool {
         matches!(
             self.state,
@@ -108,6 +109,7 @@ impl Classic {
         self.is_cooperative
     }
 
+    #[inline]
     pub fn must_rejoin(&self) -> bool {
         self.must_rejoin
     }
