@@ -61,6 +61,7 @@ impl Samples {
         }
         self.times[self.merged..].sort_by_key(|time| time.at);
         self.merged = self.times.len();
+        self.times.shrink_to(2 * (self.merged + BATCH));
     }
 }
 
