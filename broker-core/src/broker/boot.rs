@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
-use crate::log::{LogFiles, SegmentIndex};
+use crate::log::{LogFiles, PackedSegments, Runs, SegmentIndex};
 use crate::machine::Context;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{Offset, TopicPartition};
@@ -33,6 +33,8 @@ pub(super) struct Disk {
     pub metadata_segments: Vec<(Offset, Bytes)>,
     /// All other logs.
     pub logs: SortedMap<TopicPartition, LogFiles>,
+    /// The content of their large segments.
+    pub packed: SortedMap<TopicPartition, PackedSegments>,
 }
 
 impl Boot {
@@ -120,7 +122,7 @@ impl Boot {
                 Some(rest) => {
                     let log = self.disk.logs.entry(partition).or_default();
                     log.indexes.insert(base_offset, index);
-                    log.segments.push((base_offset, rest));
+                    self.disk.put(file, rest);
                 }
                 None => self.read_all(ctx, partition, base_offset),
             };
@@ -130,7 +132,7 @@ impl Boot {
 }
 
 impl Disk {
-    fn put(&mut self, file: FileName, bytes: Bytes) {
+    fn put(&mut self, file: FileName, mut bytes: Bytes) {
         match file {
             FileName::CleanShutdown => self.clean_shutdown = bytes,
             FileName::QuorumState => self.quorum_state = bytes,
@@ -140,6 +142,10 @@ impl Disk {
                 base_offset,
             } => self.metadata_segments.push((base_offset, bytes)),
             FileName::Segment { partition, base_offset } => {
+                if let Some(runs) = Runs::pack(&bytes) {
+                    self.packed.entry(partition).or_default().insert(base_offset, runs);
+                    bytes = Bytes::new();
+                }
                 let log = self.logs.entry(partition).or_default();
                 log.segments.push((base_offset, bytes));
             }

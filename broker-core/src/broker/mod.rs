@@ -282,6 +282,7 @@ impl Running {
                     disk.logs,
                     &disk.checkpoint,
                 )
+                .with_packed(disk.packed)
                 .with_codecs(identity.codecs),
                 groups: GroupCoordinator::new(&identity.config, identity.quirks),
                 transactions: TransactionCoordinator::new(&identity.config, identity.quirks),

@@ -15,7 +15,7 @@ use super::beginning::Beginning;
 use super::segment::Segment;
 use super::{Log, LogConfig, SegmentIndex, index};
 use crate::disk::{DiskOp, FileName};
-use crate::machine::Context;
+use crate::machine::{Context, Outbox};
 use crate::protocol::RecordBatch;
 use crate::sorted::SortedMap;
 use crate::trace::{self, Branch, Event, FoundSegment};
@@ -78,7 +78,16 @@ pub struct Recovered {
 impl Recovered {
     /// Asks the disk for the repairs, states `LogRecovered`, and returns the log, which waits for the answers to the
     /// repairs' own syncs. (Who asks for the repairs without this must `flush` the log for `flushed_end` to move.)
-    pub fn repair(mut self, ctx: &mut Context<'_>) -> Log {
+    pub fn repair(self, ctx: &mut Context<'_>) -> Log {
+        self.repair_and(ctx, |out, fact| out.trace(Event::LogRecovered(fact)))
+    }
+
+    /// The same, but `trace` states the fact.
+    pub(super) fn repair_and(
+        mut self,
+        ctx: &mut Context<'_>,
+        trace: impl FnOnce(&mut Outbox, trace::LogRecovered),
+    ) -> Log {
         for repair in self.repairs {
             let synced = match repair {
                 DiskOp::Sync { file } => Some(file),
@@ -93,14 +102,15 @@ impl Recovered {
         self.log.asked_end = self.log.log_end_offset();
         self.log.remove_next(ctx);
         self.log.trim_epoch_checkpoint(ctx);
-        ctx.out.trace(Event::LogRecovered(trace::LogRecovered {
+        let fact = trace::LogRecovered {
             partition: self.log.partition,
             log_start_offset: self.log.log_start_offset(),
             log_end_offset: self.log.log_end_offset(),
             cut_bytes: self.cut_bytes,
             batches: self.batches,
             files: self.files,
-        }));
+        };
+        trace(ctx.out, fact);
         // What indexes speak of is durable already.
         self.log.advance_flushed_end(ctx);
         self.log

@@ -38,6 +38,13 @@ impl Tail {
         }
     }
 
+    /// Copies its batches out of the larger buffers that they are part of.
+    pub(super) fn detach(&mut self) {
+        for batch in &mut self.batches {
+            *batch = batch.detached();
+        }
+    }
+
     /// Drops all batches.
     pub(super) fn clear(&mut self) {
         self.batches.clear();

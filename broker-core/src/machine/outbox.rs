@@ -1,7 +1,9 @@
 //! What a machine lends to its modules: the output queue, and the connections that it has opened.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 use core::time::Duration;
 
 use super::{Channel, ConnectionId, HaltReason, Instant, Now, Output, ReplyTo, RequestId};
@@ -43,10 +45,15 @@ impl<'a> Context<'a> {
     }
 }
 
+/// Makes a fact. The bounds are the auto traits of [`Outbox`].
+type LazyFact = Box<dyn FnOnce() -> Event + Send + Sync + UnwindSafe + RefUnwindSafe>;
+
 /// The queue of a machine's outputs, the counters that name them, and the connections that it has opened.
 #[derive(Default)]
 pub struct Outbox {
     queue: VecDeque<Output>,
+    /// Facts that are made when they are polled, each with the number of outputs in `queue` that come first.
+    lazy_facts: VecDeque<(usize, LazyFact)>,
     /// The requests that were answered, until they are asked for.
     answered: VecDeque<(ConnectionId, RequestId)>,
     /// The connections of peers that were closed here, until they are asked for.
@@ -331,6 +338,11 @@ impl Outbox {
         self.queue.push_back(Output::Trace(event));
     }
 
+    /// States a fact that is too large to wait in memory.
+    pub(crate) fn trace_lazily(&mut self, fact: LazyFact) {
+        self.lazy_facts.push_back((self.queue.len(), fact));
+    }
+
     /// States that a rare branch is taken.
     pub fn reached(&mut self, branch: Branch) {
         self.trace(Event::Branch(branch));
@@ -349,6 +361,20 @@ impl Outbox {
     /// The next output, in the order in which they were queued.
     #[inline]
     pub fn poll(&mut self) -> Option<Output> {
+        if !self.lazy_facts.is_empty() {
+            return self.poll_with_lazy_facts();
+        }
+        self.queue.pop_front()
+    }
+
+    #[cold]
+    fn poll_with_lazy_facts(&mut self) -> Option<Output> {
+        if let Some((0, _)) = self.lazy_facts.front() {
+            return self.lazy_facts.pop_front().map(|(_, fact)| Output::Trace(fact()));
+        }
+        for (ahead, _) in &mut self.lazy_facts {
+            *ahead -= 1;
+        }
         self.queue.pop_front()
     }
 }

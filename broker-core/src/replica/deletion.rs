@@ -51,6 +51,7 @@ impl Replicas {
     pub(super) fn keep_as_stray(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.checkpoint.remove(&id);
         let Some(files) = self.found.remove(&id) else { return };
+        self.packed.remove(&id);
         if !files.beginning.is_empty() {
             ctx.out.disk(DiskOp::Remove {
                 file: FileName::LogBeginning { partition: id },
@@ -96,6 +97,7 @@ impl Replicas {
         let mut found = self.found.iter().filter(|(_, files)| is_read(files));
         let mistaken = *found.find(|(id, _)| is_mistaken(id))?.0;
         let files = self.found.remove(&mistaken)?;
+        let files = self.packed.remove(&mistaken).unwrap_or_default().unpack(files);
         for (base_offset, bytes) in &files.segments {
             ctx.out.disk(DiskOp::Write {
                 file: FileName::Segment {

@@ -64,7 +64,7 @@ use bytes::Bytes;
 
 use crate::config::{BrokerConfig, Quirks, ReplicaSelector, TopicConfig, millis};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
-use crate::log::{Log, LogConfig, LogFiles};
+use crate::log::{Log, LogConfig, LogFiles, PackedSegments};
 use crate::machine::{ConnectionId, Context, Instant, RequestId, earliest};
 use crate::protocol::{Codecs, ErrorCode, Response};
 use crate::random::Random;
@@ -109,6 +109,8 @@ pub struct Replicas {
     partitions: PartitionMap<Partition>,
     /// Logs' files found at the start, of partitions that no controller state has named yet.
     found: SortedMap<TopicPartition, LogFiles>,
+    /// The content of the large segments among them.
+    packed: SortedMap<TopicPartition, PackedSegments>,
     /// Topics of which this run of the broker knows that they were deleted.
     deleted: SortedSet<TopicId>,
     /// The partitions that are known to have their replicas on other brokers.
@@ -208,6 +210,7 @@ impl Replicas {
             config: config.clone(),
             partitions: PartitionMap::default(),
             found,
+            packed: SortedMap::new(),
             deleted: SortedSet::new(),
             elsewhere: PartitionMap::default(),
             checkpoint: checkpoint::decode(checkpoint),
@@ -240,6 +243,12 @@ impl Replicas {
             checkpoint_is_stale: false,
             checkpoint_op: None,
         }
+    }
+
+    /// The same with the content of the found segments that are packed.
+    pub(crate) fn with_packed(mut self, packed: SortedMap<TopicPartition, PackedSegments>) -> Replicas {
+        self.packed = packed;
+        self
     }
 
     /// The same with the host's codecs: without them compressed records are refused.
@@ -338,7 +347,10 @@ impl Replicas {
             None => Log::new(id, log_config, Offset::ZERO),
             Some(mut files) => {
                 files.remove_behind_gap(ctx, id);
-                Log::recover(id, log_config, files).repair(ctx)
+                match self.packed.remove(&id) {
+                    Some(packed) => packed.recover(ctx, id, log_config, files),
+                    None => Log::recover(id, log_config, files).repair(ctx),
+                }
             }
         };
         let checkpoint = self.checkpoint.remove(&id);

@@ -175,6 +175,13 @@ impl RecordBatch {
         Ok(())
     }
 
+    /// A copy that keeps no larger buffer alive, such as the segment that it was read from.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detached(&self) -> RecordBatch {
+        RecordBatch(Bytes::copy_from_slice(&self.0))
+    }
+
     /// The same records stamped by the leader: base offset and leader epoch. One copy, no new CRC.
     ///
     /// # Panics

@@ -1,0 +1,152 @@
+//! Keeps a restart from holding all of a large disk in memory at once.
+//!
+//! A broker reads its segments at its start, but recovers a log only once it knows the topic's configs. Large segments
+//! wait for that in a run-length encoding, which suits generated records, and are unpacked one log at a time.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{Log, LogConfig, LogFiles};
+use crate::machine::Context;
+use crate::sorted::SortedMap;
+use crate::trace::Event;
+use crate::types::{Offset, TopicPartition};
+
+/// Smaller segments are not worth the time.
+const MIN_BYTES: usize = 8 << 20;
+
+/// The segments of one log that are packed, by base offset. Its [`LogFiles`] list them as empty.
+#[derive(Default)]
+pub(crate) struct PackedSegments(SortedMap<Offset, Runs>);
+
+/// Bytes as runs of equal words.
+pub(crate) struct Runs {
+    /// Each word, and how often it occurs in a row.
+    runs: Vec<([u8; 8], u8)>,
+    /// What follows the last whole word.
+    rest: Vec<u8>,
+    len: usize,
+}
+
+impl Runs {
+    /// `None` unless the segment is large, and this halves it.
+    pub fn pack(bytes: &[u8]) -> Option<Runs> {
+        if bytes.len() < MIN_BYTES {
+            return None;
+        }
+        let (words, rest) = bytes.as_chunks();
+        let mut runs = Vec::new();
+        for run in words.chunk_by(|word, next| word == next) {
+            for part in run.chunks(u8::MAX.into()) {
+                runs.push((part[0], part.len() as u8));
+            }
+            if size_of_val(&runs[..]) > bytes.len() / 2 {
+                return None;
+            }
+        }
+        Some(Runs {
+            runs,
+            rest: rest.to_vec(),
+            len: bytes.len(),
+        })
+    }
+
+    fn unpack(&self) -> Bytes {
+        let mut words = Vec::with_capacity(self.len.div_ceil(8));
+        for (word, count) in &self.runs {
+            words.resize(words.len() + usize::from(*count), *word);
+        }
+        let mut bytes = words.into_flattened();
+        bytes.extend_from_slice(&self.rest);
+        bytes.into()
+    }
+}
+
+impl PackedSegments {
+    pub fn insert(&mut self, base_offset: Offset, segment: Runs) {
+        self.0.insert(base_offset, segment);
+    }
+
+    /// The files with all their content.
+    pub fn unpack(&self, mut files: LogFiles) -> LogFiles {
+        for (base_offset, bytes) in &mut files.segments {
+            if let Some(segment) = self.0.get(base_offset) {
+                *bytes = segment.unpack();
+            }
+        }
+        files
+    }
+
+    /// Recovers and repairs the log, and leaves nothing that refers to the unpacked bytes.
+    pub fn recover(self, ctx: &mut Context<'_>, partition: TopicPartition, config: LogConfig, files: LogFiles) -> Log {
+        let recover = move || Log::recover(partition, config, self.unpack(files.clone()));
+        // The fact has every batch. Recovery is a pure function, so it can be repeated when the host takes the fact.
+        let mut log = recover().repair_and(ctx, |out, mut fact| {
+            fact.batches = Vec::new();
+            fact.files = Vec::new();
+            out.trace_lazily(Box::new(move || {
+                let recovered = recover();
+                fact.batches = recovered.batches;
+                fact.files = recovered.files;
+                Event::LogRecovered(fact)
+            }));
+        });
+        log.tail.detach();
+        log
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::{format, vec};
+
+    use super::*;
+    use crate::config::{Quirks, TopicConfig};
+    use crate::machine::{Instant, Now, Outbox, Output};
+    use crate::protocol::BatchBuilder;
+    use crate::random::Random;
+    use crate::types::{LeaderEpoch, Timestamp, TopicId};
+
+    #[test]
+    fn a_packed_segment_with_a_torn_end_is_recovered_like_a_plain_one() {
+        let mut segment = Vec::new();
+        for offset in 0..90 {
+            let mut builder = BatchBuilder::new();
+            builder.push(Timestamp(1), None, Some(&vec![offset as u8; 100_001]), &[]);
+            segment.extend_from_slice(builder.build().stamped(Offset(offset), LeaderEpoch(0)).bytes());
+        }
+        segment.truncate(MIN_BYTES + 3);
+        let runs = Runs::pack(&segment).unwrap();
+        assert!(runs.unpack() == segment);
+
+        let partition = TopicPartition::new(TopicId(7), 0);
+        let config = LogConfig::of_topic(&TopicConfig::default(), 1 << 20, Quirks::default());
+        let files = |bytes| LogFiles::from(vec![(Offset::ZERO, bytes)]);
+        let mut packed = PackedSegments::default();
+        packed.insert(Offset::ZERO, runs);
+        assert_eq!(
+            outputs(|ctx| packed.recover(ctx, partition, config, files(Bytes::new()))),
+            outputs(|ctx| Log::recover(partition, config, files(segment.into())).repair(ctx)),
+        );
+    }
+
+    fn outputs(recover: impl FnOnce(&mut Context<'_>) -> Log) -> Vec<alloc::string::String> {
+        let now = Now {
+            monotonic: Instant(0),
+            wall: Timestamp(0),
+        };
+        let mut out = Outbox::default();
+        let log = recover(&mut Context::new(now, &mut Random::new(0, "test"), &mut out));
+        assert_eq!(log.log_end_offset(), Offset(83));
+        out.listen(true);
+        let describe = |output| match output {
+            Output::Trace(Event::LogRecovered(fact)) => {
+                format!("{:?}", (fact.batches, fact.cut_bytes, fact.files[0].bytes.len()))
+            }
+            other => format!("{other:?}"),
+        };
+        core::iter::from_fn(|| out.poll()).map(describe).collect()
+    }
+}
