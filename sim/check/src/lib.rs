@@ -381,6 +381,10 @@ impl Observer for Checks {
     }
 
     fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        self.scan_segments(node, &mut segments.iter().cloned());
+    }
+
+    fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
         self.nodes.disks.read(node, segments);
     }
 

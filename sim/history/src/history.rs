@@ -795,6 +795,12 @@ pub trait Observer {
     /// These segments are on the disk of a node that starts, or has just lost power: each with its log and its base offset, in order.
     fn segments(&mut self, _node: NodeId, _segments: &[(TopicPartition, Offset, Bytes)]) {}
 
+    /// The same one by one, for an observer that need not have a whole disk in memory.
+    #[doc(hidden)]
+    fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
+        self.segments(node, &Vec::from_iter(segments));
+    }
+
     /// How the wall clock of a node runs. Called at the start, and whenever a fault changes its clocks.
     #[doc(hidden)]
     fn wall_clock(&mut self, _node: NodeId, _period: ClockPeriod) {}

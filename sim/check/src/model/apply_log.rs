@@ -42,7 +42,7 @@ impl<'a> Partition {
         });
         replica.mirror.segments_found(segments.collect());
         replica.mirror.forget_records(&self.ledger.batches);
-        replica.mirror.shrink();
+        replica.mirror.detach();
         replica.mirror.regain(&self.ledger.batches);
         if let Some(base) = restart.log.foreign.filter(|_| restart.log.has_stale_segment) {
             let stale = Harm::StaleRecords.since(now).over(base..replica.mirror.end());

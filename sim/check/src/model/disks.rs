@@ -48,11 +48,11 @@ impl Segment {
 
 impl Disks {
     /// The disk of a node has these segments now.
-    pub fn read(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+    pub fn read(&mut self, node: NodeId, segments: impl IntoIterator<Item = (TopicPartition, Offset, Bytes)>) {
         let logs = self.0.entry(node).or_default();
         logs.clear();
         for (partition, base, bytes) in segments {
-            logs.entry(*partition).or_default().push(Segment::read(*base, bytes));
+            logs.entry(partition).or_default().push(Segment::read(base, &bytes));
         }
     }
 
@@ -105,7 +105,7 @@ mod tests {
             ("without its first", vec![file(2, 2, 0, 0)], 0),
         ] {
             let mut disks = Disks::default();
-            disks.read(NodeId(1), &files);
+            disks.read(NodeId(1), files);
             assert_eq!(disks.intact_end(NodeId(1), log, Offset(0)), Some(Offset(end)), "{what}");
         }
     }

@@ -502,9 +502,9 @@ impl Mirror {
         self.recent.iter()
     }
 
-    /// Frees the room that the records of a recovered log took.
-    pub fn shrink(&mut self) {
-        self.recent.shrink_to_fit();
+    /// Lets go of the segments that a restart has read, of which its few recent batches are a part.
+    pub fn detach(&mut self) {
+        self.recent = self.recent.iter().map(RecordBatch::detached).collect();
     }
 
     /// Whether nothing behind its last cut is known to be durable.

@@ -101,6 +101,15 @@ impl Observer for FanOut {
         }
     }
 
+    /// Only the checks and a journey read segments, and a journey keeps them.
+    fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
+        if self.journey.is_some() {
+            self.segments(node, &Vec::from_iter(segments));
+        } else {
+            self.checks.scan_segments(node, segments);
+        }
+    }
+
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
         forward!(@all self not_durable (at, node, partition, offsets.clone()));
     }

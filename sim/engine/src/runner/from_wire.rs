@@ -138,6 +138,10 @@ impl Observer for FromWire {
         self.observers.segments(node, segments);
     }
 
+    fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
+        self.observers.scan_segments(node, segments);
+    }
+
     fn look(&mut self, at: At, _awaited: &[NodeId], hindered: &[NodeId]) {
         self.observers.look(at, &[], hindered);
     }

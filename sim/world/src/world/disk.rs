@@ -127,8 +127,13 @@ impl Disk {
 
     /// At most `len` bytes from `at`; a missing file is empty.
     pub(super) fn read(&self, name: FileName, at: u64, len: u64) -> Bytes {
+        self.slice(name, at, len).join()
+    }
+
+    /// The same, in pieces that are not joined yet.
+    pub(super) fn slice(&self, name: FileName, at: u64, len: u64) -> Rope {
         let cache = self.files.get(&name).and_then(|file| file.cache.as_ref());
-        cache.map_or_else(Bytes::new, |cache| cache.read(at, len))
+        cache.map_or_else(Rope::default, |cache| cache.slice(at, len))
     }
 
     /// Puts `bytes` at `at` of the cached file.
@@ -285,7 +290,13 @@ impl Disk {
     /// Cuts the power: of what is not durable a random part survives. Returns how many written bytes are gone.
     pub fn lose_power(&mut self, random: &mut Random) -> u64 {
         self.names.clear();
-        let lost = self.files.values_mut().map(|file| file.lose_power(random)).sum();
+        let mut lost = 0;
+        for file in self.files.values_mut() {
+            lost += file.lose_power(random);
+            if self.size > LARGE_DISK {
+                file.compress();
+            }
+        }
         self.files.retain(|_, file| !file.is_gone());
         let left = self.list();
         self.size = left.iter().map(|(_, len)| len).sum();
@@ -303,7 +314,7 @@ impl Disk {
             if partition == TopicPartition::CLUSTER_METADATA {
                 continue;
             }
-            let mut rest = cache.read(0, cache.len());
+            let mut rest = cache.join();
             while let Ok(batch) = RecordBatch::parse(&rest) {
                 let _read = rest.split_to(batch.bytes().len());
                 let last_byte = cache.len() - rest.len() as u64 - 1;
@@ -321,14 +332,11 @@ impl Disk {
     }
 
     /// Every segment with its log and its base offset, as processes see it.
-    pub(super) fn read_segments(&self) -> Vec<(TopicPartition, Offset, Bytes)> {
-        self.list()
-            .into_iter()
-            .filter_map(|(name, len)| match name {
-                FileName::Segment { partition, base_offset } => Some((partition, base_offset, self.read(name, 0, len))),
-                _ => None,
-            })
-            .collect()
+    pub(super) fn read_segments(&self) -> impl Iterator<Item = (TopicPartition, Offset, Bytes)> {
+        self.list().into_iter().filter_map(|(name, len)| match name {
+            FileName::Segment { partition, base_offset } => Some((partition, base_offset, self.read(name, 0, len))),
+            _ => None,
+        })
     }
 
     /// Whose files are there, each as often as it has some.
@@ -497,7 +505,7 @@ impl File {
     /// Changes the bits of `mask` in the byte at `at`, wherever it is or will be.
     fn flip(&mut self, at: u64, mask: u8) {
         for content in [&mut self.cache, &mut self.durable].into_iter().flatten() {
-            if let [byte] = content.read(at, 1)[..] {
+            if let [byte] = content.slice(at, 1).join()[..] {
                 content.write(at, Bytes::copy_from_slice(&[byte ^ mask]).into());
             }
         }

@@ -9,6 +9,7 @@ use broker_core::machine::Input;
 use super::disk::SyncPoint;
 use super::flows::Flying;
 use super::network::{Connection, Handshake, Message};
+use super::rope::Rope;
 use crate::program::station::SleeperId;
 
 /// What the queue holds.
@@ -91,7 +92,23 @@ pub(super) struct DiskDone {
     pub(super) file: Option<FileName>,
     /// What becomes durable by it.
     pub(super) durable: Option<SyncPoint>,
-    pub(super) result: Result<DiskReply, DiskError>,
+    pub(super) result: Result<Reply, DiskError>,
+}
+
+/// What a disk will answer.
+pub(super) enum Reply {
+    Ready(DiskReply),
+    /// The bytes of a read. They are joined only when it is done, since a broker that starts asks for all files at once.
+    Read(Rope),
+}
+
+impl From<Reply> for DiskReply {
+    fn from(reply: Reply) -> DiskReply {
+        match reply {
+            Reply::Ready(reply) => reply,
+            Reply::Read(bytes) => DiskReply::Data(bytes.join()),
+        }
+    }
 }
 
 /// The kinds of delivered events, for the digest.

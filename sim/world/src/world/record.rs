@@ -118,6 +118,11 @@ impl World<'_> {
         }
         say!(self, debug, node, "{}", Words(self).event(&event));
         let flushed = match event {
+            // It holds a whole log, so it does not wait for other facts.
+            Event::LogRecovered(_) => {
+                let at = self.at();
+                return self.observer.caught_up().fact(at, node, &event);
+            }
             Event::Flushed(trace::Flushed { partition, end }) => Some((partition, end)),
             Event::ClientThrottled(ref fact) => {
                 self.mute(index, fact);
@@ -142,7 +147,9 @@ impl World<'_> {
     /// Shows the observer what is on the disk of a node.
     pub(super) fn show_disk(&mut self, index: usize) {
         let node = &self.nodes[index];
-        self.observer.caught_up().segments(node.id, &node.disk.read_segments());
+        self.observer
+            .caught_up()
+            .scan_segments(node.id, &mut node.disk.read_segments());
     }
 
     /// Adds to the history what the environment did to a node.

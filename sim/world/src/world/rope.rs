@@ -32,14 +32,10 @@ impl Rope {
             self.append(BytesMut::zeroed(gap).freeze().into());
         }
         let end = at + piece.len() as u64;
-        let behind = if end < self.len {
-            self.pieces_from(end)
-        } else {
-            Vec::new()
-        };
+        let behind = self.slice(end, u64::MAX);
         self.truncate(at);
         self.append(piece);
-        for later in behind {
+        for (_, later) in behind.pieces {
             self.append(later);
         }
     }
@@ -58,25 +54,33 @@ impl Rope {
         self.len = len;
     }
 
-    /// At most `len` bytes from `at`; shared if they lie in one piece.
-    pub(super) fn read(&self, at: u64, len: u64) -> Bytes {
+    /// At most `len` bytes from `at`.
+    pub(super) fn slice(&self, at: u64, len: u64) -> Rope {
+        let mut slice = Rope::default();
         let end = at.saturating_add(len).min(self.len);
         if at >= end {
-            return Bytes::new();
+            return slice;
         }
         let first = self.pieces.partition_point(|(start, _)| *start <= at) - 1;
-        let (start, piece) = &self.pieces[first];
-        if end <= start + piece.len() as u64 {
-            return piece.bytes().slice((at - start) as usize..(end - start) as usize);
-        }
-        let mut joined = BytesMut::with_capacity((end - at) as usize);
-        for (start, piece) in &self.pieces[first..] {
-            if *start >= end {
-                break;
+        for (start, piece) in self.pieces[first..].iter().take_while(|(start, _)| *start < end) {
+            let range = at.saturating_sub(*start) as usize..piece.len().min((end - start) as usize);
+            if range.len() == piece.len() {
+                slice.append(piece.clone());
+            } else {
+                slice.append(piece.bytes().slice(range).into());
             }
-            let from = at.saturating_sub(*start) as usize;
-            let to = (end - start).min(piece.len() as u64) as usize;
-            joined.extend_from_slice(&piece.bytes()[from..to]);
+        }
+        slice
+    }
+
+    /// All of its bytes; shared if they lie in one piece.
+    pub(super) fn join(&self) -> Bytes {
+        if let [(_, only)] = &self.pieces[..] {
+            return only.bytes();
+        }
+        let mut joined = BytesMut::with_capacity(self.len as usize);
+        for (_, piece) in &self.pieces {
+            joined.extend_from_slice(&piece.bytes());
         }
         joined.freeze()
     }
@@ -95,14 +99,6 @@ impl Rope {
         let start = self.len;
         self.len += piece.len() as u64;
         self.pieces.push((start, piece));
-    }
-
-    fn pieces_from(&self, at: u64) -> Vec<Piece> {
-        let first = self.pieces.partition_point(|(start, _)| *start <= at) - 1;
-        let (start, cut) = &self.pieces[first];
-        let mut pieces = vec![cut.bytes().slice((at - start) as usize..).into()];
-        pieces.extend(self.pieces[first + 1..].iter().map(|(_, piece)| piece.clone()));
-        pieces
     }
 }
 
@@ -132,10 +128,10 @@ mod tests {
                     rope.truncate(at);
                 }
                 prop_assert_eq!(rope.len(), model.len() as u64);
-                prop_assert_eq!(&rope.read(0, u64::MAX)[..], &model[..]);
+                prop_assert_eq!(&rope.join()[..], &model[..]);
                 let from = (at as usize).min(model.len());
                 let to = (from + len).min(model.len());
-                prop_assert_eq!(&rope.read(at, len as u64)[..], &model[from..to]);
+                prop_assert_eq!(&rope.slice(at, len as u64).join()[..], &model[from..to]);
             }
         }
     }
@@ -145,6 +141,6 @@ mod tests {
         let bytes = Bytes::from(vec![7; 100]);
         let mut rope = Rope::default();
         rope.write(0, bytes.clone().into());
-        assert_eq!(rope.read(10, 20).as_ptr(), bytes[10..].as_ptr());
+        assert_eq!(rope.slice(10, 20).join().as_ptr(), bytes[10..].as_ptr());
     }
 }

@@ -11,7 +11,7 @@ use broker_core::types::Listener;
 use super::cores::Admission;
 use super::drives::DiskTime;
 use super::engine::World;
-use super::event::{self, Delivery, DiskDone, WorldEvent};
+use super::event::{self, Delivery, DiskDone, Reply, WorldEvent};
 use super::network::Connection;
 use super::node::{Kind, Node, PerByte, State, Taken};
 
@@ -513,23 +513,30 @@ impl World<'_> {
             }
             DiskOp::List => {
                 let reply = DiskReply::Files(node.disk.list());
-                self.end_disk_operation(index, op, None, DiskTime::default(), None, Ok(reply));
+                self.end_disk_operation(index, op, None, DiskTime::default(), None, Ok(Reply::Ready(reply)));
             }
             DiskOp::Read { file, at, len } => {
-                let bytes = node.disk.read(file, at, len);
-                let missing = node.page_cache.touch(file, at, bytes.len() as u64);
+                let bytes = node.disk.slice(file, at, len);
+                let missing = node.page_cache.touch(file, at, bytes.len());
                 let time = DiskTime::in_turn(disk_time(node, self.costs.disk, missing));
                 node.drives
                     .delay_writes(file, node.busy_until.max(self.now), time.in_turn);
                 if node.drives.has_cache() {
                     node.usage.disk += time.in_turn;
                 }
-                self.end_disk_operation(index, op, Some(file), time, None, Ok(DiskReply::Data(bytes)));
+                self.end_disk_operation(index, op, Some(file), time, None, Ok(Reply::Read(bytes)));
             }
             DiskOp::Sync { file } => {
                 let (point, dirty) = node.disk.sync(file);
                 let time = self.sync_time(index, dirty);
-                self.end_disk_operation(index, op, Some(file), time, Some(point), Ok(DiskReply::Done));
+                self.end_disk_operation(
+                    index,
+                    op,
+                    Some(file),
+                    time,
+                    Some(point),
+                    Ok(Reply::Ready(DiskReply::Done)),
+                );
             }
             DiskOp::Replace { file, bytes } => {
                 self.memory += bytes.len() as u64;
@@ -538,7 +545,14 @@ impl World<'_> {
                 node.page_cache.touch(file, 0, len);
                 let point = node.disk.replace(file, bytes);
                 let time = self.sync_time(index, len);
-                self.end_disk_operation(index, op, Some(file), time, Some(point), Ok(DiskReply::Done));
+                self.end_disk_operation(
+                    index,
+                    op,
+                    Some(file),
+                    time,
+                    Some(point),
+                    Ok(Reply::Ready(DiskReply::Done)),
+                );
             }
         }
         if self.observer.wants_stored && self.nodes[index].disk.size() != before {
@@ -575,7 +589,7 @@ impl World<'_> {
         file: Option<FileName>,
         time: DiskTime,
         durable: Option<super::disk::SyncPoint>,
-        result: Result<DiskReply, DiskError>,
+        result: Result<Reply, DiskError>,
     ) {
         let node = &mut self.nodes[index];
         let end = node.drives.work(file, node.busy_until.max(self.now), time);
@@ -613,7 +627,7 @@ impl World<'_> {
         let input = Input::Disk {
             op: done.op,
             file: done.file,
-            result: done.result,
+            result: done.result.map(DiskReply::from),
         };
         self.reach(done.node, done.incarnation, input, 0);
     }
