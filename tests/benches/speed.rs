@@ -69,6 +69,19 @@ fn records_at_rf_3(bencher: Bencher) {
         .bench_local(|| run(&scenario, 0, Wanted::default()));
 }
 
+/// Records of Kafka's default clients, about one to a batch: the first minute of `default-clients.toml`.
+#[divan::bench(sample_count = 5)]
+fn default_clients(bencher: Bencher) {
+    let mut scenario = load("../tests/benches/default-clients");
+    scenario.duration = core::time::Duration::from_secs(60);
+    scenario.faults.clear();
+    let records = run(&scenario, 0, Wanted::default()).records_consumed;
+    assert!(records > 55_000, "{records} records");
+    bencher
+        .counter(ItemsCount::new(records))
+        .bench_local(|| run(&scenario, 0, Wanted::default()));
+}
+
 /// Messages between two machines that do nothing else.
 #[divan::bench(sample_count = 10)]
 fn bare_events(bencher: Bencher) {
