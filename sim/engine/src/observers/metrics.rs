@@ -80,7 +80,7 @@ pub struct Metrics {
     pending: Pending,
     health: Health,
     /// If false, it gathers only what [`Series::figures`] needs.
-    is_detailed: bool,
+    pub(crate) is_detailed: bool,
     /// If false, the series get no buckets.
     is_drawn: bool,
     /// Whether time lag and offset lag are wanted.

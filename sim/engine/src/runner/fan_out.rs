@@ -91,11 +91,13 @@ impl Observer for FanOut {
             journey,
             timeline,
         } = self;
-        timer.follow(checks);
         let converted = entry.as_consumer_entry();
         let common = converted.as_ref().unwrap_or(entry);
-        forward!(@each entry (common): Some(timer), send_times, Some(causes), own, reached, journey, timeline);
-        forward!(@each entry (entry): metrics, Some(checks));
+        timer.entry(common);
+        causes.entry(common);
+        forward!(@each entry (common): send_times, own, reached, journey, timeline);
+        forward!(@each entry (entry): metrics);
+        checks.entry(entry);
         if self.timeline.as_ref().is_some_and(Recorder::is_full) {
             self.thin_timeline();
         }
@@ -110,6 +112,28 @@ impl Observer for FanOut {
         }
     }
 
+    /// This is the most frequent callback, and in most trials only the checks read it.
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        match self {
+            FanOut {
+                reached: None,
+                timeline: None,
+                metrics: None | Some(Metrics { is_detailed: false, .. }),
+                checks,
+                ..
+            } => checks.traffic(at, link, traffic),
+            _ => {
+                forward!(@all self traffic (at, link, traffic));
+            }
+        }
+    }
+
+    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        forward!(@all self look (at, awaited, hindered));
+        // The checks forget records only at a tick.
+        self.timer.follow(&self.checks);
+    }
+
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
         forward!(@all self not_durable (at, node, partition, offsets.clone()));
     }
@@ -119,8 +143,6 @@ impl Observer for FanOut {
         fn segments(node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]);
         fn spins(at: At, node: NodeId, wakes: u32);
         fn neglected(at: At, node: NodeId, client: NodeId, how: Neglect);
-        fn traffic(at: At, link: Link, traffic: Traffic<'_>);
-        fn look(at: At, awaited: &[NodeId], hindered: &[NodeId]);
         fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
         fn carried(at: At, node: NodeId, received: u64, sent: u64);
         fn congested(at: At);

@@ -111,7 +111,7 @@ impl<'a> Backlog<'a> {
     /// and so frequent that catching up for each would leave nothing to buffer. A connection's traffic stays in order.
     #[inline]
     pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        let is_committing = self.committing.contains(&link.number);
+        let is_committing = !self.committing.is_empty() && self.committing.contains(&link.number);
         let (id, commit) = match traffic {
             _ if self.is_from_wire => return self.caught_up().traffic(at, link, traffic),
             Traffic::Asked(id, body @ Request::OffsetCommit(_)) => (id, Commit::Asked(body.clone().into())),

@@ -127,6 +127,7 @@ impl Timer {
     }
 
     /// A machine stated a fact.
+    #[inline]
     pub fn fact(&mut self, event: &Event) {
         if let Event::TopicCreated(trace::TopicCreated { name, topic, .. }) = event {
             self.topics.entry(*topic).or_insert_with(|| name.clone());
@@ -152,7 +153,6 @@ impl Timer {
     }
 
     /// Forgets the records that the checks have forgotten, since nobody will receive them again.
-    #[inline]
     pub(crate) fn follow(&mut self, checks: &Checks) {
         let forgotten = checks.forgotten();
         if forgotten != self.sent.forgotten
@@ -280,10 +280,10 @@ impl Sent {
 
     /// When a record was sent, if it is timed. Records of a user may look as if they had a name.
     fn at(&self, uid: Uid) -> Option<SimTime> {
-        self.times
-            .get(usize::try_from(uid.0).ok()?)
-            .copied()
-            .filter(|sent| *sent != Sent::UNTIMED)
+        match self.times.get(uid.0 as usize) {
+            None | Some(&Sent::UNTIMED) => None,
+            Some(sent) => Some(*sent),
+        }
     }
 }
 
