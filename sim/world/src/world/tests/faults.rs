@@ -11,6 +11,7 @@ use crate::faults::one_way::OneWay;
 use crate::faults::stop::Stop;
 use crate::faults::stop_in_sync::StopInSync;
 use crate::faults::{Drift, Ends, Messages};
+use crate::history::NOWHERE;
 
 /// Between two brokers.
 fn ends(from: u32, to: u32) -> Ends {
@@ -56,7 +57,7 @@ fn a_partition_is_silent_and_ends_with_new_connections() {
     );
     assert_eq!(play.marks(2, MS * 750, MS * 760), ["closed"]);
     assert_eq!(play.report.faults[0].name, "partition broker 1 | broker 2");
-    let history: Vec<&str> = play.marks(0, Duration::ZERO, S);
+    let history: Vec<&str> = play.marks(NOWHERE.0, Duration::ZERO, S);
     let expected = [
         "FaultBegan(\"partition broker 1 | broker 2\", Isolation)",
         "FaultTargets([1, 2])",
@@ -360,7 +361,7 @@ fn all_faults_end_with_the_safety_phase() {
         play.marks(1, S * 2, S * 3),
         ["sends 1 to 2", "request 2 from 3", "response 1 from 2"]
     );
-    assert!(play.marks(0, S * 2, S * 3).contains(&"Healed"));
+    assert!(play.marks(NOWHERE.0, S * 2, S * 3).contains(&"Healed"));
     for fault in &play.report.faults {
         assert!(fault.fired && fault.to == SimTime(2_000_000_000), "{fault:?}");
     }
