@@ -26,7 +26,7 @@ pub struct Disk {
     files: IndexedMap<FileName, Box<File>>,
     /// Counts operations; a sync covers those with a lower number.
     sequence: u64,
-    /// Names that writes and removals made and took away, and that no later sync has made durable yet: by folder, in order.
+    /// The names that were made or removed and that no sync has made durable yet: by folder, in order.
     names: BTreeMap<Option<TopicPartition>, Vec<(u64, FileName)>>,
     /// Bytes of all files as processes see them.
     size: u64,

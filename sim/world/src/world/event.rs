@@ -98,7 +98,7 @@ pub(super) struct DiskDone {
 /// What a disk will answer.
 pub(super) enum Reply {
     Ready(DiskReply),
-    /// The bytes of a read. They are joined only when it is done, since a broker that starts asks for all files at once.
+    /// The bytes of a read. They are joined when it is done, since a starting broker asks for all files at once.
     Read(Rope),
 }
 
