@@ -27,6 +27,7 @@ mod events;
 mod exact;
 mod figures;
 mod finish;
+mod gaps;
 mod groups;
 mod health;
 mod measured;

@@ -6,6 +6,7 @@ use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicName};
 
 use super::curve::waiting_since;
+use super::gaps::Gaps;
 use super::steps::{SECOND, Steps};
 use crate::history::{SendsOk, SentRecord, SimTime, TransactionStep, Uid};
 
@@ -67,8 +68,8 @@ struct Outage {
     last_write: SimTime,
     /// From when to when sends have been waiting and failing since then.
     failing: Option<(SimTime, SimTime)>,
-    /// The gaps between earlier writes that are longer than every later one, oldest first.
-    gaps: Vec<(SimTime, SimTime)>,
+    /// Empty for a topic.
+    gaps: Gaps,
 }
 
 /// The start and the end of each wait that was the oldest at some time. Both ascend.
@@ -186,7 +187,7 @@ impl TopicSends {
     fn written(&mut self, sent: SimTime, now: SimTime, partition: PartitionIndex) {
         let outage = self.partitions.entry(partition).or_default();
         let is_first = outage.last_write == SimTime(0);
-        self.longest_outage = self.longest_outage.max(outage.longest_gap_since(sent));
+        self.longest_outage = self.longest_outage.max(outage.gaps.written(sent, now));
         let since = outage.end(sent, now).min(self.whole.end(sent, now));
         self.waits.add(sent.min(since), now);
         let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
@@ -205,7 +206,7 @@ impl TopicSends {
         let in_partition = match partition {
             Some(partition) => {
                 let outage = self.partitions.entry(partition).or_default();
-                self.longest_outage = self.longest_outage.max(outage.longest_gap_since(sent));
+                self.longest_outage = self.longest_outage.max(outage.gaps.reveal(sent));
                 outage.extend(sent, now)
             }
             // The send is taken to have waited for the partition that has been silent longest.
@@ -232,25 +233,9 @@ impl Outage {
         // A send that was held up shows that the outage had gone on since the last failure.
         let was_held_up = now.0 > sent.0 + SECOND / 2;
         let start = self.start(sent, if was_held_up { IDLE } else { 0 });
-        if self.last_write > SimTime(0) {
-            let length = now.0 - self.last_write.0;
-            while self.gaps.last().is_some_and(|(from, until)| until.0 - from.0 <= length) {
-                self.gaps.pop();
-            }
-            self.gaps.push((self.last_write, now));
-        }
         self.last_write = now;
         self.failing = None;
         start
-    }
-
-    /// The longest gap that a send waited through, in nanoseconds. Another producer's later send may have ended it.
-    fn longest_gap_since(&self, sent: SimTime) -> u64 {
-        let overlapping = self.gaps.iter().rev().take_while(|(_, until)| *until > sent);
-        overlapping
-            .map(|(from, until)| until.0 - sent.max(*from).0)
-            .max()
-            .unwrap_or(0)
     }
 
     /// A send failed. Returns when the outage began.

@@ -11,6 +11,7 @@ use sim_history::sparse::SparseVec;
 
 use super::buckets::Buckets;
 use super::exact::Exact;
+use super::gaps::Gaps;
 use super::samples::{Samples, Time, rank};
 use super::start_up::Early;
 use crate::history::{
@@ -62,6 +63,8 @@ struct Wait {
     served: SimTime,
     /// From when to when records waited, and failed in the end.
     failed: Option<(SimTime, SimTime)>,
+    /// Only for acknowledgements.
+    gaps: Gaps,
 }
 
 /// All times of a trial.
@@ -192,7 +195,9 @@ impl Timer {
         if self.taken.keeps_each
             && let Some(&first) = self.batch.iter().min()
         {
-            let since = self.waits.entry(ok.partition).or_default().serve(first, now);
+            let wait = self.waits.entry(ok.partition).or_default();
+            let revealed = wait.gaps.written(first, now);
+            let since = wait.serve(first, now).min(SimTime(now.0 - revealed));
             self.taken.add(Quantity::Gap, None, ok.partition, now, &[since]);
         }
     }
@@ -333,10 +338,8 @@ impl Wait {
     /// One that was sent at `sent` is served. Since when none of the partition was while one waited.
     fn serve(&mut self, sent: SimTime, now: SimTime) -> SimTime {
         let begun = self.begun(sent);
-        *self = Wait {
-            served: now,
-            failed: None,
-        };
+        self.served = now;
+        self.failed = None;
         begun
     }
 
