@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{AcksSetting, ProducerConfig};
 use sim_history::verdict::Check;
-use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, WorkerProgram};
+use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, Topic, WorkerProgram};
 
-/// A probing load sends at least this many records a second to each partition, and to each topic.
-const PARTITION_RATE: f64 = 0.4;
+/// A probing load sends at least this many records a second to each part of a topic that can fail, and to each topic.
+const PART_RATE: f64 = 0.4;
 const TOPIC_RATE: f64 = 2.0;
 /// A heavier load is scaled down to this many records, and bytes, a second, as far as those minimums allow.
 const TOTAL_RATE: f64 = 500.0;
@@ -76,7 +76,7 @@ fn add_producer(scenario: &mut Scenario, name: String, topic: &str, config: Prod
     });
 }
 
-/// Makes the load light, but such that every partition gets a record every few seconds.
+/// Makes the load light, but such that every leader and every member gets a record every few seconds.
 pub(crate) fn make_probing(scenario: &mut Scenario) {
     let share = affordable_share(scenario);
     // A worker writes rarely, or not at all while its input fails, so a producer with its settings stands in.
@@ -99,8 +99,15 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
         scenario.forbid.retain(|id| *id != provenance);
         scenario.allow.push(provenance);
     }
+    let needed = BTreeMap::from_iter(
+        scenario
+            .topics
+            .iter()
+            .map(|topic| (topic.name.clone(), least_rate(scenario, topic))),
+    );
     for (partitions, producers) in with_partitions(scenario) {
-        let least = per_producer(producers, TOPIC_RATE.max(PARTITION_RATE * f64::from(partitions)));
+        let needed = producers.topics.iter().filter_map(|topic| needed.get(topic));
+        let least = per_producer(producers, needed.copied().fold(TOPIC_RATE, f64::max));
         producers.rate = least.max(producers.rate * share);
         let enough = u64::from(partitions * PER_PARTITION);
         if partitions > 1 && !matches!(producers.keys.distribution, Keys::Uniform { count } if count >= enough) {
@@ -122,6 +129,23 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
     for consumers in &mut scenario.consumers {
         consumers.processing = busy.get(&consumers.name).map_or(consumers.processing, light);
     }
+}
+
+/// The rate at which each member of a group gets [`PART_RATE`], and so does each set of partitions that fail alike.
+fn least_rate(scenario: &Scenario, topic: &Topic) -> f64 {
+    let mut alike: BTreeMap<_, u32> = BTreeMap::new();
+    for replicas in &topic.replicas {
+        let mut zones = Vec::from_iter(replicas.iter().map(|id| scenario.cluster.zone_of(*id)));
+        zones.sort_unstable();
+        *alike.entry((replicas[0], zones)).or_default() += 1;
+    }
+    let readers = scenario
+        .workers
+        .iter()
+        .filter(|workers| workers.topics.contains(&topic.name));
+    let assigned = readers.map(|workers| (topic.partitions / workers.count).max(1));
+    let smallest = assigned.fold(alike.into_values().min().unwrap_or(1), u32::min);
+    PART_RATE * f64::from(topic.partitions) / f64::from(smallest)
 }
 
 /// The share of the load, up to 1, that a probing load may have.
