@@ -40,6 +40,10 @@ def test_cluster_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
     assert digest in (ROOT / "docs/throughput.svg").read_text(), f"the plot is of another trial: copy {plot} to docs/"
 
 
+def test_drill_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
+    Reader(tmp_path, environment | {"CLONE": str(ROOT)}).follow("docs/tutorial-drill.md")
+
+
 def test_sizing_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
     Reader(tmp_path, environment).follow("docs/tutorial-sizing.md")
     plot = tmp_path / "sizes/grid-billing.svg"
