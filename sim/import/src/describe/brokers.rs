@@ -13,6 +13,7 @@ use crate::properties::{Property, overlay};
 use crate::source::{ConfiguredBy, Found, Settings, Size};
 
 const MAX_BROKERS: usize = 100;
+const ELR_VERSION: &str = "eligible.leader.replicas.version";
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 
 /// Each internal topic, with the prefix of the brokers' settings for it.
@@ -157,11 +158,13 @@ fn fill_gaps(description: &Description<'_>, path: &str, brokers: &mut [Settings]
             counted(replicas as u64, "replica")
         ));
     }
-    if !description.shows_elr {
-        common.push(("eligible.leader.replicas.version", "0".to_owned()));
+    if !description.has_elr_column {
+        common.push((ELR_VERSION, "0".to_owned()));
         found
             .assumed
             .push("eligible leader replicas are off, as the outputs show none".to_owned());
+    } else if !description.shows_elr && stated(ELR_VERSION).is_none() {
+        found.assumed.push("eligible leader replicas are on".to_owned());
     }
     let assumed = |key, value: &str| Property::implied(format!("assumed for {path}"), key, value);
     for broker in brokers {

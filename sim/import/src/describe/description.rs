@@ -15,7 +15,9 @@ pub(super) struct Description<'a> {
     pub defaults: Config,
     pub topics: BTreeMap<&'a str, Topic<'a>>,
     pub groups: BTreeMap<&'a str, Group<'a>>,
-    /// Whether a partition's line has a list of eligible leader replicas.
+    /// Whether a partition's line has a list of eligible leader replicas. A cluster without them prints an empty one.
+    pub has_elr_column: bool,
+    /// Whether such a list names a broker.
     pub shows_elr: bool,
 }
 

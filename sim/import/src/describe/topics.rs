@@ -91,7 +91,10 @@ impl<'a> Listing<'a> {
         }
         let is_moving = field(line, "Adding Replicas:").is_some();
         description.topic(self.name, line)?.is_degraded |= is_moving || isr.len() < replicas.len();
-        description.shows_elr |= field(line, "Elr:").is_some_and(|list| list != "N/A");
+        if let Some(list) = field(line, "Elr:").filter(|list| *list != "N/A") {
+            description.has_elr_column = true;
+            description.shows_elr |= !list.is_empty();
+        }
 
         let leaving = BTreeSet::from_iter(ids(line, field(line, "Removing Replicas:").unwrap_or_default())?);
         replicas.retain(|id| !leaving.contains(id));

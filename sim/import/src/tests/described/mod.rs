@@ -173,10 +173,20 @@ fn only_what_is_not_shown_is_assumed() {
         "quorum",
         "__consumer_offsets",
         "only the 3 brokers",
-        "eligible",
+        "eligible leader replicas are off",
     ] {
         assert!(assumes(&bare, part) && !assumes(&shop, part), "{part}");
     }
+}
+
+#[test]
+fn only_a_listed_replica_proves_that_eligible_leader_replicas_are_on() {
+    let with = |columns| pasted(&listing("a", "", &["1,2"]).replace("Isr: 1,2", columns));
+    assert!(assumes(
+        &with("Isr: 1\tElr: \tLastKnownElr: "),
+        "eligible leader replicas are on"
+    ));
+    assert!(!assumes(&with("Isr: 1\tElr: 2\tLastKnownElr: "), "eligible"));
 }
 
 #[test]
