@@ -36,9 +36,16 @@ pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) 
     for (id, config) in &mut configs {
         overlay(config, description.defaults.properties());
         if let Some(broker) = description.brokers.get(id) {
-            overlay(config, broker.config.properties());
+            broker.config.apply_to(config);
         }
         overlay(config, &internal_sizes(description));
+    }
+    // A file without a broker's id stands for all of them.
+    for node in found.settings.iter_mut().filter(|node| is_broker(node)) {
+        for broker in description.brokers.values() {
+            node.properties
+                .retain(|property| !broker.config.unset.contains(&property.name));
+        }
     }
     let mut brokers = Vec::from_iter(configs.into_iter().map(|(id, config)| broker(path, Some(id), config)));
     if description.topics.values().any(|topic| !topic.replicas.is_empty()) {
@@ -80,6 +87,10 @@ fn broker(path: &str, id: Option<u32>, properties: Vec<Property>) -> Settings {
     }
 }
 
+fn is_broker(node: &Settings) -> bool {
+    node.kinds == [Kind::Broker] && node.text(ROLES).is_none_or(|roles| roles.contains("broker"))
+}
+
 /// Each broker's settings from the other files. Deployed brokers without ids get the described ones in order.
 fn take_deployed(description: &Description<'_>, found: &mut Found) -> Result<BTreeMap<u32, Vec<Property>>, Message> {
     let mut configs = BTreeMap::new();
@@ -94,8 +105,7 @@ fn take_deployed(description: &Description<'_>, found: &mut Found) -> Result<BTr
         id.map_or_else(|| node.node_ids.clone(), |id| vec![id])
     };
     let mut deployed = Vec::from_iter(found.settings.extract_if(.., |node| {
-        let is_broker = node.kinds == [Kind::Broker] && node.text(ROLES).is_none_or(|roles| roles.contains("broker"));
-        is_broker && (node.size.instances > Some(0) || !stated_ids(node).is_empty())
+        is_broker(node) && (node.size.instances > Some(0) || !stated_ids(node).is_empty())
     }));
     deployed.sort_by_key(|node| stated_ids(node).is_empty());
     for node in deployed {

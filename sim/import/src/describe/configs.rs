@@ -104,7 +104,7 @@ impl<'a> Owner<'a> {
     }
 }
 
-/// Reads `name=value sensitive=false synonyms={SOURCE:name=value, …}`, unless the value is secret or a default.
+/// Reads `name=value sensitive=false synonyms={SOURCE:name=value, …}`, unless the value is secret.
 fn read_entry(line: Line<'_>, owner: Owner<'_>, config: &mut Config) -> Result<(), Message> {
     let parts = || {
         let (setting, rest) = line.text.split_once(SENSITIVE)?;
@@ -119,14 +119,17 @@ fn read_entry(line: Line<'_>, owner: Owner<'_>, config: &mut Config) -> Result<(
     } else {
         Kind::Broker
     };
-    let is_default = match synonyms {
-        "" => KAFKA
-            .get(kind, name)
-            .is_none_or(|definition| definition.is_default(value)),
+    if sensitive != "false" {
+        return Ok(());
+    }
+    let is_default = match (synonyms, KAFKA.get(kind, name)) {
+        ("", Some(definition)) => definition.is_default(value),
+        ("", None) => return Ok(()),
         _ => synonyms.starts_with("DEFAULT_CONFIG:"),
     };
     // A `min.insync.replicas` that is missing would be reported as an assumption.
-    if sensitive != "false" || value == "null" || is_default && name != "min.insync.replicas" {
+    if value == "null" || is_default && name != "min.insync.replicas" {
+        config.unset.insert(name.to_owned());
         return Ok(());
     }
     config.set(name, value, line)

@@ -6,7 +6,7 @@ use broker_core::types::TopicName;
 
 use super::line::{COPY_AGAIN, Line};
 use crate::message::Message;
-use crate::properties::Property;
+use crate::properties::{Property, overlay};
 
 #[derive(Default)]
 pub(super) struct Description<'a> {
@@ -95,16 +95,28 @@ impl<'a> Description<'a> {
 
 /// The settings of a broker or a topic. Several outputs may show one, but only with the same value.
 #[derive(Default)]
-pub(super) struct Config(BTreeMap<String, Property>);
+pub(super) struct Config {
+    values: BTreeMap<String, Property>,
+    /// The settings that are shown to have their default.
+    pub unset: BTreeSet<String>,
+    /// Whether all settings without a value here have their default.
+    pub is_complete: bool,
+}
 
 impl Config {
     pub fn properties(&self) -> impl Iterator<Item = &Property> {
-        self.0.values()
+        self.values.values()
+    }
+
+    /// Replaces what another file says with what the outputs show.
+    pub fn apply_to(&self, properties: &mut Vec<Property>) {
+        properties.retain(|property| !self.is_complete && !self.unset.contains(&property.name));
+        overlay(properties, self.properties());
     }
 
     pub fn set(&mut self, name: &str, value: &str, line: Line<'_>) -> Result<(), Message> {
         let first = self
-            .0
+            .values
             .entry(name.to_owned())
             .or_insert_with(|| line.property(name, value));
         if first.value.replace(' ', "") != value.replace(' ', "") {

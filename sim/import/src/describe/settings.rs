@@ -6,7 +6,7 @@ use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 
 use super::description::{Description, Group};
 use crate::message::some_of;
-use crate::properties::{Property, overlay};
+use crate::properties::Property;
 use crate::source::{ConfiguredBy, Found, Settings};
 
 /// Removes or changes what a scenario cannot have, and says so.
@@ -67,7 +67,7 @@ pub(super) fn add(description: Description<'_>, found: &mut Found) {
         settings.title = topic.line.location();
         name.clone_into(&mut settings.name);
         settings.configured_by = ConfiguredBy::Cluster;
-        overlay(&mut settings.properties, topic.config.properties());
+        topic.config.apply_to(&mut settings.properties);
         if let Some(replicas) = topic.replicas.first() {
             settings.size.partitions = Some(topic.partitions);
             settings.size.replicas = Some(replicas.len() as u32);

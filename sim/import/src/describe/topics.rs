@@ -58,7 +58,10 @@ impl<'a> Listing<'a> {
     fn open(heading: Line<'a>, description: &mut Description<'a>) -> Result<Listing<'a>, Message> {
         let name = required(heading, "Topic:")?;
         let config = &mut description.topic(name, heading)?.config;
-        config.set_all(field(heading, "Configs:").unwrap_or_default(), heading)?;
+        if let Some(list) = field(heading, "Configs:") {
+            config.set_all(list, heading)?;
+            config.is_complete = true;
+        }
         Ok(Listing {
             heading,
             name,

@@ -218,6 +218,27 @@ fn outputs_override_and_complete_other_files() {
 }
 
 #[test]
+fn a_default_in_the_outputs_overrides_other_files() {
+    let resource = "kind: KafkaTopic\nmetadata: { name: orders }\nspec: { config: { flush.messages: 1 } }";
+    for (file, setting) in [
+        (("topic.yaml", resource), "flush.messages"),
+        (
+            ("server.properties", "node.id=101\nlog.flush.interval.messages=1"),
+            "log.flush.interval.messages",
+        ),
+        (
+            ("server.properties", "log.flush.interval.messages=1"),
+            "log.flush.interval.messages",
+        ),
+        (("server.properties", "log.retention.ms=5000"), "log.retention.ms"),
+    ] {
+        let is_kept = |files: &[(&str, &str)]| imported(files).0.scenario.contains(setting);
+        assert!(is_kept(&[file, SHOP[1]]), "{file:?}");
+        assert!(!is_kept(&[file, SHOP[0], SHOP[2]]), "{file:?}");
+    }
+}
+
+#[test]
 fn a_sensitive_value_is_never_written() {
     let secret = "Dynamic configs for broker 1 are:\n broker.rack=hunter2 sensitive=true synonyms={}\n\
                   Configs for brokers '1' are ssl.key.password=hunter2\n";
