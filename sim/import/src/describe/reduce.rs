@@ -1,7 +1,7 @@
 //! Reduces a large cluster to representative topics, partitions and groups.
 //!
 //! Each is sorted into kinds that fail alike. One of every kind is kept, even beyond the limits, and the kinds take
-//! turns for the room that is left.
+//! turns for the room that is left. A broker that would lose all of its partitions keeps one.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +85,8 @@ fn reduce_topics(description: &mut Description<'_>, racks: &Racks) {
             kept.extend(topics.first());
         }
     }
+    let brokers = user_topics(description).map(|(name, topic)| (name, topic.replicas.concat()));
+    cover_brokers(&mut kept, &brokers.collect());
     description.retain_topics(|name| is_internal(name) || kept.contains(name));
 }
 
@@ -93,15 +95,37 @@ fn reduce_partitions(description: &mut Description<'_>, racks: &Racks) {
         &Vec::from_iter(user_topics(description).map(|(_, topic)| topic.partitions)),
         MAX_PARTITIONS,
     );
-    for (_, topic) in description.topics.iter_mut().filter(|(name, _)| !is_internal(name)) {
+    let mut kept = BTreeSet::new();
+    let mut brokers = BTreeMap::new();
+    for (name, topic) in user_topics(description) {
         let kinds = topic
             .replicas
             .iter()
             .map(|replicas| spread(replicas, racks))
             .enumerate();
-        let kept = representatives(kinds, most as usize);
-        topic.partitions = topic.partitions.min(most).max(kept.len() as u32);
-        topic.replicas = kept.into_iter().map(|index| topic.replicas[index].clone()).collect();
+        for index in representatives(kinds, most as usize) {
+            kept.insert((name, index));
+        }
+        for (index, replicas) in topic.replicas.iter().enumerate() {
+            brokers.insert((name, index), replicas.clone());
+        }
+    }
+    cover_brokers(&mut kept, &brokers);
+    for (&name, topic) in description.topics.iter_mut().filter(|(name, _)| !is_internal(name)) {
+        let partitions = kept.range((name, 0)..(name, usize::MAX));
+        topic.replicas = partitions.map(|partition| brokers[partition].clone()).collect();
+        topic.partitions = topic.partitions.min(most).max(topic.replicas.len() as u32);
+    }
+}
+
+/// Keeps one more item for each broker that has none, since its failure would look harmless.
+fn cover_brokers<T: Ord + Copy>(kept: &mut BTreeSet<T>, brokers: &BTreeMap<T, Vec<u32>>) {
+    let mut covered = BTreeSet::from_iter(kept.iter().filter_map(|item| brokers.get(item)).flatten());
+    for (item, ids) in brokers {
+        if ids.iter().any(|id| !covered.contains(id)) {
+            kept.insert(*item);
+            covered.extend(ids);
+        }
     }
 }
 

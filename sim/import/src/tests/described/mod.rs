@@ -278,12 +278,27 @@ fn a_large_cluster_keeps_each_kind_of_topic() {
         &[&["0,1,2"; 900][..], &["0,3,6"]].concat(),
     );
     let scenario = pasted(&text);
-    assert!(assumes(&scenario, "50 of 2004 topics, 600 of 24904 partitions"));
+    assert!(assumes(&scenario, "98 of 2004 topics, 573 of 24904 partitions"));
     assert_eq!(scenario.cluster.brokers, 100);
     for name in ["x-single", "x-strict", "x-brief"] {
         assert_eq!(topic(&scenario, name).partitions, 1);
     }
     assert!(topic(&scenario, "x-one-rack").replicas.contains(&vec![0, 3, 6]));
+}
+
+#[test]
+fn a_sample_has_a_partition_on_each_broker() {
+    let mut text = String::new();
+    for index in 0..60 {
+        text += &listing(&format!("t{index}"), "", &[&["1"; 29][..], &["2"]].concat());
+    }
+    text += &listing("small", "", &["3"]);
+    let scenario = pasted(&text);
+    assert!(assumes(&scenario, "51 of 61 topics"));
+    for id in [2, 3] {
+        let partitions = scenario.topics.iter().flat_map(|topic| &topic.replicas);
+        assert_eq!(partitions.filter(|replicas| replicas.contains(&id)).count(), 1);
+    }
 }
 
 #[test]
