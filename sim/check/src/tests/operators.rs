@@ -131,6 +131,23 @@ fn a_reset_repeats_or_skips_the_records_between_the_two_offsets() {
 }
 
 #[test]
+fn a_reset_before_the_first_read_skips_what_the_group_would_have_read() {
+    let deletion = "{ at = '4s', delete_records = { topic = 'orders' } },";
+    let skipped = |policy: &str, target: &str, fault: &str| {
+        let workers = format!("start = '12s', consumer = {{ 'auto.offset.reset' = '{policy}' }}");
+        let text = RESET
+            .replace(AFTER, &workers)
+            .replace(r#"{ at = "4s", for = "8s", stop = "client billing/1" },"#, fault)
+            .replace("shift_by = 5", &format!("topic = 'orders', to = {target}"));
+        run(&text).1.findings.allowed(Check::SkippedProcessing)
+    };
+    assert_eq!(skipped("earliest", "7", ""), 7);
+    assert!(skipped("earliest", "'latest'", "") > 7);
+    assert_eq!(skipped("latest", "'latest'", ""), 0);
+    assert_eq!(skipped("earliest", "'earliest'", deletion), 0);
+}
+
+#[test]
 fn a_command_without_effect_says_why() {
     for (text, old, new, reason) in [
         (RESET, "11s", "3s", "the group has members"),

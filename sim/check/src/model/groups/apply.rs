@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{ConsumerConfig, IsolationLevel};
+use broker_core::config::{AutoOffsetReset, ConsumerConfig, IsolationLevel};
 use broker_core::trace::{
     Event, OffsetCommitted, OffsetDeleted, OffsetExpired, PartitionsLost, PartitionsRevoked, ResetCause,
 };
@@ -64,6 +64,11 @@ pub(crate) fn request_of(event: &Event) -> Option<&OffsetCommitted> {
 impl Model {
     /// Notes a fact about a group. Returns the term of the scene's node, if that is a coordinator of the group.
     pub(crate) fn observe_group_fact(&mut self, scene: &Scene<'_>, index: usize, event: &Event) -> Option<Term> {
+        if let Event::OffsetCommitted(fact) = event
+            && self.groups.is_reset(fact)
+        {
+            self.start_before_reset(index, fact.partition);
+        }
         if let Some((what, partitions, words)) = self.describe(scene, &self.groups.list[index], event) {
             self.note(scene, index, what, partitions, words);
         }
@@ -133,6 +138,29 @@ impl Model {
             (partition, Offset::ZERO),
             (Clause::OffsetExpired, Harm::Displaced),
         );
+    }
+
+    /// Workers that have yet to read a partition owe all of its records, unless they would start at its end.
+    #[cold]
+    fn start_before_reset(&mut self, index: usize, partition: TopicPartition) {
+        let Some(log) = self.place_of(partition).map(|log| &self.partitions[log]) else {
+            return;
+        };
+        let topic = log.topic.map(|topic| self.topics[topic].name.as_str());
+        let group = &mut self.groups.list[index];
+        if group.work.of(partition).is_some() {
+            return;
+        }
+        let reader = self.groups.workers.of_group(&group.id).find(|workers| {
+            workers.consumer.auto_offset_reset != AutoOffsetReset::Latest
+                && workers.subscription().any(|name| Some(name) == topic)
+        });
+        if let Some(workers) = reader {
+            if workers.consumer.isolation_level == IsolationLevel::ReadCommitted {
+                group.work.isolation = IsolationLevel::ReadCommitted;
+            }
+            group.work.moved(partition, log.deleted_below, true);
+        }
     }
 
     /// A coordinator has accepted the operator's commit.
