@@ -227,6 +227,19 @@ fn a_repeat_after_a_reset_is_not_needless_but_breaks_exactly_once_without_transa
 }
 
 #[test]
+fn a_rewind_excuses_no_repeat_below_its_target() {
+    // After the reset, another group copies the old records again. They are too few to look like a fan-out.
+    let workers =
+        format!("workers = [{{ name = 'audit', start = '12s', stop = '15s', topics = ['orders'], {FORWARDS} }},");
+    let text = reset_of_pipeline()
+        .replace("workers = [", &workers)
+        .replace("14s", "20s")
+        .replace(r#"10, start = "6s", stop = "8s""#, "100, start = '16s', stop = '18s'");
+    let needless = |target| wire::findings(&text.replace("shift_by = 5", target)).found(Check::NeedlessRepeat);
+    assert_eq!(["to = 0", "to = 7"].map(needless), [0, 7]);
+}
+
+#[test]
 fn only_an_unclean_election_loses_records() {
     let (_, judged) = run(ELECTION);
     let lost = judged.account.sum(Count::Lost).records;

@@ -53,7 +53,7 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>, setbacks: &Se
     };
     repeats.retain(|repeat| {
         let period = repeat.deliveries[0].at.time..=repeat.until.time + lead;
-        !setbacks.explain(service.partition(repeat.input), &repeat.deliveries, &period)
+        !setbacks.explain(repeat.input, &repeat.deliveries, &period)
     });
     repeats.sort_by_key(|repeat| repeat.until);
     for repeat in &repeats {

@@ -44,8 +44,8 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>, setbacks: &Se
             let stretch = works.get(index..=later.max(index + RECORDS))?;
             let period = first.received.time..=stretch.last()?.done.time;
             let next = checkpoints.get(checkpoints.partition_point(|at| at.time < *period.start()));
-            let is_overdue = next.is_none_or(|at| at.time > *period.end())
-                && !setbacks.explain(service.partition(first.input), &[], &period);
+            let is_overdue =
+                next.is_none_or(|at| at.time > *period.end()) && !setbacks.explain(first.input, &[], &period);
             is_overdue.then_some(stretch)
         });
         if let Some(stretch @ [first, .., last]) = overdue {

@@ -6,13 +6,13 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
-use broker_core::types::{NodeId, TopicPartition};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::Pipeline;
 use crate::deadline::slack;
 use crate::history::{At, Effect, SimTime};
 use crate::model::disturbances::{Cause, Disturbance};
-use crate::model::external::{Call, Delivery, Operation};
+use crate::model::external::{Call, Delivery, Operation, Traced};
 use crate::model::{Model, Scene};
 
 pub(super) struct Setbacks<'a> {
@@ -22,7 +22,8 @@ pub(super) struct Setbacks<'a> {
     /// The failed calls of those programs.
     failures: Vec<&'a Call>,
     /// When one of them lost a partition, other than by a clean shutdown, or an operator moved their group back in it.
-    revocations: Vec<(At, TopicPartition)>,
+    /// Each has the first offset that it can affect.
+    revocations: Vec<(At, TopicPartition, Offset)>,
     /// When they crashed, and when they or the cluster were under a fault.
     disturbed: Vec<RangeInclusive<SimTime>>,
 }
@@ -67,12 +68,17 @@ impl<'a> Setbacks<'a> {
             .iter()
             .filter(|change| !change.is_gain && involved.contains(&change.node))
             .filter(|change| !is_clean_shutdown(model, change.node, change.at))
-            .flat_map(|change| change.partitions.iter().map(|partition| (change.at, *partition)));
+            .flat_map(|change| {
+                change
+                    .partitions
+                    .iter()
+                    .map(|partition| (change.at, *partition, Offset::ZERO))
+            });
         let groups = service.groups.iter().filter_map(|group| model.groups.named(&group.0));
         let rewinds = groups
             .flat_map(|group| &group.offsets.resets)
             .filter(|reset| reset.to < reset.from)
-            .map(|reset| (reset.at, reset.partition));
+            .map(|reset| (reset.at, reset.partition, reset.to));
         Some(Setbacks {
             model,
             failures: failures.collect(),
@@ -82,16 +88,13 @@ impl<'a> Setbacks<'a> {
         })
     }
 
-    /// Whether there was one during `period`, for a record of `partition` with these deliveries.
-    pub fn explain(
-        &self,
-        partition: TopicPartition,
-        deliveries: &[&Delivery],
-        period: &RangeInclusive<SimTime>,
-    ) -> bool {
-        let was_revoked = |(at, revoked): &(At, TopicPartition)| {
+    /// Whether there was one during `period`, for an input with these deliveries.
+    pub fn explain(&self, input: Traced, deliveries: &[&Delivery], period: &RangeInclusive<SimTime>) -> bool {
+        let partition = self.model.partitions[input.partition].id;
+        let was_revoked = |(at, revoked, from): &(At, TopicPartition, Offset)| {
             period.contains(&at.time)
-                && (*revoked == partition || self.has_later_stages && revoked.topic != partition.topic)
+                && (*revoked == partition && *from <= input.offset
+                    || self.has_later_stages && revoked.topic != partition.topic)
         };
         let overlaps = |other: &RangeInclusive<SimTime>| other.start() <= period.end() && period.start() <= other.end();
         let earlier = &self.failures[..self.failures.partition_point(|call| call.sent.time <= *period.end())];
