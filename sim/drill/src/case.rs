@@ -16,8 +16,8 @@ use crate::load;
 use crate::results::Load;
 use crate::timing::{Timeouts, has_short_retention, usual_delay};
 
-/// Groups form within this time, apart from `group.initial.rebalance.delay.ms`.
-const START_UP: Duration = Duration::from_secs(12);
+/// Groups form and commit a priming burst within this time, apart from `group.initial.rebalance.delay.ms`.
+const START_UP: Duration = Duration::from_secs(18);
 /// Normal lag and latency are measured for this long before the failure.
 const CALM: Duration = Duration::from_secs(10);
 /// The load goes on for this long after the failure.
@@ -98,10 +98,10 @@ pub(crate) fn calm(base: &Scenario, load: Load) -> Result<Scenario, ScenarioErro
     let mut scenario = base.clone();
     if load == Load::Probe {
         load::make_probing(&mut scenario);
+        load::prime(&mut scenario, start(base));
     }
     scenario.measures.clear();
-    // `warm_start` waits for at most half of the duration.
-    finish(scenario, "calm", base.warm_up * 2)
+    finish(scenario, "calm", start(base) + CALM / 2)
 }
 
 pub(crate) struct Case {
@@ -109,6 +109,7 @@ pub(crate) struct Case {
     pub failure: Failure,
     /// A probing load that needed no change is the full one.
     pub load: Load,
+    pub is_primed: bool,
     /// The checks that the user forbids, and how many of the first measures are the user's.
     pub own_forbid: Vec<String>,
     pub own_measures: usize,
@@ -125,7 +126,11 @@ impl Case {
         let kind = failure.kind;
         let start = start(base);
         let mut scenario = with_load(base, kind, load);
+        let is_primed = load == Load::Probe;
         let load = if scenario == *base { Load::Full } else { Load::Probe };
+        if is_primed {
+            load::prime(&mut scenario, start);
+        }
         match kind {
             Kind::HotKey => load::heat_a_key(&mut scenario, base.warm_up),
             Kind::DoubleLoad => load::double(&mut scenario, base.warm_up),
@@ -159,6 +164,7 @@ impl Case {
             scenario: finish(scenario, name, script.end + aftermath)?,
             failure: failure.clone(),
             load,
+            is_primed,
             own_forbid,
             own_measures,
         })

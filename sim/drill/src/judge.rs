@@ -6,7 +6,7 @@ use reports::account::{Amount, Group, Topic};
 use reports::latency::{Distribution, Span};
 use reports::record::{Indicator, RunRecord};
 use sim_engine::runner::{Outcome, Verdict};
-use sim_history::verdict::Ruling;
+use sim_history::verdict::{Check, Ruling};
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::{CommitMode, Scenario, WorkerGroup};
 
@@ -60,6 +60,14 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     }
     for (name, group) in &groups {
         row.cells.push(trial.group_cell(name, group));
+    }
+    // Without priming, a first batch can block a partition until it expires. The primed trial shows any real outage.
+    if !case.is_primed && kind.hits_servers() && outcome.findings.allowed(Check::L5) > 0 {
+        for cell in &mut row.cells {
+            if cell.harms.remove(&Harm::Outage) {
+                cell.harms.insert(Harm::SlowFailover);
+            }
+        }
     }
     add_misses(case, outcome, &mut row.cells);
     if kind.hits_consumers() {

@@ -17,6 +17,11 @@ const TOTAL_BYTES: f64 = 500_000.0;
 const PER_PARTITION: u32 = 8;
 /// Readers are busy if their whole input would take more than this share of one member's time.
 pub(crate) const BUSY: f64 = 0.2;
+/// How many records each producer should have sent to each partition before a failure.
+const PRIMING: f64 = 16.0;
+/// The time from a priming burst to the failure, and the part of it in which readers must finish the burst.
+const PRIMING_LEAD: Duration = Duration::from_secs(16);
+const PRIMING_WORK: Duration = Duration::from_secs(3);
 
 /// Makes all clients run throughout, and gives each producer its mean rate.
 pub(crate) fn make_steady(scenario: &mut Scenario) {
@@ -129,6 +134,47 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
     for consumers in &mut scenario.consumers {
         consumers.processing = busy.get(&consumers.name).map_or(consumers.processing, light);
     }
+    let mut bursts: BTreeMap<String, f64> = BTreeMap::new();
+    for (partitions, producers) in with_partitions(scenario) {
+        for topic in &producers.topics {
+            *bursts.entry(topic.clone()).or_default() += priming_burst(producers, partitions);
+        }
+    }
+    let workers = scenario
+        .workers
+        .iter_mut()
+        .map(|group| (&group.topics[..], &mut group.processing));
+    let consumers = scenario
+        .consumers
+        .iter_mut()
+        .map(|group| (core::slice::from_ref(&group.topic), &mut group.processing));
+    for (topics, processing) in workers.chain(consumers) {
+        let burst: f64 = topics.iter().filter_map(|topic| bursts.get(topic)).sum();
+        *processing = PRIMING_WORK.div_f64(burst.max(1.0)).min(*processing);
+    }
+}
+
+/// Makes every producer write to every partition before the failure, as a long-running one has.
+///
+/// A failover can reorder a producer's very first batches, and then blocks the partition (KAFKA-19880).
+pub(crate) fn prime(scenario: &mut Scenario, failure: Duration) {
+    let window = Duration::from_millis(20);
+    for (partitions, producers) in with_partitions(scenario) {
+        let rate = per_producer(producers, priming_burst(producers, partitions) / window.as_secs_f64());
+        if rate > producers.rate {
+            let burst = RateChange {
+                length: Some(window),
+                ..RateChange::step(failure - PRIMING_LEAD, rate)
+            };
+            producers.schedule.insert(0, burst);
+        }
+    }
+}
+
+/// How many more records the group must send to each of its topics than it does anyway.
+fn priming_burst(producers: &ProducerGroup, partitions: u32) -> f64 {
+    let sent = producers.rate / per_producer(producers, 1.0) * PRIMING_LEAD.as_secs_f64();
+    (PRIMING * f64::from(partitions) * f64::from(producers.count) - sent).max(0.0)
 }
 
 /// The rate at which each member of a group gets [`PART_RATE`], and so does each set of partitions that fail alike.

@@ -10,6 +10,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_sound_cluster_passes_its_drill,
     #[ignore = "long"]
     drills_give_the_same_answers_in_ten_seeds,
+    a_drill_does_not_take_a_new_producer_for_a_weak_cluster,
     a_drill_tells_a_usual_wait_from_an_outage,
     a_cell_of_a_drill_replays_and_its_cured_file_passes,
     a_drill_suggests_no_cure_that_does_not_work,
@@ -77,6 +78,18 @@ fn drills_give_the_same_answers_in_ten_seeds(place: &Place) {
         find_planted(place, seed);
         pass_sound(place, seed);
     }
+}
+
+fn a_drill_does_not_take_a_new_producer_for_a_weak_cluster(place: &Place) {
+    let sparse = "--only zone-cut --set cluster.brokers=6 --set topics.0.partitions=12 \
+                  --set producers.0.count=20 --set producers.0.rate=0.6 --set producers.0.keys.count=90";
+    drill(place, sparse)
+        .ended(0)
+        .prints("passed: no loss and no lasting outage");
+    // The file's own load leaves partitions unwritten until the failure.
+    let full = format!("{sparse} --full-load");
+    drill(place, &full).ended(0).prints("(KAFKA-19880). Cure:");
+    drill(place, &format!("{full} --set topics.0.config.min.insync.replicas=3")).ended(1);
 }
 
 fn a_drill_tells_a_usual_wait_from_an_outage(place: &Place) {

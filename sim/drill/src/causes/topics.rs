@@ -34,9 +34,16 @@ impl Inquiry<'_> {
         if self.cell.has(Harm::Loss) {
             cures.extend(self.durability_causes(topic));
         }
-        for (name, config) in writers {
+        for (name, config) in &writers {
             cures.extend(self.delivery_cause(name, config));
             cures.extend(self.timeout_causes(name, config));
+        }
+        if cures.is_empty() && self.cell.has(Harm::FailedSends) && self.failure.kind.hits_servers() {
+            cures.extend(
+                writers
+                    .iter()
+                    .filter_map(|(name, config)| first_batch_cause(name, config)),
+            );
         }
         if self.cell.has(Harm::FallsBehind) {
             cures.extend(self.quota_cause());
@@ -196,4 +203,19 @@ impl Inquiry<'_> {
         );
         Some(cause.by(change, move |scenario| scenario.quotas.clone_from(&quotas)))
     }
+}
+
+fn first_batch_cause(name: &str, config: &ProducerConfig) -> Option<Cure> {
+    const SETTING: &str = "max.in.flight.requests.per.connection";
+    if !config.enable_idempotence || config.max_in_flight_requests_per_connection == 1 {
+        return None;
+    }
+    let cause = Cure::cause(
+        SETTING,
+        "a producer's first batch for a partition is overtaken (KAFKA-19880)",
+    );
+    let cure = cause.by_producers(name, format!("{SETTING}=1"), |config| {
+        config.max_in_flight_requests_per_connection = 1
+    });
+    Some(cure.price("less throughput"))
 }
