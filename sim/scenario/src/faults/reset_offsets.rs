@@ -30,8 +30,10 @@ pub const ENTRY: Entry = Entry {
         ),
         of: Victims::Others,
         draw: |draw| {
+            let mut groups = draw.scenario.groups.clone();
+            groups.retain(|group| !draw.scenario.share_groups.contains(group));
             let reset = ResetOffsets {
-                group: draw.one_of(&draw.scenario.groups)?,
+                group: draw.one_of(&groups)?,
                 scope: Scope::All,
                 to: if draw.degree > 0.5 {
                     NewOffset::Latest

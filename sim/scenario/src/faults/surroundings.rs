@@ -49,6 +49,8 @@ pub struct Surroundings {
     pub has_virtual_time: bool,
     /// The consumer groups of the workers and the pipelines.
     pub groups: Vec<String>,
+    /// Those of them that are share groups.
+    pub share_groups: Vec<String>,
     /// The services that workers call.
     pub services: Vec<String>,
     /// How many partitions `__transaction_state` has.

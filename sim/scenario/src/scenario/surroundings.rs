@@ -21,6 +21,7 @@ impl Scenario {
         let consumers = self.consumers.iter().map(|group| programs(&group.name, group.count));
         let groups = self.workers.iter().map(|group| group.group.clone());
         let groups = groups.chain(self.pipelines.iter().filter_map(|pipeline| pipeline.group.clone()));
+        let share_workers = self.workers.iter().filter(|workers| workers.is_share());
         let transactional = self.transactional_groups();
         let stable = self
             .transactional_groups()
@@ -58,6 +59,7 @@ impl Scenario {
             has_real_clients: self.admits_real_clients(),
             has_virtual_time: self.time == Some(super::Time::Virtual),
             groups: groups.collect(),
+            share_groups: share_workers.map(|workers| workers.group.clone()).collect(),
             services: self.services.iter().map(|service| service.name.clone()).collect(),
             transaction_partitions: self.cluster.config.transaction_state_log_num_partitions,
             share_state_partitions: self.cluster.config.share_coordinator_state_topic_num_partitions,
