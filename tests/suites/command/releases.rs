@@ -279,13 +279,20 @@ fn released_flags_keys_and_names_remain(place: &Place) {
     // A renamed flag stays as an alias, which has no line of its own in the completions.
     lost.retain(|name| !is_accepted_flag(place, name));
     assert!(lost.is_empty(), "{lost:#?}");
-    for name in ["flag hunt -l absent", "flag hunt -l json VALUE", "flag hunt -l out"] {
+    for name in [
+        "flag hunt -l absent",
+        "flag hunt -l json VALUE",
+        "flag hunt -l out",
+        "flag help; -a absent",
+    ] {
         assert!(!is_accepted_flag(place, name), "{name}");
     }
 }
 
 fn is_accepted_flag(place: &Place, name: &str) -> bool {
     let arguments = match name.split(' ').collect::<Vec<_>>()[..] {
+        // The completions of `trial help` repeat the list of all verbs, which a new verb changes.
+        ["flag", "help;", .., "-a", verb] => format!("help {verb}"),
         ["flag", verb, "-l", flag] => format!("{verb} --{flag} --help"),
         ["flag", verb, "-l", flag, "VALUE"] => format!("{verb} --{flag}=1 --help"),
         _ => return false,
