@@ -143,7 +143,7 @@ fn a_drill_does_not_pass_an_untested_failure(place: &Place) {
     drill(place, &format!("--only consumer-crash {never}"))
         .ended(2)
         .prints("no member of billing failed");
-    drill(place, "--only consumer-hang --set limits.records=1000")
+    drill(place, "--only consumer-hang --set limits.events=30000")
         .ended(2)
         .prints("untested");
 }
