@@ -258,6 +258,8 @@ fn finish(mut scenario: Scenario, name: &str, duration: Duration) -> Result<Scen
     // A short `settle` was chosen for the file's own faults.
     scenario.settle = scenario.settle.max(Duration::from_secs(180));
     scenario.wait_for_timers = true;
+    // The limit was chosen for the file's own duration, which a hung consumer exceeds many times.
+    scenario.limits.memory = scenario.limits.memory.max(3 << 30);
     scenario.limits.sim_time = (duration + scenario.settle) * 2;
     Ok(parse(name, name, &scenario.write().to_string())?.scenario)
 }
