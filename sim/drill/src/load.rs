@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{AcksSetting, ProducerConfig};
 use sim_history::verdict::Check;
+use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, Topic, WorkerProgram};
 
 /// A probing load sends at least this many records a second to each part of a topic that can fail, and to each topic.
@@ -122,7 +123,7 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
     // Readers must drain a backlog quickly, or that could not be told from an outage.
     scenario.quotas.clear();
     let busy = busy_readers(scenario);
-    let light = |rate: &f64| Duration::from_secs_f64(BUSY / 2.0 / rate);
+    let light = |rate: &f64| scaled(Duration::from_secs(1), BUSY / 2.0 / rate);
     for workers in &mut scenario.workers {
         if let Some(rate) = busy.get(&workers.group) {
             workers.processing = workers.processing.min(light(rate));
@@ -150,7 +151,7 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
         .map(|group| (core::slice::from_ref(&group.topic), &mut group.processing));
     for (topics, processing) in workers.chain(consumers) {
         let burst: f64 = topics.iter().filter_map(|topic| bursts.get(topic)).sum();
-        *processing = PRIMING_WORK.div_f64(burst.max(1.0)).min(*processing);
+        *processing = scaled(PRIMING_WORK, 1.0 / burst.max(1.0)).min(*processing);
     }
 }
 

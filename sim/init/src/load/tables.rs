@@ -47,7 +47,7 @@ impl Load {
 
     /// The tables that send the unchanged sample once, shortly before `end`. A load without changes needs none.
     pub fn control(&self, end: Duration) -> Vec<Written> {
-        let requests = end.mul_f64(RATE).as_secs();
+        let requests = (end.as_secs_f64() * RATE) as u64;
         // The load reaches an id such as `ORD-2024-001` by itself, and the sample would look like its duplicate.
         let is_repeat = self.shapes().iter().any(|(slot, shape)| {
             (0..=requests).any(|number| shape.render(number) == self.slots()[*slot].value.as_bytes())
