@@ -4,18 +4,25 @@ import argparse
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Any, Self
 
-from harness import INSTALLED, ROOT, TRIAL, eventually
+from harness import INSTALLED, PATIENCE, ROOT, TRIAL, eventually
 
 COLLECTION = ROOT / "scenarios/programs/bugs"
 SCRIPTED = sorted(path.stem for path in COLLECTION.glob("*-scripted.toml"))
 BUGS = sorted(path.stem for path in COLLECTION.glob("*-*.toml") if path.stem not in SCRIPTED)
 SERVICES = sorted({bug.partition("-")[0] for bug in BUGS})
 OUT = INSTALLED / "bugs"
+
+Trial = dict[str, Any]
+"""A line of `--json`."""
 
 
 def cpu_seconds(pid: int) -> float:
@@ -24,26 +31,68 @@ def cpu_seconds(pid: int) -> float:
     return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
+class RunningHunt:
+    """A `trial hunt` on one core. Its results and its log are written beside the folder `out`."""
+
+    def __init__(self, scenario: Path, out: Path, flags: list[str]) -> None:
+        self.cpu = 0.0
+        self._log = Path(f"{out}.log")
+        results = Path(f"{out}.jsonl")
+        shutil.rmtree(out, ignore_errors=True)
+        out.parent.mkdir(parents=True, exist_ok=True)
+        command = [TRIAL, "hunt", str(scenario), "--exec", "--for=10h", "--jobs=1", "--no-plots", "--json"]
+        with results.open("w") as stdout, self._log.open("w") as stderr:
+            self._process = subprocess.Popen([*command, f"--out={out}", *flags], stdout=stdout, stderr=stderr)
+        self._results = results.open("rb")
+        self._partial_line = b""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._process.kill()
+        self._process.wait()
+        self._results.close()
+
+    def trials(self, budget: float) -> Iterator[Trial]:
+        """Yields each trial as it ends, until the hunt has used `budget` CPU seconds."""
+        while self.cpu < budget:
+            time.sleep(0.2)
+            if self._process.poll() is not None:
+                sys.exit(f"the hunt ended early:\n{self._log.read_text()}")
+            self.cpu = cpu_seconds(self._process.pid)
+            yield from self._new_trials()
+
+    def interrupt(self) -> list[Trial]:
+        """Lets the hunt write its summary, and returns the remaining trials."""
+        self._process.terminate()
+        self._process.wait(4 * PATIENCE)
+        return self._new_trials()
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Programs in virtual time stop too, at their next system call."""
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
+
+    def _new_trials(self) -> list[Trial]:
+        *lines, self._partial_line = (self._partial_line + self._results.read()).split(b"\n")
+        return [json.loads(line) for line in lines]
+
+
 def hunt(path: Path, name: str, budget: float, flags: list[str]) -> set[str]:
     """Hunts until the first violation or the end of the budget, and returns the signatures of the failures."""
-    command = [TRIAL, "hunt", str(path), "--exec", "--for", "10h", "--jobs", "1", "--no-plots", "--json"]
-    results, log = OUT / f"{name}.jsonl", OUT / f"{name}.log"
-    shutil.rmtree(OUT / name, ignore_errors=True)
-    with results.open("w") as stdout, log.open("w") as stderr:
-        process = subprocess.Popen([*command, "--out", str(OUT / name), *flags], stdout=stdout, stderr=stderr)
-    used = 0.0
-    try:
-        while used < budget and '"verdict":"violation"' not in results.read_text():
-            time.sleep(0.2)
-            if process.poll() is not None:
-                sys.exit(log.read_text())
-            used = cpu_seconds(process.pid)
-        if '"verdict":"violation"' in results.read_text():
-            eventually(lambda: any((OUT / name).glob("findings/**/*.toml")))
-    finally:
-        process.kill()
-        process.wait()
-    trials = [json.loads(line) for line in results.read_text().split("\n")[:-1]]
+    trials = []
+    with RunningHunt(path, OUT / name, flags) as running:
+        for trial in running.trials(budget):
+            trials.append(trial)
+            if trial["verdict"] == "violation":
+                eventually(lambda: any((OUT / name).glob("findings/**/*.toml")))
+                break
+    used = running.cpu
     failures = {trial["signature"] for trial in trials if not trial["as_expected"]}
     print(f"{name:40} {used:4.0f} s {len(trials):4} trials  {'; '.join(sorted(failures)) or 'nothing'}", flush=True)
     return failures

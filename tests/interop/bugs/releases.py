@@ -5,15 +5,14 @@ import json
 import shutil
 import subprocess
 import sys
-import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from hunts import COLLECTION, cpu_seconds
+from hunts import COLLECTION, RunningHunt
 
-from harness import HERE, INSTALLED, PATIENCE, ROOT, TRIAL
+from harness import HERE, INSTALLED, ROOT, TRIAL
 
 BUILT = ROOT / "target/programs"
 SERVICES = HERE / "bugs/services"
@@ -82,39 +81,19 @@ class Hunt:
     """The number of failed trials, by verdict and signature."""
 
 
-def run_for(command: list[str], budget: float, results: Path, log: Path) -> float:
-    """Interrupts a hunt once it has used its budget of CPU time, and returns the time used until then."""
-    with results.open("w") as stdout, log.open("w") as stderr:
-        process = subprocess.Popen(command, stdout=stdout, stderr=stderr)
-    try:
-        while (used := cpu_seconds(process.pid)) < budget:
-            time.sleep(0.2)
-            if process.poll() is not None:
-                sys.exit(f"the hunt ended early:\n{log.read_text()}")
-        process.terminate()
-        process.wait(4 * PATIENCE)
-        return used
-    finally:
-        process.kill()
-        process.wait()
-
-
 def hunt(scenario: Path, seed: int, budget: float, version: str, folder: Path) -> Hunt:
     conditions = f"{output(TRIAL, '--version')}, client {version}, {budget:g} s"
     stored = folder / "finished.json"
     if stored.exists() and (earlier := Hunt(**json.loads(stored.read_text()))).conditions == conditions:
         return earlier
     shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
-    command = [TRIAL, "hunt", str(scenario), "--exec", "--for=10h", "--jobs=1", "--no-shrink", "--no-plots", "--json"]
-    results = folder / "trials.jsonl"
-    used = run_for([*command, f"--seed={seed}", f"--out={folder / 'hunt'}"], budget, results, folder / "hunt.log")
-    trials = [json.loads(line) for line in results.read_text().splitlines()]
+    with RunningHunt(scenario, folder / "hunt", ["--no-shrink", f"--seed={seed}"]) as running:
+        trials = [*running.trials(budget), *running.interrupt()]
     if not trials:
         sys.exit(f"{scenario.stem} finished no trial in {budget:g} s: raise --cpu")
     tried = {f"{scenario.stem}: {fault}" for trial in trials for fault in trial.get("derived", [])}
     findings = Counter(f"{trial['verdict']}, {trial['signature']}" for trial in trials if not trial["as_expected"])
-    finished = Hunt(conditions, used, len(trials), sorted(tried), dict(findings))
+    finished = Hunt(conditions, running.cpu, len(trials), sorted(tried), dict(findings))
     stored.write_text(json.dumps(asdict(finished)))
     return finished
 
