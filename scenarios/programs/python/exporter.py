@@ -27,7 +27,8 @@ def save(path: Path, text: str, bug: str | None) -> None:
     if bug != "no-fsync":
         sync(draft)
     draft.replace(path)
-    sync(path.parent)
+    if bug != "no-fsync":
+        sync(path.parent)
 
 
 def main() -> None:

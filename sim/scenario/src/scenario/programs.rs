@@ -101,6 +101,9 @@ section! {
     loses_names: bool => value(|value| value.boolean(), |loses| loses.then(|| true.to_string())),
         key("loses_names", Boolean, Value("false"),
             "a power loss may also undo the creation, renaming or removal of a file, unless a sync has followed it");
+    auto_da_alloc: Option<bool>,
+        key("auto_da_alloc", Boolean, Words("false, but true under derived faults"),
+            "after a power loss, a file that was replaced by a rename or a truncation is the old or the new one, as on ext4");
     cores: Option<u32>,
         key("cores", Whole(1, 64), Words("1, but 4 under some derived faults"),
             "in virtual time, how many cores they see, which sizes thread pools. Threads still run one at a time");

@@ -198,6 +198,8 @@ pub struct DiskState {
     pub may_lose_power: bool,
     /// That may also undo the creation, renaming and removal of files.
     pub loses_names: bool,
+    /// It leaves a replaced file as the old or the new one.
+    pub auto_da_alloc: bool,
 }
 
 /// What to do to a process.

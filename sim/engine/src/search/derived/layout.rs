@@ -10,6 +10,7 @@ use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{RateChange, Scenario, Time};
 
 use super::attempt::{Attempt, Sender};
+use super::catalog::disks::with_ext4;
 use super::prices::thinned_rate;
 use super::rights::with_authorizer;
 use super::subjects::with_second_instances;
@@ -66,7 +67,7 @@ impl Search {
         let name =
             |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| self.attempts[*index].name())).join(" + ");
         Derived {
-            scenario: with_authorizer(Scenario { faults, ..scenario }),
+            scenario: with_ext4(with_authorizer(Scenario { faults, ..scenario })),
             names: groups.iter().map(name).collect(),
             owners,
             groups,

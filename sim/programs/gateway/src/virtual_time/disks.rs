@@ -25,6 +25,7 @@ impl Disks {
                     is_watched: state.is_watched,
                     may_lose_power: state.may_lose_power,
                     loses_names: state.loses_names,
+                    auto_da_alloc: state.auto_da_alloc,
                 };
                 supervisor.set_disk(HostId(client), settings);
                 None

@@ -11,12 +11,15 @@ use rand_chacha::ChaCha8Rng;
 
 use super::events::{ChangeKind, Undone};
 use super::log::{Durable, Entry, Log, Sequence, draw};
+use crate::clock::{Nanos, SECOND};
 use crate::network::HostId;
 
 /// A disk writes this many bytes atomically.
 const SECTOR: u64 = 512;
 /// A file with more overwritten bytes is written back early, as under memory pressure.
 const MAX_SAVED: u64 = 64 << 20;
+/// `close` is not trapped, so a truncated file is taken to be written and closed within this time.
+const REWRITE: Nanos = SECOND / 10;
 
 #[derive(Default)]
 pub(super) struct Contents {
@@ -88,6 +91,15 @@ impl Contents {
 
     pub fn oldest(&self) -> Option<Sequence> {
         self.log.front().map(|entry| entry.sequence)
+    }
+
+    /// If the log begins with a truncation to nothing, the last change that belongs to the new version.
+    pub fn end_of_rewrite(&self) -> Option<&Entry<Before>> {
+        let truncation = self
+            .log
+            .front()
+            .filter(|entry| matches!(entry.change.kind, ChangeKind::Resize { to: 0, .. }))?;
+        self.log.iter().rfind(|entry| entry.time <= truncation.time + REWRITE)
     }
 
     pub fn is_dirty(&self) -> bool {

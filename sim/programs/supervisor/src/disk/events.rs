@@ -21,6 +21,8 @@ pub struct DiskSettings {
     pub may_lose_power: bool,
     /// A power loss may also undo changes of names. It too must be set before the first.
     pub loses_names: bool,
+    /// A power loss leaves a replaced file as the old or the new one, as ext4's option of this name does.
+    pub auto_da_alloc: bool,
 }
 
 /// What happens on a disk.

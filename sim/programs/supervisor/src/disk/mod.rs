@@ -53,6 +53,10 @@ struct Disk {
     is_reported: bool,
     settings: DiskSettings,
     names: Log<Inverse>,
+    /// With `auto_da_alloc`, the entries of `names` that put an unsynced file in the place of another.
+    replacements: Vec<Sequence>,
+    /// The latest change before a sync of any file, which commits the journal.
+    journaled: Sequence,
     has_had_fault: bool,
 }
 
@@ -79,6 +83,8 @@ pub struct Relink {
     inverse: Inverse,
     /// The file that ceases to exist.
     freed: Option<Inode>,
+    /// With `auto_da_alloc`, the name that another file takes over.
+    replaced: Option<PathBuf>,
 }
 
 impl Inode {
@@ -218,6 +224,10 @@ impl Disks {
             self.report(host, DiskEvent::Changed(change.clone()));
             self.keep_names_of_others(host, &edit.place.path);
         }
+        if self.settings(host).auto_da_alloc && matches!(change.kind, ChangeKind::Resize { to: 0, .. }) {
+            // ext4 wrote the previous version back when the file was closed.
+            self.write_back(edit.inode);
+        }
         let entry = edit.before.map(|before| self.entry(change, before, now));
         let contents = self.files.entry(edit.inode).or_default();
         contents.writers.insert(host);
@@ -236,7 +246,15 @@ impl Disks {
         };
         self.admit(place, &kind, 0)?;
         let settings = self.settings(place.host);
-        let is_kept = is_final || !settings.may_lose_power || !settings.loses_names;
+        // A move from outside the disk is a final creation.
+        let is_move = matches!(naming, Naming::Rename(..)) || is_final && kind == ChangeKind::Create;
+        let replaces = settings.auto_da_alloc && is_move && lstat(&target.path).is_ok();
+        let follows_replacement = self
+            .disks
+            .get(&place.host)
+            .is_some_and(|disk| !disk.replacements.is_empty());
+        let may_be_undone = settings.loses_names || replaces || follows_replacement;
+        let is_kept = is_final || !settings.may_lose_power || !may_be_undone;
         let removed = lstat(&target.path).ok().filter(|_| kind != ChangeKind::Create);
         let keep = || Removed::keep(&target.path, self.spares.join(format!("removed-{}", self.latest.0)));
         let path = place.path.clone();
@@ -257,6 +275,7 @@ impl Disks {
             change: place.change(kind),
             inverse: inverse.unwrap_or(Inverse::None),
             freed: freed.as_ref().map(Inode::of),
+            replaced: replaces.then(|| target.path.clone()),
         })
     }
 
@@ -270,7 +289,16 @@ impl Disks {
         }
         self.commit_names(relink.host, Durable::WrittenBackBy(now));
         let entry = self.entry(relink.change, relink.inverse, now);
-        self.disks.entry(relink.host).or_default().names.push_back(entry);
+        let disk = self.disks.entry(relink.host).or_default();
+        // The data reaches the disk before the rename does, so only the rename can be lost.
+        if let Some(file) = relink.replaced.and_then(|path| lstat(path).ok())
+            && let Some(contents) = self.files.get_mut(&Inode::of(&file))
+            && contents.oldest().is_some()
+        {
+            contents.commit(Durable::All);
+            disk.replacements.push(entry.sequence);
+        }
+        disk.names.push_back(entry);
     }
 
     fn entry<U>(&mut self, change: FileChange, undo: U, time: Nanos) -> Entry<U> {
@@ -287,7 +315,7 @@ impl Disks {
     fn keep_names_of_others(&mut self, host: HostId, path: &Path) {
         for (other, disk) in &mut self.disks {
             if *other != host
-                && disk.settings.loses_names
+                && (disk.settings.loses_names || !disk.replacements.is_empty())
                 && let Some(last) = disk.names.iter().rposition(|entry| entry.undo.concerns(path))
             {
                 disk.names.drain(..=last);
@@ -350,7 +378,12 @@ impl Disks {
 
     fn commit_names(&mut self, host: HostId, durable: Durable) {
         if let Some(disk) = self.disks.get_mut(&host) {
-            durable.drain(&mut disk.names).for_each(drop);
+            if let Some(last) = durable.drain(&mut disk.names).last() {
+                disk.replacements.retain(|sequence| *sequence > last.sequence);
+            }
+            if let Durable::UpTo(covered) = durable {
+                disk.journaled = covered.max(disk.journaled);
+            }
         }
     }
 

@@ -15,8 +15,11 @@ use super::contents::Kept;
 use super::log::{Durable, draw};
 use super::names::direct;
 use super::{Disks, Inode, Loss};
-use crate::clock::Nanos;
+use crate::clock::{Nanos, SECOND};
 use crate::network::HostId;
+
+/// ext4 commits its journal at this interval.
+const JOURNAL_INTERVAL: Nanos = 5 * SECOND;
 
 /// A regular file in a disk's folders.
 struct Found {
@@ -36,9 +39,19 @@ impl Disks {
         };
         disk.has_had_fault = true;
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
-        let loses_all = draw(random, 1) == 0;
+        let is_in_open_commit = |sequence, time| sequence > disk.journaled && now < time + JOURNAL_INTERVAL;
+        let replacement = disk.names.iter().position(|entry| {
+            is_in_open_commit(entry.sequence, entry.time) && disk.replacements.contains(&entry.sequence)
+        });
+        // A replacement is lost whole or not at all, so it gets the second chance that a torn write has.
+        let loses_all = draw(random, 1) == 0 || replacement.is_some() && draw(random, 1) == 0;
 
-        let kept_names = if loses_all { 0 } else { draw(random, disk.names.len()) };
+        let kept_names = match (disk.settings.auto_da_alloc && !disk.settings.loses_names, loses_all) {
+            (true, true) => replacement.unwrap_or(disk.names.len()),
+            (true, false) => disk.names.len(),
+            (false, true) => 0,
+            (false, false) => draw(random, disk.names.len()),
+        };
         let lost_names = disk.names.drain(..).skip(kept_names).rev();
         let mut undone: BTreeMap<_, _> = lost_names
             .take_while(|entry| entry.undo.apply(&mut created).is_ok())
@@ -62,6 +75,12 @@ impl Disks {
                 contents.is_mapped &= is_shared;
                 loss.unchecked.extend(disk.name_of(&file.path));
                 continue;
+            }
+            if disk.settings.auto_da_alloc
+                && let Some(last) = contents.end_of_rewrite()
+                && !(loses_all && is_in_open_commit(last.sequence, last.time))
+            {
+                contents.commit(Durable::UpTo(last.sequence));
             }
             let kept = if loses_all {
                 Kept::Nothing

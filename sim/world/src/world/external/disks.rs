@@ -22,6 +22,7 @@ impl World<'_> {
         let sync_time = self.scenario.cluster.hardware.fsync.as_nanos() as f64 * slowness;
         let mut plan = self.faults.plan[..external.planned].iter();
         let is_loss_planned = plan.any(|planned| planned.fault.of_kind::<PowerLoss>().is_some());
+        let group = self.real_client(index).and_then(|client| self.group_of(client));
         let state = DiskState {
             sync_time: Duration::from_nanos(sync_time as u64),
             is_stuck: node.stuck_disks > 0,
@@ -30,15 +31,11 @@ impl World<'_> {
             is_watched: self.watch.awaits(|counted| counts_changes_of(counted, &node.name)),
             // A command may inject any fault.
             may_lose_power: is_loss_planned || !external.site.ends_with_duration,
-            loses_names: self.loses_names(index),
+            loses_names: group.is_some_and(|group| group.loses_names),
+            auto_da_alloc: group.is_some_and(|group| group.auto_da_alloc == Some(true)),
         };
         let order = DiskOrder::Set(state);
         self.emit(Emission::Disk { client, order });
-    }
-
-    fn loses_names(&self, index: usize) -> bool {
-        let group = self.real_client(index).and_then(|client| self.group_of(client));
-        group.is_some_and(|group| group.loses_names)
     }
 
     /// A fault has begun to wait for something.

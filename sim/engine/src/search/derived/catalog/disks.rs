@@ -11,7 +11,7 @@ use sim_scenario::faults::slow_disk::SlowDisk;
 use sim_scenario::faults::stuck_disk::StuckDisk;
 use sim_scenario::faults::trigger::{Counted, Trigger};
 use sim_scenario::faults::{Fault, PlannedFault};
-use sim_scenario::scenario::{Database, DatabaseKind, ProgramGroup, Restart};
+use sim_scenario::scenario::{Database, DatabaseKind, ProgramGroup, Restart, Scenario};
 
 use super::dependencies::RECONNECT;
 use super::points::Role;
@@ -137,6 +137,24 @@ impl Catalog<'_> {
             }
         }
     }
+}
+
+/// Gives the programs ext4's default if a trial has a power loss, unless the file has chosen for them.
+pub(in crate::search::derived) fn with_ext4(mut scenario: Scenario) -> Scenario {
+    if scenario
+        .faults
+        .iter()
+        .any(|planned| planned.fault.of_kind::<PowerLoss>().is_some())
+    {
+        for group in scenario
+            .programs
+            .iter_mut()
+            .filter(|group| group.stub.is_none() && !group.is_load)
+        {
+            group.auto_da_alloc.get_or_insert(true);
+        }
+    }
+    scenario
 }
 
 fn attempt(kind: Kind, subject: &Subject, fault: PlannedFault) -> Attempt {

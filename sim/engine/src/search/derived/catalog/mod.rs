@@ -2,7 +2,7 @@
 
 mod cluster;
 mod dependencies;
-mod disks;
+pub(super) mod disks;
 mod equivalence;
 mod inputs;
 mod instances;

@@ -25,6 +25,7 @@ pub const HEALTHY: DiskSettings = DiskSettings {
     is_watched: false,
     may_lose_power: true,
     loses_names: true,
+    auto_da_alloc: false,
 };
 
 pub struct Machine {

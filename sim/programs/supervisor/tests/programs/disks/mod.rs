@@ -35,6 +35,7 @@ pub fn all() -> Vec<Trial> {
         a_temporary_file_needs_a_sync_too,
         a_file_keeps_a_prefix_for_each_sector,
         names_lose_a_suffix_or_nothing,
+        ext4_leaves_a_replaced_file_old_or_new,
         a_loss_names_the_write_and_follows_its_seed,
         a_sync_takes_time_unless_it_has_nothing_to_do,
         a_sync_covers_its_start_and_counts_at_its_end,
@@ -157,6 +158,31 @@ fn names_lose_a_suffix_or_nothing(machine: &mut Machine) {
     });
     assert_among("a=", &with_names_kept);
     assert!(with_names_kept.iter().all(|files| files == "a=" || files == "a=new"));
+}
+
+fn ext4_leaves_a_replaced_file_old_or_new(machine: &mut Machine) {
+    for (script, seconds, expected) in [
+        ("append b new; rename b a", 0, &["a=new", "a=old b=new"][..]),
+        ("append b new; rename b a", 6, &["a=new"]),
+        ("append b new; sync; rename b a", 0, &["a=new"]),
+        ("append b new; rename b a; mkdir c", 0, &["a=new c/[]", "a=old b=new"]),
+        ("resize a 0; append a ne; append a w", 0, &["a=new", "a=old"]),
+        ("resize a 0; append a new", 6, &["a=new"]),
+        // These replace nothing.
+        ("append b new; rename b c", 6, &["a=old c=", "a=old c=new"]),
+        ("append a er", 6, &["a=old", "a=older"]),
+    ] {
+        let left = outcomes(machine, MANY_SEEDS, |machine| {
+            machine.reset(DiskSettings {
+                loses_names: false,
+                auto_da_alloc: true,
+                ..HEALTHY
+            });
+            machine.run(HOST, &format!("append a old; sync; {script}"));
+            machine.step(seconds);
+        });
+        assert_eq!(left, expected, "{script}, {seconds} s ago");
+    }
 }
 
 fn a_loss_names_the_write_and_follows_its_seed(machine: &mut Machine) {
