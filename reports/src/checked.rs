@@ -65,12 +65,19 @@ pub struct Counts {
     pub total: u64,
     /// Those of them that have their output or the right result.
     pub matched: u64,
-    /// Those of them that have only a dead letter.
+    /// Those of them that have only a dead letter, or were declined.
     pub dead_letters: u64,
+    /// Those of `dead_letters` that ended in a topic or a table for refusals.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub declined: u64,
     /// Further inputs, which could not be compared because they have no id.
     pub without_id: u64,
     /// The ids that have more outputs than inputs.
     pub repeated: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl Checked {
@@ -95,6 +102,7 @@ impl Checked {
                 sum.total += counts.total;
                 sum.matched += counts.matched;
                 sum.dead_letters += counts.dead_letters;
+                sum.declined += counts.declined;
                 sum.without_id += counts.without_id;
                 sum.repeated += counts.repeated;
             }
@@ -138,6 +146,7 @@ impl fmt::Display for Comparison {
             total,
             matched,
             dead_letters,
+            declined,
             without_id,
             ..
         } = self.counts;
@@ -159,8 +168,15 @@ impl fmt::Display for Comparison {
                 write!(f, "the invariant `{name}` held in {matched} of {trials}")?;
             }
         }
-        if dead_letters > 0 {
-            write!(f, ", {} went to a dead-letter topic", thousands(dead_letters))?;
+        if dead_letters > declined {
+            write!(
+                f,
+                ", {} went to a dead-letter topic",
+                thousands(dead_letters - declined)
+            )?;
+        }
+        if declined > 0 {
+            write!(f, ", {} ended as declined or failed", thousands(declined))?;
         }
         if without_id > 0 {
             write!(f, ", {} had no id to compare", counted(without_id, "input"))?;

@@ -171,6 +171,9 @@ pub struct Coverage {
     /// Why an operator's commands failed, and in how many trials.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_commands: BTreeMap<String, u64>,
+    /// The warnings that inputs left a pipeline's main path, or rows its sink, each with its number of trials.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub pipelines: BTreeMap<String, u64>,
 }
 
 impl Details {
@@ -331,6 +334,9 @@ impl Coverage {
         for (sentence, trials) in other.cold_starts {
             *self.cold_starts.entry(sentence).or_default() += trials;
         }
+        for (sentence, trials) in other.pipelines {
+            *self.pipelines.entry(sentence).or_default() += trials;
+        }
         for (sentence, trials) in other.failed_commands {
             *self.failed_commands.entry(sentence).or_default() += trials;
         }
@@ -357,6 +363,7 @@ impl Coverage {
             .chain(&self.absent)
             .chain(&self.cold_starts)
             .chain(&self.failed_commands)
+            .chain(&self.pipelines)
             .chain(&self.not_consumed)
             .map(|(sentence, &count)| match count == trials {
                 true => sentence.clone(),

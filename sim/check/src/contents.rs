@@ -89,7 +89,7 @@ impl Place {
     }
 }
 
-fn tables(log: &str) -> Option<Vec<Table>> {
+pub(crate) fn tables(log: &str) -> Option<Vec<Table>> {
     log.lines().rev().find_map(|line| serde_json::from_str(line).ok())
 }
 

@@ -40,6 +40,8 @@ mod kafka;
 mod liveness;
 mod log;
 mod model;
+#[doc(hidden)]
+pub mod names;
 mod outputs;
 mod policy;
 mod quorum;
@@ -84,8 +86,6 @@ use policy::Policy;
 use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
-#[doc(hidden)]
-pub use external::causes::error_line;
 pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::id_set::IdSet;
@@ -97,7 +97,7 @@ pub use policy::{RuleInfo, RuleKind, Tier};
 pub use real_brokers::is_checked_on_kafka;
 pub use rules::RULES;
 #[doc(hidden)]
-pub use sequence::log_line::log_message;
+pub use sequence::log_line::{error_line, log_message};
 pub use sequence::{Sequence, Step, StepKind};
 #[doc(hidden)]
 pub use verdict::model_defect;
@@ -152,6 +152,9 @@ pub struct Judged {
     pub over_budget: Option<String>,
     /// What could not be checked, in a trial that is judged from the wire.
     pub unchecked: Vec<String>,
+    /// What a verdict on pipelines assumes, in sentences that are the same for every seed.
+    #[doc(hidden)]
+    pub warnings: Vec<String>,
     /// Why what was checked does not amount to a pass.
     pub undecided: Option<String>,
     /// The witnesses of findings about real programs, as values.
@@ -297,6 +300,7 @@ impl Checks {
                 .or(invariants.undecided),
             account: self.counter.finish(&self.model, &self.rules, is_drained),
             groups: self.model.groups.totals(),
+            warnings: outputs.warnings,
             compared: outputs.compared,
             invariants: invariants.held,
             findings: self.findings,
@@ -422,6 +426,10 @@ impl Observer for Checks {
 
     fn last_expiry(&self, now: At) -> Option<history::SimTime> {
         Settling { now, ..self.settling() }.last_expiry(&self.findings)
+    }
+
+    fn stores_to_search(&self) -> Vec<NodeId> {
+        outputs::stores_to_search(&self.model)
     }
 
     fn awaits_outputs(&self, now: At) -> bool {

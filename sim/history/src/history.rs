@@ -569,6 +569,13 @@ pub enum Environment {
     ThreadStalled(Box<ThreadStall>),
     /// Something has happened on the disk of a real program.
     Disk(Box<crate::disks::DiskEvent>),
+    /// A built-in database was listed, to look for the inputs that have no output.
+    StoreListed {
+        /// Its node.
+        server: NodeId,
+        /// Its tables, or how the query failed.
+        output: Result<String, String>,
+    },
 }
 
 /// A line of a real program's standard output or standard error. It is not part of the history.
@@ -623,6 +630,7 @@ impl Environment {
             Environment::FaultTargets(_)
                 | Environment::ClockChanged(_)
                 | Environment::Listed(_)
+                | Environment::StoreListed { .. }
                 | Environment::InvariantChecked { .. }
                 | Environment::RequestEnded(_)
                 | Environment::SchemaRegistered(_)
@@ -852,6 +860,11 @@ pub trait Observer {
     /// When the last of the timers expires that keep the trial from settling. The default `settle` counts from then.
     fn last_expiry(&self, _now: At) -> Option<SimTime> {
         None
+    }
+
+    /// The servers in which inputs without an output may have ended.
+    fn stores_to_search(&self) -> Vec<NodeId> {
+        Vec::new()
     }
 
     /// Whether real programs that have caught up should keep running, because outputs may still follow.

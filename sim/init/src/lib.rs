@@ -17,7 +17,6 @@ mod ids;
 mod images;
 mod knowledge;
 mod load;
-mod names;
 mod omissions;
 mod pipelines;
 mod places;
@@ -36,6 +35,8 @@ mod topics;
 mod writes;
 
 use std::path::PathBuf;
+
+use sim_check::names;
 
 pub use error::Error;
 pub use service::infer;

@@ -7,7 +7,7 @@ use serde::Serialize;
 use sim_databases::query;
 use sim_gateway::{Command, SHORTEST_SECRET_IN_LISTING, Watch};
 use sim_hosts::{load, stub};
-use sim_scenario::scenario::{Listed, Scenario, Selection, Time};
+use sim_scenario::scenario::{Listed, Query, Scenario, Selection, Time};
 
 use crate::databases;
 
@@ -34,9 +34,13 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
     }
     let queries = commands[1 + scenario.instances().count()..].iter_mut().flatten();
     for ((purpose, _), command) in scenario.queries().zip(queries) {
-        match scenario.listed_by(purpose) {
+        match &scenario.read_by(purpose) {
             Some(Listed::Database(wanted)) => {
-                host(command, query::KIND, &databases::query_plan(scenario, wanted, time)?)?;
+                match databases::query_plan(scenario, wanted, time) {
+                    // The user has not asked for this query. It lists nothing, and the checks say so if it is needed.
+                    Err(_) if matches!(purpose, Query::Store(_)) => continue,
+                    plan => host(command, query::KIND, &plan?)?,
+                }
                 if wanted.selection == Selection::Everything {
                     // `init` reads this log as data, and a password such as `orders` may also name a table.
                     command

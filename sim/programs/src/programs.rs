@@ -161,6 +161,12 @@ pub fn commands(
             }
             Query::Source(pipeline) => listing("source", pipeline),
             Query::Sink(pipeline) => listing("sink", pipeline),
+            Query::Store(instance) => of(
+                "store".to_owned(),
+                format!("{}.contents", names[instance].1),
+                command,
+                Watch::Listing,
+            ),
             Query::Invariant(index) => of(
                 "invariant".to_owned(),
                 format!("invariant.{}", index + 1),

@@ -26,6 +26,7 @@ pub fn run<T>(scenario: &Scenario, seed: u64, main: impl AsyncFnOnce(Host) -> Re
         host: "127.0.0.1".to_owned(),
         ports: vec![(9092..).take(scenario.cluster.brokers as usize).collect()],
         ends_with_duration: false,
+        searches_stores: false,
     };
     let setup = world::Setup {
         scenario,

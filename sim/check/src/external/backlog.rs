@@ -114,22 +114,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
         }
     }
     let (claims, _) = model.active_and_paused_claims();
-    for claim in claims
-        .iter()
-        .filter(|claim| claim.member.is_some() && claim.released.is_none())
-    {
-        let cursor = external.reads.cursor(claim.node, claim.partition);
-        let position = cursor.position.max(claim.committed(model)).unwrap_or_default();
-        if let Some(partition) = model.find(claim.partition)
-            && !model.is_caught_up(partition, position, cursor.isolation)
-            && !claim.is_self_fed(model)
-        {
-            tasks.push(Task {
-                node: Some(claim.node),
-                text: lag(&owner(nodes, claim), position, partition),
-            });
-        }
-    }
+    tasks.extend(unfetched(model, nodes, &claims));
     if model.contract.has_real_brokers {
         tasks.extend(unread(model, nodes));
     }
@@ -151,6 +136,28 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
                 .filter(|pipeline| pipeline.spec.sink.is_none())
                 .filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims, now)),
         );
+    }
+    tasks
+}
+
+/// The partitions that members own, and have not fetched to the end.
+pub(super) fn unfetched(model: &Model, nodes: &Nodes, claims: &[&Claim]) -> Vec<Task> {
+    let mut tasks = Vec::new();
+    for claim in claims
+        .iter()
+        .filter(|claim| claim.member.is_some() && claim.released.is_none())
+    {
+        let cursor = model.external.reads.cursor(claim.node, claim.partition);
+        let position = cursor.position.max(claim.committed(model)).unwrap_or_default();
+        if let Some(partition) = model.find(claim.partition)
+            && !model.is_caught_up(partition, position, cursor.isolation)
+            && !claim.is_self_fed(model)
+        {
+            tasks.push(Task {
+                node: Some(claim.node),
+                text: lag(&owner(nodes, claim), position, partition),
+            });
+        }
     }
     tasks
 }

@@ -10,7 +10,6 @@ use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Model, Partition, Scene};
-use crate::sequence::log_line::is_error;
 use crate::sequence::wording::Wording;
 use crate::verdict::Unit;
 
@@ -251,41 +250,4 @@ pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> (Option<Uid>, Ve
         Some(Line { at, text })
     });
     (uid, lines.collect())
-}
-
-/// The line of a program's output that most likely says why it failed. Stack frames and warnings often follow it.
-pub fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
-    const MARKS: [&str; 4] = ["Error:", "Exception:", "panic:", "fatal error:"];
-    let mut newest_first = lines.rev().map(str::trim);
-    let marked = newest_first
-        .clone()
-        .find(|line| MARKS.iter().any(|mark| line.contains(mark)) || line.starts_with('{') && is_error(line));
-    marked.or_else(|| newest_first.next())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::error_line;
-
-    #[test]
-    fn the_error_is_preferred_to_what_follows_it() {
-        for (output, expected) in [
-            (
-                "Traceback:\nKeyError: 'id'\n%4|TERMINATE|8 messages in queue",
-                Some("KeyError: 'id'"),
-            ),
-            (
-                "panic: nil map\n\ngoroutine 1 [running]:\n\tmain.go:9",
-                Some("panic: nil map"),
-            ),
-            (
-                "java.io.IOException: full\n\tat Main.main(Main.java:3)",
-                Some("java.io.IOException: full"),
-            ),
-            ("starting\n  giving up", Some("giving up")),
-            ("", None),
-        ] {
-            assert_eq!(error_line(output.lines()), expected);
-        }
-    }
 }

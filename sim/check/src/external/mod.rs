@@ -11,14 +11,17 @@ pub(crate) mod consumers;
 mod crashes;
 mod evictions;
 pub(crate) mod invariants;
+mod late_failures;
 mod migration;
 pub(crate) mod owners;
 pub(crate) mod producers;
 pub(crate) mod progress;
+mod quiet;
 mod races;
 mod route;
 pub(crate) mod stalls;
 pub(crate) mod storms;
+mod stuck_commits;
 
 /// What no such trial checks.
 const UNSEEN: &str = "what clients did with delivered records, whether they were told of failed sends, their \

@@ -12,19 +12,23 @@ use super::backlog::{self, Task};
 use super::causes::{self, Causes};
 use super::crashes::{CRASHES, CrashLoops, SHAPE};
 use super::evictions::{self, Evictions};
+use super::late_failures::LateFailures;
+use super::quiet::Quiet;
 use super::races::Report;
 use super::stalls::{self, Stalls, last_progress};
+use super::stuck_commits;
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::external::Claim;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
-use crate::sequence::log_line::log_message;
+use crate::sequence::log_line::{error_line, log_message};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
-/// command-failed, crash-loop, data-race, slow-poll and stalled-consumer, and L5 for HTTP requests.
+/// command-failed, crash-loop, data-race, late-failure, slow-poll, stalled-consumer and stuck-commit, and L5 for HTTP
+/// requests.
 #[derive(Default)]
 pub(crate) struct Programs {
     availability: Availability,
@@ -34,6 +38,10 @@ pub(crate) struct Programs {
     last_failure: Option<Line>,
     stalls: Stalls,
     evictions: Evictions,
+    quiet: Quiet,
+    late_failures: LateFailures,
+    /// Those that had had the time to commit when the programs were asked to stop.
+    idle_owners: Option<BTreeSet<NodeId>>,
     has_stalled: bool,
     /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
     lag: Duration,
@@ -55,6 +63,7 @@ impl Rule for Programs {
         response: &Response,
     ) {
         self.stalls.answered(scene.node, response);
+        self.quiet.answered(scene, response);
         self.causes.answered(scene, asked.map(|(_, request)| request), response);
     }
 
@@ -81,15 +90,22 @@ impl Rule for Programs {
         match &entry.what {
             What::Environment(Environment::Failed(failure)) => self.report_failure(scene, model, failure),
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
-            What::Environment(Environment::Stopping) => self.stalls.stopping(scene, model),
+            What::Environment(Environment::Stopping) => {
+                self.stalls.stopping(scene, model);
+                self.idle_owners = Some(stuck_commits::idle_owners(scene, model, &self.quiet, &self.stalls));
+            }
             What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, scene.node),
             _ => {}
         }
     }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        if model.contract.is_from_wire
-            && let Some((shape, task)) = self.stalls.tick(scene, model)
+        if !model.contract.is_from_wire {
+            return;
+        }
+        self.quiet.tick(scene, model);
+        self.late_failures.tick(scene, model, &self.quiet, &self.stalls);
+        if let Some((shape, task)) = self.stalls.tick(scene, model)
             && !self.has_stalled
         {
             self.report_stall(scene, model, shape, &task);
@@ -147,10 +163,24 @@ impl Rule for Programs {
                 "a group still had work to commit: {text}; if it delays retries or commits on purpose, raise `settle`"
             ));
         }
+        self.report_suspicions(scene, model);
     }
 }
 
 impl Programs {
+    fn report_suspicions(&mut self, scene: &mut Scene<'_>, model: &Model) {
+        // Each of these is the proven form of the same defect.
+        let proofs = [Check::StalledConsumer, Check::CrashLoop, Check::SlowPoll];
+        if !self.lag.is_zero() || proofs.iter().any(|check| scene.findings.violations(*check) > 0) {
+            return;
+        }
+        let idle = self
+            .idle_owners
+            .get_or_insert_with(|| stuck_commits::idle_owners(scene, model, &self.quiet, &self.stalls));
+        stuck_commits::report(scene, model, idle);
+        core::mem::take(&mut self.late_failures).report(scene, &self.stalls);
+    }
+
     /// A task that is not done, with what has held its client up.
     fn explain(&self, scene: &Scene<'_>, model: &Model, task: &Task) -> Evidence {
         let is_meant = |node| match task.node {
@@ -216,7 +246,7 @@ impl Programs {
         let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(scene, model), scene.at);
         let mut text = format!("{name} {}", lines.next().unwrap_or_default());
         text.extend(
-            causes::error_line(lines.clone())
+            error_line(lines.clone())
                 .map(log_message)
                 .map(|line| format!(" after printing `{line}`")),
         );
@@ -228,11 +258,23 @@ impl Programs {
             at,
             text: format!("{name} printed: {line}"),
         });
-        let subject = causes::subject_of_failure(scene, model, suspect, failure);
-        let evidence = Evidence::from(text).and(records).and(printed).about(subject);
+        let evidence = |did: &str| {
+            let subject = Subject {
+                summary: Some(format!("{name} {did}")),
+                ..causes::subject_of_failure(scene, model, suspect, failure)
+            };
+            Evidence::from(text.clone())
+                .and(records.clone())
+                .and(printed.clone())
+                .about(subject)
+        };
         if !model.contract.restarting.contains(&scene.node) {
+            let evidence = evidence("failed");
             return self.blame(scene, Check::CommandFailed, "a command failed", evidence);
         }
+        self.late_failures
+            .crashed(scene, model, &self.quiet, evidence("crashed long after any fault"));
+        let evidence = evidence("keeps failing after its restarts");
         self.last_failure = Some(Line {
             at,
             text: evidence.text.clone(),

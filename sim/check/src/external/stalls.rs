@@ -19,7 +19,7 @@ const NO_FAILOVER: &str = "a program stood still although the cluster had failed
 /// The least time that a program with work may go without progress.
 const IDLE: Duration = Duration::from_secs(10);
 /// How long a client may wait for something that a fault took: the default `metadata.max.age.ms`, and a back-off.
-const LONGEST_TIMEOUT: Duration = Duration::from_secs(330);
+pub(super) const LONGEST_TIMEOUT: Duration = Duration::from_secs(330);
 /// A fetch that returns this many records of a partition is part of a backlog.
 const BACKLOG: usize = 20;
 /// The time for each record of a backlog. Unless results go to a sink, one must show within `LONGEST_BATCH`.
@@ -217,8 +217,12 @@ impl Stalls {
         self.checked = scene.at.time;
     }
 
+    pub fn pace(&self, node: NodeId) -> Duration {
+        self.paces.get(&Some(node)).copied().unwrap_or_default()
+    }
+
     /// How long a program may be silent, given its usual pace and the backlog that it is working on.
-    fn budget(&self, model: &Model, node: NodeId) -> Duration {
+    pub fn budget(&self, model: &Model, node: NodeId) -> Duration {
         let external = &model.external;
         let claims = external.claims.all().filter(|claim| claim.node == node);
         let uncommitted = claims.filter_map(|claim| {
@@ -231,7 +235,6 @@ impl Stalls {
             working = working.min(LONGEST_BATCH);
         }
         let calls = external.dependencies.successes(node) - self.earlier_calls.get(&node).unwrap_or(&0);
-        let pace = self.paces.get(&Some(node)).copied().unwrap_or_default();
         // A share consumer may have to wait for its assignment, and then for the locks of another member to expire.
         let sharing = model
             .shares
@@ -241,7 +244,7 @@ impl Stalls {
         let waits = sharing
             .map(|id| model.share_settings(id))
             .map(|settings| settings.lock + 2 * settings.heartbeat_interval);
-        IDLE.max(working).max(2 * pace)
+        IDLE.max(working).max(2 * self.pace(node))
             + waits.max().unwrap_or_default()
             + PER_CALL * calls.min(records.saturating_mul(CALLS_PER_RECORD))
     }

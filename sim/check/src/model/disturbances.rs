@@ -80,6 +80,7 @@ impl Disturbances {
             | Environment::InvariantChecked { .. }
             | Environment::RequestEnded(_)
             | Environment::Listed(_)
+            | Environment::StoreListed { .. }
             | Environment::Disk(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_) => return,

@@ -183,6 +183,7 @@ impl Nodes {
             | Environment::InvariantChecked { .. }
             | Environment::RequestEnded(_)
             | Environment::Listed(_)
+            | Environment::StoreListed { .. }
             | Environment::Disk(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_)

@@ -381,7 +381,9 @@ pub(crate) struct Subject {
     pub traced: Option<(usize, Vec<u8>)>,
     /// When a share consumer accepted the input.
     pub accepted: Option<At>,
-    /// The first sentence, if the input never reached a program and so has no path.
+    /// What went wrong, in a few words for the first sentence. A pipeline's results need none.
+    pub summary: Option<String>,
+    /// How it came about, if the input never reached a program and so has no path.
     pub cause: Option<String>,
     /// A difference that only the rule can see, as a clause that follows the input's path and "whereas".
     pub contrast: Option<String>,

@@ -20,16 +20,18 @@ use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
-pub(crate) use pipelines::late::are_awaited;
+pub(crate) use pipelines::late::{are_awaited, stores_to_search};
 
 /// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order,
-/// wrong-aggregate, and aborted-read for an input.
+/// vanished-row, wrong-aggregate, and aborted-read for an input.
 #[derive(Default)]
 pub(crate) struct Outputs {
     /// What was compared, for each pipeline.
     pub compared: Vec<Counts>,
     /// What could not be checked.
     pub unchecked: Vec<String>,
+    /// What the verdict assumes.
+    pub warnings: Vec<String>,
     /// Why what was checked does not amount to a pass.
     pub undecided: Option<String>,
 }
@@ -39,6 +41,7 @@ impl Rule for Outputs {
 
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
         workers::check(scene, model);
+        self.note_unsearched(model);
         for pipeline in &model.external.pipelines {
             let mut counts = self.check_pipeline(scene, model, pipeline, end);
             let without_id = pipeline.without_id.inputs.iter().filter(|input| !input.is_discarded);

@@ -148,6 +148,16 @@ pub(super) fn names(line: &str, id: &str) -> bool {
         && starts.any(|start| !continues(line[..start].chars().rev()) && !continues(line[start + id.len()..].chars()))
 }
 
+/// The line of a program's output that most likely says why it failed. Stack frames and warnings often follow it.
+pub fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
+    const MARKS: [&str; 4] = ["Error:", "Exception:", "panic:", "fatal error:"];
+    let mut newest_first = lines.rev().map(str::trim);
+    let marked = newest_first
+        .clone()
+        .find(|line| MARKS.iter().any(|mark| line.contains(mark)) || line.starts_with('{') && is_error(line));
+    marked.or_else(|| newest_first.next())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -200,5 +210,27 @@ mod tests {
     fn lines_that_differ_in_ids_share_a_pattern() {
         assert_eq!(pattern("10:00 stored 6f1c-abcd"), pattern("10:01 stored 77aa-12ef"));
         assert_ne!(pattern("stored 1"), pattern("skipped 1"));
+    }
+
+    #[test]
+    fn the_error_is_preferred_to_what_follows_it() {
+        for (output, expected) in [
+            (
+                "Traceback:\nKeyError: 'id'\n%4|TERMINATE|8 messages in queue",
+                Some("KeyError: 'id'"),
+            ),
+            (
+                "panic: nil map\n\ngoroutine 1 [running]:\n\tmain.go:9",
+                Some("panic: nil map"),
+            ),
+            (
+                "java.io.IOException: full\n\tat Main.main(Main.java:3)",
+                Some("java.io.IOException: full"),
+            ),
+            ("starting\n  giving up", Some("giving up")),
+            ("", None),
+        ] {
+            assert_eq!(error_line(output.lines()), expected);
+        }
     }
 }

@@ -8,6 +8,7 @@ mod calls;
 mod cause;
 mod disks;
 mod faults;
+mod headline;
 pub(crate) mod log_line;
 mod output;
 mod records;
@@ -25,6 +26,7 @@ use crate::history::{At, Printed, SimTime};
 use crate::model::Model;
 use crate::model::witness::{Draft, Subject};
 use crate::verdict::{Check, Findings, Worded};
+use headline::Headline;
 
 /// How long after a commit a program is taken to be still at work on its records.
 pub(crate) const AFTERMATH: Duration = Duration::from_secs(10);
@@ -39,7 +41,9 @@ pub struct Sequence {
     pub at: At,
     /// One for each line of its witness.
     pub steps: Vec<Step>,
-    /// The sentence that was put before the finding's evidence.
+    /// The finding's first sentence, of at most 40 words.
+    pub headline: String,
+    /// All that was put before the finding's evidence.
     pub lead: Option<String>,
 }
 
@@ -179,11 +183,12 @@ pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findi
             work: Vec::new(),
         };
         let steps = steps(&mut scope, draft, output);
-        let lead = cause::sentence(&scope, finding.check, output);
-        leads.extend(
-            lead.clone()
-                .map(|lead| ((finding.check, finding.evidence.clone()), lead)),
-        );
+        let (headline, cause) = cause::sentences(&scope, finding, output);
+        let lead = match cause {
+            Some(cause) => format!("{headline}. In full: {cause}. Result:"),
+            None => format!("{headline}. Result:"),
+        };
+        leads.insert((finding.check, finding.evidence.clone()), lead.clone());
         let witness = steps
             .iter()
             .map(|step| format!("{} {}", step.at.time, step.text))
@@ -192,11 +197,20 @@ pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findi
             check: finding.check,
             at: finding.at,
             steps,
-            lead,
+            headline: headline.to_string(),
+            lead: Some(lead),
         });
         Some(witness)
     });
-    findings.lead_with(|finding| leads.remove(&(finding.check, finding.evidence.clone())));
+    findings.lead_with(|finding| {
+        let fails = finding.ruling == Worded::Violation || model.contract.forbidden.contains(&finding.check);
+        match leads.remove(&(finding.check, finding.evidence.clone())) {
+            None if fails && Headline::is_needed_for(&finding.evidence) => {
+                Some(format!("{}. In full:", Headline::new(&finding.shape)))
+            }
+            lead => lead,
+        }
+    });
     sequences
 }
 

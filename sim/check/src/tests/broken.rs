@@ -791,7 +791,7 @@ fn every_check_has_a_story() {
         // and `test_search.py` for a rebalance storm.
         let is_of_user = matches!(
             check,
-            Check::Own | Check::Panic | Check::CommandFailed | Check::CrashLoop | Check::DataRace
+            Check::Own | Check::Panic | Check::CommandFailed | Check::CrashLoop | Check::DataRace | Check::VanishedRow
         );
         let is_from_wire = matches!(
             check,

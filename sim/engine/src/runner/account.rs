@@ -672,6 +672,7 @@ impl fmt::Display for Happened {
                 Environment::Disk(event) => write!(f, "{event}"),
                 Environment::InvariantChecked { .. } => write!(f, "an invariant is checked"),
                 Environment::Listed(_) => write!(f, "a source or a sink is read"),
+                Environment::StoreListed { .. } => write!(f, "a database is searched for missing outputs"),
                 Environment::HostLagged(_) => write!(f, "the host falls behind real time"),
                 Environment::Healed => write!(f, "all faults are over"),
             },

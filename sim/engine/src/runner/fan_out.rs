@@ -171,6 +171,10 @@ impl Observer for FanOut {
         self.checks.last_expiry(now)
     }
 
+    fn stores_to_search(&self) -> Vec<NodeId> {
+        self.checks.stores_to_search()
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         self.checks.awaits_outputs(now)
     }

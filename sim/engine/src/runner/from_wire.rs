@@ -182,6 +182,10 @@ impl Observer for FromWire {
         self.observers.last_expiry(now)
     }
 
+    fn stores_to_search(&self) -> Vec<NodeId> {
+        self.observers.stores_to_search()
+    }
+
     fn awaits_outputs(&self, now: At) -> bool {
         self.observers.awaits_outputs(now)
     }

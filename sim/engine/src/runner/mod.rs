@@ -376,6 +376,7 @@ fn warnings(
         warnings.extend(starved.iter().map(|name| Warning::NotConsumed(name.to_string())));
     }
     warnings.extend(judged.over_budget.clone().map(Warning::OverBudget));
+    warnings.extend(judged.warnings.iter().cloned().map(Warning::Pipeline));
     warnings.extend(judged.unchecked.iter().cloned().map(Warning::NotChecked));
     warnings
 }

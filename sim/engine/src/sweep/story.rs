@@ -36,6 +36,7 @@ pub fn story(outcome: &Outcome) -> String {
     }
     lines.extend(outcome.warnings.iter().filter_map(|warning| match warning {
         Warning::IdleFault(_) => None,
+        Warning::Pipeline(_) => Some(format!("warning: {warning}")),
         Warning::NotChecked(_) => Some(warning.to_string()),
         _ => Some(format!("untested: {warning}")),
     }));

@@ -161,6 +161,7 @@ fn coverage(outcome: &Outcome) -> Coverage {
             Warning::Absent(_) => _ = coverage.absent.insert(warning.to_string(), 1),
             Warning::ColdStart(_) => _ = coverage.cold_starts.insert(warning.to_string(), 1),
             Warning::FailedCommand(_) => _ = coverage.failed_commands.insert(warning.to_string(), 1),
+            Warning::Pipeline(_) => _ = coverage.pipelines.insert(warning.to_string(), 1),
             Warning::Unenforced(_) => _ = coverage.unenforced.insert(warning.to_string(), 1),
             Warning::OverBudget(_) | Warning::NotChecked(_) => {}
         }

@@ -237,12 +237,22 @@ checks! {
         committing any, for longer than the usual commit intervals";
     ScatteredKey = "scattered-key", Keys: "a pipeline that promises the order of each key wrote the outputs of one key to \
         several partitions of a topic";
+    VanishedRow = "vanished-row", Records: "a sink lacks the row of an input that it had at an earlier reading";
+    LateFailure = "late-failure", Times: "a program crashed or stood still long after the last fault, with no error or \
+        timeout to account for it";
+    StuckCommit = "stuck-commit", Partitions: "a group went on receiving the records of a partition, and never committed again";
 }
 
 impl Check {
-    /// The checks of pipelines whose findings are warnings, unless a scenario names them.
+    /// The checks of programs whose findings are warnings, unless a scenario names them.
     #[doc(hidden)]
-    pub const ADVISORY: [Check; 3] = [Check::NeedlessRepeat, Check::OverdueCommit, Check::ScatteredKey];
+    pub const ADVISORY: [Check; 5] = [
+        Check::NeedlessRepeat,
+        Check::OverdueCommit,
+        Check::ScatteredKey,
+        Check::LateFailure,
+        Check::StuckCommit,
+    ];
 
     /// The name in words: `isr-member-lacks-committed`, `lost-write`.
     #[must_use]

@@ -165,7 +165,7 @@ clauses! {
     AtMostOncePipeline = "at-most-once-pipeline", [MissingOutput, WrongAggregate]:
         "at most once: the pipeline may drop an input";
     Suspected = "suspected", [Duplicate, NonmonotonicSend, PollSkip, UnexplainedReset, MissingOutput,
-        WrongAggregate, L11, NeedlessRepeat, OverdueCommit, ScatteredKey]:
+        WrongAggregate, L11, NeedlessRepeat, OverdueCommit, ScatteredKey, LateFailure, StuckCommit]:
         "suspected: the wire cannot tell it from what a program may do on purpose";
 
     FencedJoin = "fenced-join", [L11]:

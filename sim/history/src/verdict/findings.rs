@@ -185,12 +185,12 @@ impl Findings {
         }
     }
 
-    /// Begins the evidence of each kept finding with the sentence that `lead` returns for it, if any.
+    /// Begins the evidence of each kept finding with the text that `lead` returns for it, if any.
     #[doc(hidden)]
     pub fn lead_with(&mut self, mut lead: impl FnMut(&Finding) -> Option<String>) {
         for finding in &mut self.kept {
-            if let Some(sentence) = lead(finding) {
-                finding.evidence = format!("{sentence}. Result: {}", finding.evidence);
+            if let Some(text) = lead(finding) {
+                finding.evidence = format!("{text} {}", finding.evidence);
             }
         }
     }

@@ -24,6 +24,9 @@ impl Check {
             Check::NeedlessRepeat => "write each output once, and commit what is done before closing the consumer",
             Check::OverdueCommit => "commit at an interval, and not only when idle or at shutdown",
             Check::ScatteredKey => "give each output its input's key, and use one partitioner that hashes it",
+            Check::StuckCommit => {
+                "do not wait for every offset before a commit: transactions and compaction leave gaps"
+            }
             Check::CrashLoop => "skip a record that cannot be processed, or send it to a dead-letter topic",
             Check::DataRace => "hold one lock during both accesses, or hand the data over through a queue",
             Check::RebalanceStorm => "keep one consumer open, and poll it within max.poll.interval.ms",

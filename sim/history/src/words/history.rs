@@ -253,6 +253,7 @@ impl Words<'_> {
             Environment::Disk(event) => event.to_string(),
             Environment::InvariantChecked { .. } => "an invariant was checked".to_owned(),
             Environment::Listed(_) => "a source or a sink was read".to_owned(),
+            Environment::StoreListed { .. } => "a database was searched for missing outputs".to_owned(),
             Environment::HostLagged(lag) => format!("fell {} behind real time", crate::units::show_seconds(*lag)),
             Environment::Healed => "the scenario's duration is over: no fault is active from now on".to_owned(),
         }

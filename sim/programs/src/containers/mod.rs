@@ -67,10 +67,10 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
             .expect("a valid query names a program")
     };
     for ((query, _), command) in scenario.queries().zip(queries.iter_mut().flatten()) {
-        match (query, scenario.listed_by(query)) {
+        match (query, &scenario.read_by(query)) {
             (Query::Ready(index), _) => launch::join(command, instances[index].as_ref().expect("it has a command")),
             (_, Some(Listed::InProgram { program, .. })) => launch::join(command, first_instance(program).1),
-            (_, Some(Listed::Database(wanted))) => {
+            (_, Some(Listed::Database(wanted))) if command.plan.is_some() => {
                 let (group, server) = first_instance(&wanted.program);
                 let kind = group.database.as_ref().map(|database| database.kind);
                 if let (Some(DatabaseKind::Postgresql | DatabaseKind::Mysql), Some(server)) = (kind, &server.container)

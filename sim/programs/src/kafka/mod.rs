@@ -107,6 +107,7 @@ fn layout(scenario: &Scenario, seed: u64) -> Layout {
         host: String::new(),
         ports: Vec::new(),
         ends_with_duration: true,
+        searches_stores: false,
     };
     let (_, observer) = on_fresh_thread(|| external::boot(scenario, seed, &site, LayoutObserver::default()));
     observer.layout

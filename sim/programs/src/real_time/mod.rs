@@ -101,6 +101,7 @@ impl Executor for RealTime<'_> {
             host: reactor.addresses().host.clone(),
             ports: reactor.addresses().ports.clone(),
             ends_with_duration: matches!(self.mode, Mode::Exec { command: [], .. }) && scenario.command.is_none(),
+            searches_stores: false,
         };
         // The boot is skipped, so time 0 lies that far in the past.
         let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &site));

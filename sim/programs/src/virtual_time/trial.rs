@@ -292,6 +292,7 @@ fn run_on(
             host: supervised.addresses().host.clone(),
             ports: supervised.addresses().ports.clone(),
             ends_with_duration: scenario.command.is_none(),
+            searches_stores: true,
         };
         let header = Header {
             version,

@@ -34,6 +34,8 @@ const PROGRAM: Key = optional(
     "the program in whose first instance's container `command` runs, with its `env`",
 );
 const COMMAND: Key = optional("command", NAMES, "the command that prints the rows there");
+/// Stands for a command that Trial supplies.
+pub(super) static BUILT_IN: Command = Command::Shell(String::new());
 const OF_DATABASES: &[&str] = &["name", "query", "collection", "keys", "field"];
 const SQL_ALONE: Rule = Rule::Excludes("query", &["collection", "keys", "field"]);
 const ONE_STORE: Rule = Rule::Excludes("collection", &["keys"]);
@@ -214,7 +216,6 @@ impl Listed {
 
     /// The command that prints the rows, if a process does. It is empty where Trial supplies the process.
     pub(super) fn command(&self) -> Option<&Command> {
-        static BUILT_IN: Command = Command::Shell(String::new());
         match self {
             Listed::Command(command) | Listed::InProgram { command, .. } => Some(command),
             Listed::Database(_) | Listed::Stub(_) => Some(&BUILT_IN),

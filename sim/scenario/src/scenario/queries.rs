@@ -1,6 +1,7 @@
 //! The commands with which Trial asks about a scenario's programs: readiness probes, sources, sinks and invariants.
 
-use super::{Command, Listed, ProgramGroup, Ready, Scenario};
+use super::listed::BUILT_IN;
+use super::{Command, DatabaseQuery, Listed, ProgramGroup, Ready, Scenario, Selection, Time};
 
 /// What a command is run for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,6 +14,8 @@ pub enum Query {
     Sink(usize),
     /// Whether the invariant with this index holds.
     Invariant(usize),
+    /// Everything in the built-in database with this index in [`Scenario::instances`].
+    Store(usize),
 }
 
 impl Scenario {
@@ -29,8 +32,23 @@ impl Scenario {
         match query {
             Query::Source(pipeline) => self.pipelines[pipeline].source.as_ref(),
             Query::Sink(pipeline) => self.pipelines[pipeline].sink.as_ref(),
-            Query::Ready(_) | Query::Invariant(_) => None,
+            Query::Ready(_) | Query::Invariant(_) | Query::Store(_) => None,
         }
+    }
+
+    /// The same, or the whole database that it lists.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn read_by(&self, query: Query) -> Option<Listed> {
+        let Query::Store(instance) = query else {
+            return self.listed_by(query).cloned();
+        };
+        Some(Listed::Database(DatabaseQuery {
+            program: self.instances().nth(instance)?.0.name.clone(),
+            name: None,
+            selection: Selection::Everything,
+            field: None,
+        }))
     }
 
     /// Every query with its command.
@@ -51,8 +69,14 @@ impl Scenario {
                 .filter_map(|(query, listed)| Some((query, listed.as_ref()?.command()?)))
         });
         let invariants = self.invariants.iter().enumerate();
+        let has_stores = self.time == Some(Time::Virtual) && !self.pipelines.is_empty();
+        let stores = self
+            .instances()
+            .enumerate()
+            .filter(move |(_, (group, number))| has_stores && group.database.is_some() && *number == 1);
         probes
             .chain(listings)
             .chain(invariants.map(|(index, invariant)| (Query::Invariant(index), &invariant.command)))
+            .chain(stores.map(|(index, _)| (Query::Store(index), &BUILT_IN)))
     }
 }

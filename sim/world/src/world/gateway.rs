@@ -57,6 +57,9 @@ pub struct Site {
     pub ports: Vec<Vec<u16>>,
     /// The trial ends with the scenario's duration, rather than when client 0 exits.
     pub ends_with_duration: bool,
+    /// Built-in databases are searched for missing outputs. Older recordings have no such queries.
+    #[serde(default)]
+    pub searches_stores: bool,
 }
 
 /// What happens in the real world.

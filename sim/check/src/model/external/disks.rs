@@ -30,7 +30,7 @@ pub(crate) struct DiskDamage {
     /// When the last of several refusals in a row happened, or else `at`.
     pub until: At,
     /// Continues the program's name.
-    event: &'static str,
+    pub event: &'static str,
     /// Continues `event`.
     detail: String,
 }

@@ -24,7 +24,7 @@ pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
 }
 
 /// The same where a value may have one of these schemas.
-pub(super) fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<Id> {
+pub(crate) fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<Id> {
     let decoded = || match matches {
         Match::Json(path) => field_id(&registry.decode(record.value.as_deref()?)?, path),
         _ => None,
@@ -123,7 +123,7 @@ pub fn protobuf_fields(value: &[u8]) -> Vec<(String, Id)> {
 }
 
 /// The JSON in a value, which may follow a schema registry's prefix.
-pub(super) fn json_of(value: &[u8]) -> Option<Value> {
+pub(crate) fn json_of(value: &[u8]) -> Option<Value> {
     let payload = unframed(value);
     let mut candidates = [Some(value), payload, payload.and_then(after_indexes)]
         .into_iter()

@@ -9,14 +9,27 @@ use serde_json::{Map, Value, json};
 use sim_schemas::Registry;
 
 use super::ids::json_of;
-use crate::model::Model;
+use crate::model::{Model, Partition};
 use crate::scenario::Invariant;
 
 const FORMAT: u32 = 1;
 const MAX_SIZE: usize = 256 << 20;
 
 impl Model {
-    /// The records that a `read_committed` consumer can have received, in the order of their appends.
+    /// The batches that a `read_committed` consumer can have received, in the order of their appends.
+    pub fn committed_batches(&self) -> impl Iterator<Item = (&Partition, &RecordBatch)> {
+        let appended = self
+            .external
+            .appended
+            .iter()
+            .map(|(index, batch)| (&self.partitions[*index], batch));
+        appended.filter(|(partition, batch)| {
+            let first = partition.ledger.at(batch.base_offset());
+            first.is_some_and(|first| first.epoch == batch.leader_epoch() && first.status.is_effective())
+        })
+    }
+
+    /// Their records in the invariant's topics.
     pub fn json_lines(&self, invariant: &Invariant) -> Result<Vec<u8>, String> {
         if let Some(topic) = invariant
             .topics
@@ -26,13 +39,9 @@ impl Model {
             return Err(format!("reads the topic {topic}, which does not exist"));
         }
         let mut lines = Vec::new();
-        for (index, batch) in &self.external.appended {
-            let partition = &self.partitions[*index];
+        for (partition, batch) in self.committed_batches() {
             let topic = partition.topic.map_or("", |topic| &self.topics[topic].name);
-            let first = partition.ledger.at(batch.base_offset());
-            let is_committed =
-                first.is_some_and(|first| first.epoch == batch.leader_epoch() && first.status.is_effective());
-            if !is_committed || !invariant.reads(topic) {
+            if !invariant.reads(topic) {
                 continue;
             }
             for record in batch

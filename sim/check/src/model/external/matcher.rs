@@ -10,7 +10,7 @@ use crate::scenario::{Filter, Listed, Match, origin_of_ids};
 use crate::words;
 
 /// A shorter id may equal an amount or a part of a date.
-const DISTINCTIVE: usize = 8;
+pub(crate) const DISTINCTIVE: usize = 8;
 
 /// What the pipelines share to read ids.
 #[derive(Default)]

@@ -38,9 +38,10 @@ use dependencies::Dependencies;
 use disks::Disks;
 pub(crate) use handling::{Delivery, Handling, Incident};
 pub(crate) use listings::ListedRequest;
+pub(crate) use matcher::DISTINCTIVE;
 use matcher::Matcher;
 pub(crate) use members::Members;
-pub(crate) use pipelines::{Pipelined, Records, Traced};
+pub(crate) use pipelines::{Pipelined, Records, Shortfall, Traced};
 pub(crate) use reads::Reads;
 use resets::Resets;
 pub(crate) use sends::Sends;
@@ -68,9 +69,11 @@ pub(crate) struct External {
     pub healed: Option<At>,
     pub dependencies: Dependencies,
     pub disks: Disks,
+    /// The listings of the built-in databases that were searched for missing outputs.
+    pub stores: BTreeMap<NodeId, Result<String, String>>,
     /// The last stable offset of each partition when the programs were asked to stop for good.
     final_offsets: Option<BTreeMap<TopicPartition, Offset>>,
-    /// What leaders have appended to the topics that invariants read, with the index of each partition.
+    /// What leaders have appended that invariants or pipelines may need, with the index of each partition.
     appended: Vec<(usize, RecordBatch)>,
     pub matcher: Matcher,
     resets: Resets,
@@ -82,6 +85,7 @@ pub(crate) struct External {
 
 #[derive(Default)]
 struct Connection {
+    client: Option<NodeId>,
     /// The requests without a response, other than Produce.
     open: BTreeMap<RequestId, (At, Request)>,
     /// The fetch offsets, which an incremental fetch leaves out.
@@ -123,6 +127,7 @@ impl External {
                     pipeline.source_was_read(&mut self.matcher, listing.pipeline);
                 }
             }
+            Environment::StoreListed { server, output } => _ = self.stores.insert(*server, output.clone()),
             Environment::Stopping => {
                 for pipeline in &mut self.pipelines {
                     pipeline.last_before_stop = pipeline.last_output.max(pipeline.last_change);
@@ -137,6 +142,15 @@ impl External {
     /// What has been derived since the last call.
     pub fn take_derived(&mut self) -> Vec<Derived> {
         core::mem::take(&mut self.derived.0)
+    }
+
+    /// When a client sent the requests that wait for their responses, other than Produce.
+    pub fn open_requests(&self, client: NodeId) -> impl Iterator<Item = At> {
+        let own = self
+            .connections
+            .values()
+            .filter(move |connection| connection.client == Some(client));
+        own.flat_map(|connection| connection.open.values().map(|(sent, _)| *sent))
     }
 
     /// A request that waits for its response, and when it was sent.
@@ -162,6 +176,7 @@ impl Model {
         }
         let external = &mut self.external;
         let connection = external.connections.entry(link.number).or_default();
+        connection.client = Some(link.client);
         connection.open.insert(id, (scene.at, request.clone()));
         external.transactions.asked(scene, request, &mut external.derived);
         match request {

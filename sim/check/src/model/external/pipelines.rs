@@ -37,8 +37,10 @@ pub(crate) struct Pipelined {
     pub source: Option<Result<At, String>>,
     /// The same for the sink.
     pub sink: Option<Result<At, String>>,
-    /// The later readings of the sink that failed, or that lacked rows of an earlier one.
-    pub ignored_readings: Vec<At>,
+    /// The later readings of the sink that failed, or that lacked rows of an earlier one, each with the reason.
+    pub ignored_readings: Vec<(At, String)>,
+    /// What the latest usable reading lacked.
+    pub shortfall: Option<Shortfall>,
     /// With a load as the source, the request of each row.
     pub requests: Vec<ListedRequest>,
     /// Why the ids that were searched for cannot be trusted.
@@ -47,6 +49,17 @@ pub(crate) struct Pipelined {
     origin: usize,
     /// What has happened so far, while the ids to search for are in a source that has not been read.
     deferred: Option<Vec<Deferred>>,
+}
+
+/// A reading of the sink has no row for some inputs that had one.
+pub(crate) struct Shortfall {
+    pub at: At,
+    /// The last complete reading.
+    pub since: At,
+    /// Never empty.
+    pub ids: Vec<Id>,
+    /// It has no row of any input.
+    pub is_empty: bool,
 }
 
 /// The arguments of [`Pipelined::output_sent`], [`Pipelined::appended`] or [`Pipelined::ended`].
@@ -122,6 +135,7 @@ impl Pipelined {
             source: None,
             sink: None,
             ignored_readings: Vec::new(),
+            shortfall: None,
             requests: Vec::new(),
             ambiguity: None,
             origin,
@@ -207,24 +221,59 @@ impl Pipelined {
         if self.spec.is_shared() {
             rows.retain(|id, _| self.by_id.get(id).is_some_and(Records::has_input));
         }
-        // Without the service, a second reading may fail or show less. It counts if it has all that the first had.
         let has_all = |(id, records): (&Id, &Records)| records.rows.len() <= rows.get(id).map_or(0, Vec::len);
-        if self
-            .sink
-            .as_ref()
-            .is_none_or(|first| first.is_ok() && read.is_ok() && self.by_id.iter().all(has_all))
-        {
-            let known: usize = self.by_id.values().map(|records| records.rows.len()).sum();
-            if self.sink.is_some() && (known < rows.values().map(Vec::len).sum() || self.row_values != values) {
-                self.last_change = Some(at);
+        match (&self.sink, read) {
+            (Some(_), Err(why)) => self.ignored_readings.push((at, why)),
+            (Some(Err(_)), _) => self
+                .ignored_readings
+                .push((at, "followed one that had failed".to_owned())),
+            (Some(Ok(since)), _) if !self.by_id.iter().all(has_all) => self.sink_shrank(*since, at, rows),
+            (_, read) => {
+                let known: usize = self.by_id.values().map(|records| records.rows.len()).sum();
+                if self.sink.is_some() && (known < rows.values().map(Vec::len).sum() || self.row_values != values) {
+                    self.last_change = Some(at);
+                }
+                self.sink = Some(read);
+                self.shortfall = None;
+                self.row_values = values;
+                for (id, numbers) in rows {
+                    self.by_id.entry(id).or_default().rows = numbers;
+                }
             }
-            self.sink = Some(read);
-            self.row_values = values;
-            for (id, numbers) in rows {
-                self.by_id.entry(id).or_default().rows = numbers;
+        }
+    }
+
+    /// Notes what a reading lacks, and takes the inputs that are new in it. The earlier rows stay.
+    fn sink_shrank(&mut self, since: At, at: At, rows: BTreeMap<Id, Vec<usize>>) {
+        self.ignored_readings
+            .push((at, "lacked rows of an earlier one".to_owned()));
+        let last_row = self
+            .by_id
+            .values()
+            .flat_map(|records| &records.rows)
+            .max()
+            .copied()
+            .unwrap_or_default();
+        let mut shortfall = Shortfall {
+            at,
+            since,
+            ids: Vec::new(),
+            is_empty: true,
+        };
+        for (id, records) in self.by_id.iter_mut().filter(|(_, records)| records.has_input()) {
+            shortfall.is_empty &= !rows.contains_key(id);
+            match rows.get(id) {
+                None if !records.rows.is_empty() => shortfall.ids.push(id.clone()),
+                Some(numbers) if records.rows.is_empty() && self.spec.aggregate.is_none() => {
+                    records.rows = numbers.iter().map(|number| last_row + number).collect();
+                    self.last_change = Some(at);
+                }
+                _ => {}
             }
-        } else {
-            self.ignored_readings.push(at);
+        }
+        // An empty reading may only mean that a server has stopped, so it must not hide an earlier loss.
+        if !shortfall.is_empty || self.shortfall.is_none() {
+            self.shortfall = (!shortfall.ids.is_empty()).then_some(shortfall);
         }
     }
 

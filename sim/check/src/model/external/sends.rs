@@ -222,7 +222,9 @@ impl Model {
         let Some(topic) = partition.topic.map(|topic| &self.topics[topic].name) else {
             return;
         };
-        if self.contract.invariants.iter().any(|invariant| invariant.reads(topic)) {
+        if !self.contract.pipelines.is_empty()
+            || self.contract.invariants.iter().any(|invariant| invariant.reads(topic))
+        {
             self.external.appended.push((index, batch.clone()));
         }
         let producer = batch.is_transactional().then(|| batch.producer_id());

@@ -25,7 +25,7 @@ impl Pipeline<'_> {
     }
 
     /// Other groups may read the input too.
-    fn is_of_service(&self, node: NodeId) -> bool {
+    pub(super) fn is_of_service(&self, node: NodeId) -> bool {
         let model = self.model;
         let mut users = self.groups.iter().flat_map(|group| model.external.claims.users(group));
         users.any(|user| model.groups.workers.is_one_program(user, node))

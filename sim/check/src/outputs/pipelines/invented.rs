@@ -36,8 +36,9 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>) {
                 at,
                 "a row matches no input",
                 format!(
-                    "row {} of the sink has id {}, which no input has",
+                    "row {} of {} has id {}, which no input has",
                     records.rows[0],
+                    service.sink_name(),
                     words::key(id)
                 ),
             ),

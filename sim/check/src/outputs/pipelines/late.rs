@@ -1,6 +1,9 @@
 //! Outputs that follow the commit of their inputs, as those of a timer or a buffer do.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
+
+use broker_core::types::NodeId;
 
 use super::{Pipeline, Tally, aggregates, unread};
 use crate::external::backlog::{has_time, is_any_working};
@@ -24,6 +27,19 @@ pub(crate) fn are_awaited(model: &Model, nodes: &Nodes, now: At) -> bool {
     has_time(model, now)
         && is_any_working(model, nodes)
         && readable.any(|pipeline| Pipeline::new(model, pipeline).is_awaited(now))
+}
+
+/// The servers that programs have called, if an output is missing.
+pub(crate) fn stores_to_search(model: &Model) -> Vec<NodeId> {
+    let is_incomplete = model.external.pipelines.iter().any(|pipeline| {
+        let service = Pipeline::new(model, pipeline);
+        pipeline.spec.aggregate.is_none() && unread(pipeline).is_none() && service.tally().missing > 0
+    });
+    if !is_incomplete {
+        return Vec::new();
+    }
+    let calls = model.external.handling.calls.all().iter();
+    Vec::from_iter(BTreeSet::from_iter(calls.map(|call| call.server)))
 }
 
 impl<'a> Pipeline<'a> {

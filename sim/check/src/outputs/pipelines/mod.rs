@@ -10,6 +10,9 @@ mod overdue;
 mod repeated;
 mod scattered;
 mod setbacks;
+mod sightings;
+mod vanished;
+mod whereabouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +24,7 @@ use reports::numbers::counted;
 use super::{Duty, Fate, Matched, Outputs, Service, judge};
 use crate::Finish;
 use crate::history::{At, Uid};
-use crate::model::external::ids::is_text;
+use crate::model::external::ids::{Id, is_text};
 use crate::model::external::{ListedRequest, Pipelined, Records, Traced};
 use crate::model::share::{Ending, SharePartition};
 use crate::model::transactions::Status;
@@ -29,7 +32,8 @@ use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Harm, Model, Scene};
 use crate::scenario::{Guarantee, Listed, Match};
 use crate::verdict::{Clause, Ruling};
-use crate::words;
+use crate::{names, words};
+use whereabouts::Whereabouts;
 
 impl Outputs {
     pub(super) fn check_pipeline(
@@ -39,7 +43,9 @@ impl Outputs {
         pipeline: &Pipelined,
         end: &Finish<'_>,
     ) -> Counts {
-        let (service, spec) = (Pipeline::new(model, pipeline), &pipeline.spec);
+        let spec = &pipeline.spec;
+        let mut service = Pipeline::new(model, pipeline);
+        let vanished = self.check_readings(scene, &service);
         self.unchecked.extend(pipeline.undiscovered(model).map(|partition| {
             format!(
                 "the records of the new partition {}, which the service has not looked for yet; some clients take 20 \
@@ -50,15 +56,15 @@ impl Outputs {
         if let Some(aggregate) = &spec.aggregate {
             return self.check_aggregate(scene, &service, aggregate, end);
         }
-        let mut tally = Tally {
-            unreadable: service.count_stored(&pipeline.without_id.outputs),
-            ..Tally::default()
-        };
-        for (id, matched) in service.all_matched() {
-            tally.add(id, &matched);
-        }
-
         let unread = unread(pipeline).or_else(|| invented::misread_sink(pipeline));
+        let mut tally = service.tally();
+        if tally.missing > 0 && unread.is_none() {
+            service.whereabouts = whereabouts::find(&service);
+            tally = service.tally();
+        }
+        tally.counts.matched = tally.counts.matched.saturating_sub(vanished);
+        self.note_side_exits(&service);
+
         let doubt = if let Some(limit) = &end.cut_off {
             Some(format!("the trial was cut off: {limit}"))
         } else if unread.is_some() {
@@ -131,6 +137,44 @@ impl<'a> Pipeline<'a> {
             .map(|(id, records)| (&id[..], self.matched(id, records)))
     }
 
+    fn tally(&self) -> Tally {
+        let mut tally = Tally {
+            unreadable: self.count_stored(&self.pipeline.without_id.outputs),
+            ..Tally::default()
+        };
+        for (id, matched) in self.all_matched() {
+            if self.has_ended_elsewhere(id) {
+                let due = matched
+                    .with_duty(Duty::Owed)
+                    .chain(matched.with_duty(Duty::Pending))
+                    .count() as u64;
+                tally.counts.total += due;
+                tally.counts.dead_letters += due;
+                if matches!(self.whereabouts[id], Whereabouts::Declined(_)) {
+                    tally.counts.declined += due;
+                }
+            } else {
+                tally.add(id, &matched);
+            }
+        }
+        tally
+    }
+
+    fn has_ended_elsewhere(&self, id: &[u8]) -> bool {
+        matches!(
+            self.whereabouts.get(id),
+            Some(Whereabouts::DeadLetter(_) | Whereabouts::Declined(_))
+        )
+    }
+
+    fn sink_name(&self) -> String {
+        let mut pipelines = self.model.external.pipelines.iter();
+        let index = pipelines.position(|pipeline| core::ptr::eq(pipeline, self.pipeline));
+        index
+            .and_then(|index| names::sink(&self.model.contract.pipelines, index))
+            .unwrap_or_default()
+    }
+
     fn count_stored(&self, records: &[Traced]) -> usize {
         records.iter().filter(|record| record.is_committed(self.model)).count()
     }
@@ -163,7 +207,7 @@ impl<'a> Pipeline<'a> {
             .filter(|output| output.is_committed(self.model))
             .map(|output| output.at)
             .collect();
-        for (_, mut matched) in self.all_matched() {
+        for (_, mut matched) in self.all_matched().filter(|(id, _)| !self.has_ended_elsewhere(id)) {
             self.put_unanswered_last(&mut matched);
             let mut doubt = doubt;
             if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
@@ -193,6 +237,9 @@ impl<'a> Pipeline<'a> {
             spec.is_shared() || spec.only_outputs.is_some() || matches!(spec.sink, Some(Listed::Stub(_)));
         let why = match doubt {
             Some(doubt) if tally.missing > 0 || is_unread => format!("could not be judged: {doubt}"),
+            _ if tally.outputs == 0 && tally.counts.dead_letters > 0 => {
+                "was not tested: every input was declined or became a dead letter".to_owned()
+            }
             _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
             _ if tally.outputs == 0 && ignores_outputs && spec.guarantee == Guarantee::AtMostOnce => {
                 format!("was not tested: no output matches an input by `{matches}`")
@@ -276,6 +323,8 @@ struct Pipeline<'a> {
     groups: BTreeSet<&'a GroupId>,
     /// In each input partition the last record that has an output, and when that was appended.
     answered: BTreeMap<usize, (Offset, At)>,
+    /// Of the ids without an output. It is filled only at the end of the trial.
+    whereabouts: BTreeMap<Id, Whereabouts>,
 }
 
 struct Input<'a> {
@@ -337,13 +386,14 @@ impl<'a> Pipeline<'a> {
             pipeline,
             groups,
             answered,
+            whereabouts: BTreeMap::new(),
         }
     }
 
     /// When the sink was last read. An ignored reading counts too, unless the programs had been asked to stop.
     fn last_reading(&self) -> Option<At> {
         let stop = self.model.external.handling.stopping;
-        let mut ignored = self.pipeline.ignored_readings.iter().copied();
+        let mut ignored = self.pipeline.ignored_readings.iter().map(|(at, _)| *at);
         let last_ignored = ignored.rfind(|at| stop.is_none_or(|stop| *at < stop));
         read_at(&self.pipeline.sink).map(|read| read.max(last_ignored.unwrap_or(read)))
     }
@@ -608,14 +658,16 @@ impl<'a> Service for Pipeline<'a> {
     }
 
     fn explain(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<String> {
-        match input.record {
+        let handling = match input.record {
             Some(record) if matched.count(&Fate::Stored) > matched.inputs.len() => self.explain_repeat(record, matched),
             Some(record) if matched.count(&Fate::Stored) == 0 || self.deliveries(record).next().is_none() => {
                 self.explain_loss(record, input.passed?, matched)
             }
             None if matched.count(&Fate::Stored) == 0 => Some(self.explain_unwritten(input.id, matched)),
             _ => None,
-        }
+        };
+        let sentences = handling.into_iter().chain(self.explain_whereabouts(input.id));
+        sentences.reduce(|first, second| format!("{first}. {second}"))
     }
 
     fn subject(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<Subject> {

@@ -1,9 +1,10 @@
-//! The first sentence of a finding: how the path of the failing record differs from those of records that succeeded.
+//! The first sentences of a finding: how the failing record's path differs from those of records that succeeded.
 //!
 //! [`work`] finds the periods in which records were processed, [`path`] lists their events, and [`contrast`] keeps
 //! those that make a difference. To name a new kind of event, add it to [`path`]. The sentence states what happened
-//! and in which order, never why. Without a difference there is none.
+//! and in which order, never why. Without a difference there is none. [`brief`] shortens it for the headline.
 
+mod brief;
 mod contrast;
 mod lines;
 mod path;
@@ -13,12 +14,15 @@ mod work;
 use core::cmp::Reverse;
 
 use super::Scope;
+use super::headline::Headline;
+use super::log_line::{error_line, excerpt};
 use super::routine::Routine;
 use super::wording::Wording;
 use crate::history::{Environment, Printed};
 use crate::model::Model;
 use crate::model::external::{Pipelined, Records};
-use crate::verdict::Check;
+use crate::verdict::{Check, Finding};
+use crate::words::Names;
 use contrast::Usual;
 use lines::Lines;
 use path::{Event, Kind};
@@ -35,15 +39,53 @@ struct Case<'a> {
     lines: Lines<'a>,
 }
 
-pub(super) fn sentence<'a>(scope: &'a Scope<'a>, check: Check, output: &'a [Printed]) -> Option<String> {
-    use Check::{DuplicateOutput, L5, MissingOutput, OutputOrder, StalledConsumer, WrongAggregate};
+/// How a finding came about.
+struct Cause {
+    text: String,
+    /// Shorter forms for the headline, the best first.
+    briefs: Vec<String>,
+}
+
+impl From<String> for Cause {
+    fn from(text: String) -> Cause {
+        Cause {
+            briefs: vec![text.clone()],
+            text,
+        }
+    }
+}
+
+/// The headline, and the cause in full unless the headline has all of it.
+pub(super) fn sentences<'a>(
+    scope: &'a Scope<'a>,
+    finding: &Finding,
+    output: &'a [Printed],
+) -> (Headline, Option<String>) {
     let subject = scope.subject;
-    let case = Case::new(scope, check, output);
+    let case = Case::new(scope, finding.check, output);
+    let symptom = subject.summary.clone().or_else(|| case.symptom());
+    let headline = Headline::new(symptom.as_ref().unwrap_or(&finding.shape));
+    let Some(cause) = cause(&case) else {
+        let line = error_line(subject.last_lines.iter().map(String::as_str));
+        return (
+            headline.because(line.map(|line| format!("it printed `{}`", excerpt(line)))),
+            None,
+        );
+    };
+    let headline = headline.because(cause.briefs);
+    let is_complete = headline.to_string().ends_with(&cause.text);
+    (headline, (!is_complete).then_some(cause.text))
+}
+
+fn cause(case: &Case<'_>) -> Option<Cause> {
+    use Check::{DuplicateOutput, L5, MissingOutput, OutputOrder, StalledConsumer, WrongAggregate};
+    let Case { scope, check, .. } = *case;
+    let subject = scope.subject;
     let is_crash = matches!(check, Check::CrashLoop | Check::CommandFailed);
     if (subject.is_loss || subject.is_stall || is_crash)
         && let Some(topic) = case.missing_topic(scope.first_delivery().unwrap_or_default().max(scope.period.start))
     {
-        return Some(topic);
+        return Some(topic.into());
     }
     // The other checks begin with what the program did.
     if !matches!(
@@ -55,6 +97,7 @@ pub(super) fn sentence<'a>(scope: &'a Scope<'a>, check: Check, output: &'a [Prin
     subject
         .cause
         .clone()
+        .map(Cause::from)
         .or_else(|| case.difference())
         .or_else(|| case.disk_damage())
 }
@@ -96,16 +139,29 @@ impl<'a> Case<'a> {
         outputs.filter(|output| output.is_committed(self.model)).count() + records.rows.len()
     }
 
-    fn disk_damage(&self) -> Option<String> {
+    fn disk_damage(&self) -> Option<Cause> {
         let spec = &self.pipeline?.spec;
         let is_stored = spec.sink.is_some() || spec.source.is_some();
         let may_be_loss = matches!(self.check, Check::MissingOutput | Check::WrongAggregate);
-        self.model
-            .disk_damage(self.scope.subject.period.start)
-            .filter(|_| is_stored && may_be_loss)
+        if !is_stored || !may_be_loss {
+            return None;
+        }
+        let since = self.scope.subject.period.start;
+        let mut cause = Cause::from(self.model.disk_damage(since)?);
+        let damage = self
+            .model
+            .external
+            .disks
+            .damage
+            .iter()
+            .find(|damage| damage.until >= since);
+        cause
+            .briefs
+            .extend(damage.map(|damage| format!("{} {}", Wording(self.model).node(damage.node), damage.event)));
+        Some(cause)
     }
 
-    fn difference(&self) -> Option<String> {
+    fn difference(&self) -> Option<Cause> {
         let subject = self.scope.subject;
         let wording = Wording(self.model);
         let work = self.likeliest_suspect()?;
@@ -151,9 +207,20 @@ impl<'a> Case<'a> {
         // A disk cannot have lost what the service never sent to it.
         let is_unstored =
             work.input.is_some() && missing.is_some() || is_unsent && work.input.is_none() && stop.is_some();
-        if let Some(damage) = self.disk_damage().filter(|_| !is_unstored) {
+        if let Some(mut damage) = self.disk_damage().filter(|_| !is_unstored) {
             let handling = work.input.map(|_| format!("; {}", contrast::describe(wording, &path)));
-            return Some(damage + &handling.unwrap_or_default());
+            damage.text.extend(handling);
+            return Some(damage);
+        }
+        // After a second attempt or a race, the path says more than the position of the record.
+        let mut handling = path.iter().take_while(|event| event.kind != Kind::Commit);
+        let has_explanation =
+            handling.any(|event| matches!(event.kind, Kind::Redelivery | Kind::ThreadStall)) || neighbour.is_some();
+        if is_unsent
+            && !has_explanation
+            && let Some(pattern) = self.lost_at_start()
+        {
+            return Some(pattern.into());
         }
         let contrast = subject
             .contrast
@@ -163,7 +230,7 @@ impl<'a> Case<'a> {
             .or_else(|| usual.extra_event(wording, &path));
         let is_doubled = path.iter().filter(|event| event.kind == Kind::Output).count() > 1;
         if path.is_empty() || is_plain && !is_doubled && contrast.is_none() && stop.is_none() {
-            return stop.filter(|_| subject.is_loss);
+            return stop.filter(|_| subject.is_loss).map(Cause::from);
         }
         let mut text = contrast::describe(wording, &path);
         if is_unsent && self.pipeline.is_some_and(|pipeline| pipeline.spec.sink.is_none()) {
@@ -181,10 +248,20 @@ impl<'a> Case<'a> {
                         .iter()
                         .any(|event| matches!(event.kind, Kind::Line(_) | Kind::FailedCall(Some(_), _))) =>
             {
-                stop
+                stop.into()
             }
-            Some(stop) => format!("{stop}; {text}"),
-            None => text,
+            Some(stop) if subject.is_loss => Cause {
+                text: format!("{stop}; {text}"),
+                briefs: [vec![stop], self.briefs(&work, path)].concat(),
+            },
+            Some(stop) => Cause {
+                text: format!("{stop}; {text}"),
+                briefs: self.briefs(&work, path),
+            },
+            None => Cause {
+                text,
+                briefs: self.briefs(&work, path),
+            },
         })
     }
 

@@ -16,7 +16,7 @@ const SAMPLE: usize = 20;
 /// How many of the last inputs of an aggregate are suspects.
 const SUSPECTS: usize = 500;
 /// How long the work on a record is taken to last if neither a commit nor an output ends it.
-const UNBOUNDED: Duration = Duration::from_secs(1);
+pub(super) const UNBOUNDED: Duration = Duration::from_secs(1);
 
 pub(super) struct Work<'a> {
     pub records: Option<&'a Records>,
@@ -206,7 +206,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// By when a missing output would have been written, judging by the others. The rows of a sink have no times.
+    /// By when a missing output would have been written, judging by the others.
     fn flushed_by(&self, work: &Work<'_>) -> SimTime {
         let pairs = self
             .all_records()
@@ -220,7 +220,9 @@ impl<'a> Case<'a> {
         let later = times.iter().filter(|(input, _)| *input > work.horizon);
         match later.map(|(_, output)| *output).min() {
             Some(next) => next.max(work.start() + slowest.min(AFTERMATH)),
-            None => self.scope.horizon(),
+            None => self
+                .moved_on(work)
+                .map_or(self.scope.horizon(), |time| self.scope.horizon().min(time + UNBOUNDED)),
         }
     }
 

@@ -76,6 +76,27 @@ const COPIED: &str = r#"duration = "30s"
     ]
     pipelines = [{ input = "orders", outputs = ["copies"], match = "header:header-1", group = "billing", order = "key" }]"#;
 
+/// A worker commits when it is stopped, and otherwise once an hour.
+const STUCK: &str = r#"duration = "30s"
+    settle = "90s"
+    evidence = "wire"
+    cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1, "group.initial.rebalance.delay.ms" = 0 } }
+    topics = [{ name = "orders", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 2 }]
+    workers = [{ name = "billing", topics = ["orders"], commit = "auto", consumer = { "auto.commit.interval.ms" = 3600000 } }]
+    faults = [{ at = "5s", for = "1s", stop = "client billing/1" }]"#;
+
+/// A worker backs off for much longer than its service was down.
+const BACKING_OFF: &str = r#"duration = "20s"
+    settle = "150s"
+    evidence = "wire"
+    cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1, "group.initial.rebalance.delay.ms" = 0 } }
+    topics = [{ name = "orders", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 5 }]
+    services = [{ name = "ledger" }]
+    workers = [{ name = "billing", topics = ["orders"], program = "blocking-retry", service = "ledger", backoff = "90s" }]
+    faults = [{ at = "5s", for = "2s", service_down = "ledger" }, { at = "5s", for = "1s", pause = "client billing/1" }]"#;
+
 pub(super) fn pairs() -> Vec<Pair> {
     let outputs = [Check::MissingOutput, Check::WrongAggregate];
     let deleted = LATE
@@ -117,6 +138,8 @@ pub(super) fn pairs() -> Vec<Pair> {
             Check::ScatteredKey,
         )
         .unless("true", "false"),
+        suspected(STUCK, Check::StuckCommit).unless("3600000", "60000"),
+        suspected(BACKING_OFF, Check::LateFailure).unless("90s", "50s"),
         // Sequence numbers prove that it is the same batch.
         History::new(Kind::Wire, RETRIED)
             .allows(Clause::Suspected, Check::Duplicate)

@@ -63,6 +63,7 @@ impl Bands {
             | Environment::ThreadStalled(_)
             | Environment::InvariantChecked { .. }
             | Environment::Listed(_)
+            | Environment::StoreListed { .. }
             | Environment::Disk(_)
             | Environment::RequestEnded(_)
             | Environment::Left

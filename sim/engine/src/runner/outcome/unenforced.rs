@@ -95,9 +95,13 @@ fn needs(check: Check) -> &'static [Need] {
         C::MissingOutput | C::DuplicateOutput => &[Need::Pipeline],
         C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Need::Reports, Need::TransactionalWorker],
         C::CommandFailed | C::CrashLoop | C::DataRace | C::RebalanceStorm => &[Need::RealClients],
-        C::InventedOutput | C::OutputOrder | C::NeedlessRepeat | C::OverdueCommit | C::ScatteredKey => {
-            &[Need::Wire, Need::Pipeline]
-        }
+        C::InventedOutput
+        | C::OutputOrder
+        | C::NeedlessRepeat
+        | C::OverdueCommit
+        | C::ScatteredKey
+        | C::VanishedRow => &[Need::Wire, Need::Pipeline],
+        C::LateFailure | C::StuckCommit => &[Need::Wire],
         C::WrongAggregate => &[Need::Aggregate],
         C::Panic => &[Need::Rust],
         C::Own => &[Need::RustOrInvariant],

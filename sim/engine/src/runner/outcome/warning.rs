@@ -30,6 +30,8 @@ pub enum Warning {
     ColdStart(ColdStart),
     /// An operator's command failed, wholly or in part: which, and why.
     FailedCommand(String),
+    /// A pipeline's inputs left its main path, or rows left its sink.
+    Pipeline(String),
 }
 
 /// A fault that never began, or that began and touched nothing.
@@ -64,7 +66,7 @@ impl fmt::Display for Warning {
             Warning::Unenforced(unenforced) => unenforced.fmt(f),
             Warning::Absent(absence) => absence.fmt(f),
             Warning::ColdStart(start) => start.fmt(f),
-            Warning::FailedCommand(sentence) => f.write_str(sentence),
+            Warning::FailedCommand(sentence) | Warning::Pipeline(sentence) => f.write_str(sentence),
         }
     }
 }

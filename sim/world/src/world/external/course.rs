@@ -214,7 +214,10 @@ impl World<'_> {
             }
             Stage::ReadingSinks | Stage::ReadingSinksAgain => self.start_queries(is_sink),
             // An invariant runs only once: without its database it might pass on an empty result.
-            Stage::CheckingInvariants => self.start_queries(|query| matches!(query, Query::Invariant(_))),
+            Stage::CheckingInvariants => {
+                self.start_queries(|query| matches!(query, Query::Invariant(_)));
+                self.search_stores();
+            }
             Stage::Stopping => self.stop_unneeded_programs(),
             Stage::Working | Stage::Storing(_) => {}
         }

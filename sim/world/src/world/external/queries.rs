@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::{Emission, Order, World};
+use super::{Emission, Order, World, real_clients};
 use crate::history::{Environment, Listing, SimTime};
 use crate::scenario::{Listed, Query};
 use crate::world::event::{ProgramTimer, WorldEvent};
@@ -31,6 +31,21 @@ impl World<'_> {
             if !self.is_database_stopped(query) {
                 self.start_query(index);
             }
+        }
+    }
+
+    /// Lists the databases in which the checks want to look for missing outputs.
+    pub(super) fn search_stores(&mut self) {
+        if self
+            .external
+            .as_ref()
+            .is_some_and(|external| external.site.searches_stores)
+        {
+            let servers = self.observer.caught_up().stores_to_search();
+            let clients = real_clients(self.scenario);
+            self.start_queries(
+                |query| matches!(query, Query::Store(instance) if servers.contains(&clients[1 + instance])),
+            );
         }
     }
 
@@ -112,6 +127,10 @@ impl World<'_> {
             Query::Invariant(invariant) => {
                 let violation = output.map(|message| Some(message).filter(|message| !message.is_empty()));
                 self.note_everywhere(Environment::InvariantChecked { invariant, violation });
+            }
+            Query::Store(instance) => {
+                let server = real_clients(self.scenario)[1 + instance];
+                self.note_everywhere(Environment::StoreListed { server, output });
             }
             Query::Source(pipeline) | Query::Sink(pipeline) => {
                 self.note_everywhere(Environment::Listed(Box::new(Listing {

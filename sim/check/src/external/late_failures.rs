@@ -1,0 +1,135 @@
+//! A program crashes or stands still long after the last fault, although it catches up in the end: late-failure.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::protocol::ApiKey;
+use broker_core::types::NodeId;
+
+use super::backlog::{self, Task};
+use super::quiet::Quiet;
+use super::stalls::{LONGEST_TIMEOUT, Stalls};
+use crate::deadline::slack;
+use crate::history::At;
+use crate::model::external::Operation;
+use crate::model::witness::Subject;
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::units::show_seconds;
+use crate::verdict::{Check, Clause};
+
+const CRASH: &str = "a program crashed long after the last fault";
+const STANDSTILL: &str = "a program stood still long after the last fault";
+/// Beyond the default session timeout, and beyond the timers of a minute that many frameworks have.
+const PATIENCE: Duration = Duration::from_secs(65);
+
+#[derive(Default)]
+pub(super) struct LateFailures {
+    /// Since when each member has had records to fetch.
+    behind: BTreeMap<NodeId, At>,
+    /// The first of each instance.
+    crashes: BTreeMap<NodeId, Evidence>,
+    /// The first of each instance, with its length when it was noted.
+    standstills: BTreeMap<NodeId, (Duration, Evidence)>,
+}
+
+impl LateFailures {
+    /// The scene's process has failed, and will be restarted.
+    pub fn crashed(&mut self, scene: &Scene<'_>, model: &Model, quiet: &Quiet, mut evidence: Evidence) {
+        let node = scene.node;
+        let length = quiet.length(scene, model, node);
+        if model.are_programs_stopping() || length < slack::BACK_OFF || quiet.has_open_error(scene, model, node) {
+            return;
+        }
+        evidence.text += &format!(". It had met no fault, error or rebalance for {}", show_seconds(length));
+        self.crashes.entry(node).or_insert(evidence);
+    }
+
+    pub fn tick(&mut self, scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) {
+        let tasks = backlog::unfetched(model, scene.nodes, &model.active_and_paused_claims().0);
+        self.behind
+            .retain(|node, _| tasks.iter().any(|task| task.node == Some(*node)));
+        for Task { node, text } in tasks {
+            let Some(node) = node.filter(|node| !self.standstills.contains_key(node)) else {
+                continue;
+            };
+            let behind = *self.behind.entry(node).or_insert(scene.at);
+            let Some((began, ended)) = quiet.last_fault(node) else {
+                continue;
+            };
+            // A back-off that doubles can last as long as the fault did.
+            let budget = PATIENCE + ended.since(began).min(LONGEST_TIMEOUT);
+            if scene.at.time.since(behind.time.max(ended)) < budget {
+                continue;
+            }
+            let since = last_activity(model, node).max(behind);
+            let length = scene.at.time.since(since.time);
+            // A pause that follows no fault may be the program's design.
+            if since.time > ended + slack::BACK_OFF
+                || length < budget.max(stalls.budget(model, node))
+                || quiet.length(scene, model, node) < budget
+                || quiet.has_open_error(scene, model, node)
+            {
+                continue;
+            }
+            let summary = format!(
+                "{} did nothing for over {}, although records were waiting",
+                scene.nodes.named(node),
+                show_seconds(length)
+            );
+            let subject = Subject {
+                nodes: vec![node],
+                is_stall: true,
+                summary: Some(summary),
+                ..Subject::during(since..scene.at)
+            };
+            let text = format!(
+                "{text}. It stood still from {} until after {}, and the last fault was over by {ended}",
+                since.time, scene.at.time
+            );
+            self.standstills
+                .insert(node, (length, Evidence::from(text).about(subject)));
+        }
+    }
+
+    /// They are dated at the end of the trial, so that a loss which follows from one decides the signature.
+    pub fn report(self, scene: &mut Scene<'_>, stalls: &Stalls) {
+        let mut findings = BTreeMap::new();
+        for (node, (length, evidence)) in self.standstills {
+            // By now the program may have shown that it is always that slow.
+            if length > 2 * stalls.pace(node) {
+                findings.insert(node, (STANDSTILL, evidence));
+            }
+        }
+        findings.extend(
+            self.crashes
+                .into_iter()
+                .map(|(node, evidence)| (node, (CRASH, evidence))),
+        );
+        for (shape, evidence) in findings.into_values() {
+            scene.rule(
+                Check::LateFailure,
+                Clause::Suspected.into(),
+                shape,
+                &Notes::default(),
+                || evidence,
+            );
+        }
+    }
+}
+
+/// When an instance last received, wrote or committed something. A client may repeat its last commit by itself.
+fn last_activity(model: &Model, node: NodeId) -> At {
+    let external = &model.external;
+    let partitions = external.handling.deliveries.values();
+    let deliveries = partitions.filter_map(|all| Some(all.iter().rfind(|delivery| delivery.node == node)?.at));
+    let claims = external.claims.all().filter(|claim| claim.node == node);
+    let commits =
+        claims.filter_map(|claim| Some(external.reads.committed.get(&(claim.group.clone(), claim.partition))?.1));
+    let mut calls = external.handling.calls.all().iter();
+    let call = calls.rfind(|call| call.client == node && call.operation != Operation::Kafka(ApiKey::OffsetCommit));
+    deliveries
+        .chain(commits)
+        .chain(call.map(|call| call.sent))
+        .max()
+        .unwrap_or_default()
+}

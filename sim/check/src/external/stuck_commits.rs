@@ -1,0 +1,115 @@
+//! A group goes on receiving the records of a partition, and never commits again: stuck-commit.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use broker_core::config::IsolationLevel;
+use broker_core::types::{NodeId, Offset};
+
+use super::quiet::Quiet;
+use super::stalls::{Stalls, last_progress};
+use crate::deadline::slack;
+use crate::history::SimTime;
+use crate::model::external::{Claim, Delivery};
+use crate::model::witness::Subject;
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::verdict::{Check, Clause};
+
+const SHAPE: &str = "a group never commits again";
+/// Beyond the longest of the usual commit intervals, which is Kafka Connect's 60 s.
+const INTERVAL: Duration = Duration::from_secs(65);
+/// Fewer records may be the rest of a batch.
+const RECORDS: i64 = 10;
+/// A program may look at its commit timer only when a record arrives, so the records must span a usual interval.
+const SPAN: Duration = Duration::from_secs(5);
+
+/// The owners of partitions that have had nothing to do but commit for longer than any usual interval.
+pub(super) fn idle_owners(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> BTreeSet<NodeId> {
+    let idle = scene.at.time.since(last_progress(model).unwrap_or_default().time);
+    let mut owners = BTreeSet::from_iter(model.external.claims.all().map(|claim| claim.node));
+    owners.retain(|&node| {
+        model.contract.is_service(node)
+            && scene.nodes.is_up(node)
+            && idle >= INTERVAL.max(stalls.budget(model, node))
+            && quiet.length(scene, model, node) >= INTERVAL
+    });
+    owners
+}
+
+/// Reports the partitions that the `idle` owners have not committed at their shutdown either.
+pub(super) fn report(scene: &mut Scene<'_>, model: &Model, idle: &BTreeSet<NodeId>) {
+    for claim in model.active_and_paused_claims().0 {
+        if idle.contains(&claim.node)
+            && claim.is_committing(model)
+            && !claim.is_self_fed(model)
+            && let Some(evidence) = evidence(scene, model, claim)
+        {
+            scene.rule(
+                Check::StuckCommit,
+                Clause::Suspected.into(),
+                SHAPE,
+                &Notes::default(),
+                || evidence,
+            );
+        }
+    }
+}
+
+fn evidence(scene: &Scene<'_>, model: &Model, claim: &Claim) -> Option<Evidence> {
+    let handling = &model.external.handling;
+    let partition = claim.uncommitted(model)?;
+    let committed = claim.committed(model).unwrap_or_default();
+    let members = BTreeSet::from_iter(model.external.claims.users(&claim.group));
+    // A program need not repeat a commit that a fault has failed, if no further record arrives.
+    let mut commits = handling.commits(claim.partition);
+    let has_tried = commits.any(|(offset, call)| offset > committed && members.contains(&call.client));
+    let recovery = if has_tried { slack::BACK_OFF } else { slack::PROGRESS };
+    let is_undisturbed = |delivery: &Delivery| {
+        let since = SimTime::after(delivery.at.time.since(SimTime::after(recovery)));
+        !scene.nodes.disturbances.had_fault(since, delivery.at.time)
+    };
+    let deliveries = Vec::from_iter(handling.deliveries.get(&claim.partition)?.iter().filter(|delivery| {
+        members.contains(&delivery.node) && delivery.offsets.end > committed && is_undisturbed(delivery)
+    }));
+    let first = deliveries.first()?.at;
+    let last = deliveries.last()?.at;
+    let offsets = deliveries
+        .iter()
+        .flat_map(|delivery| delivery.offsets.start.max(committed).0..delivery.offsets.end.0);
+    let is_record = |offset: &i64| {
+        let record = partition.ledger.at(Offset(*offset));
+        record.is_some_and(|record| record.is_due(IsolationLevel::ReadCommitted))
+    };
+    let received = BTreeSet::from_iter(offsets.filter(is_record)).len() as i64;
+    // A program that commits by count may count each partition, or all together.
+    let siblings = model.external.claims.all().filter(|other| other.group == claim.group);
+    let advances = siblings.filter_map(|other| {
+        let usual = model.external.reads.usual_advance(&other.group, other.partition);
+        usual.or(other.committed(model).map(|offset| offset.0))
+    });
+    let lag = partition.ledger.end().0 - committed.0;
+    if received < RECORDS || lag <= 2 * advances.max().unwrap_or_default() || last.time.since(first.time) < SPAN {
+        return None;
+    }
+    let name = scene.nodes.named(claim.node);
+    let attempts = if has_tried {
+        "its later commits failed"
+    } else {
+        "it never asked to commit a higher offset"
+    };
+    let text = format!(
+        "{}. {name} went on receiving records until {}, and {attempts}. Every restart repeats those records",
+        claim.lag(model)?,
+        last.time
+    );
+    let subject = Subject {
+        nodes: vec![claim.node],
+        partitions: [claim.partition].into(),
+        summary: Some(format!(
+            "{name} went on reading {}, and never committed past offset {committed}",
+            partition.label
+        )),
+        ..Subject::during(first..last)
+    };
+    Some(Evidence::from(text).about(subject))
+}
