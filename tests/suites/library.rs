@@ -7,6 +7,7 @@ mod changing_load;
 mod counts;
 mod damage;
 mod dependencies;
+mod endings;
 mod guarded;
 mod modules;
 mod ordinary;

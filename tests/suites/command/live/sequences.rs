@@ -55,11 +55,14 @@ fn steps(said: &Said) -> Vec<String> {
         .collect()
 }
 
-/// Checks the first sentence of the first finding, and returns it.
+/// Checks the sentences before the result of the first finding, and returns them.
 #[track_caller]
 fn assert_leads<'a>(said: &'a Said, parts: &[&str]) -> &'a str {
     let found = said.out.lines().find_map(|line| line.split_once(". Result: "));
     let (lead, _) = found.unwrap_or_else(|| panic!("no first sentence in {}", said.out));
+    let headline = lead.split(". In full: ").next().unwrap();
+    let symptoms = [" is missing from ", " is duplicated in ", "records stopped reaching "];
+    assert!(symptoms.iter().any(|symptom| headline.contains(symptom)), "{headline}");
     let mut rest = lead;
     for part in parts {
         (_, rest) = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in {lead}"));

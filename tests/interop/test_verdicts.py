@@ -1,0 +1,84 @@
+"""Rows that disappear, orders that end in another store, late crashes, and the first sentence of a finding."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness import HERE, TRIAL
+
+ROWS = "sqlite3 db 'SELECT id FROM orders'"
+
+
+def run(folder: Path, habits: str, code: int, keys: str = "", sink: str = ROWS, seconds: int = 8) -> str:
+    command = [sys.executable, str(HERE / "virtual/storing.py"), *habits.split()]
+    redis = 'depends_on = ["redis"]\n[[programs]]\nname = "redis"\ndatabase = { kind = "redis" }'
+    (folder / "store.toml").write_text(f"""
+duration = "{seconds}s"
+time = "virtual"
+cluster.config = {{ "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 0 }}
+topics = [{{ name = "orders" }}, {{ name = "copies" }}]
+producers = [{{ name = "shop", topic = "orders", rate = 2, value = '{{"id": ${{id}}}}' }}]
+pipelines = [{{ input = "orders", sink = {json.dumps("cd $TRIAL_STATE; " + sink)}, match = "json:id" }}]
+{keys}
+[[programs]]
+name = "service"
+command = {command}
+restart = "on-failure"
+ready = {{ request = "Fetch" }}
+{redis if "notes" in habits else ""}
+""")
+    done = subprocess.run([TRIAL, "exec", "store.toml", "--no-plots"], cwd=folder, capture_output=True, text=True)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("habits", "sink", "code", "message"),
+    [
+        ("purges", ROWS, 1, "orders.id lost the rows of"),
+        ("purges", "sqlite3 db 'SELECT id FROM orders AS outbox'", 0, "it may be a cache or an outbox"),
+        ("", f"test -e stopped || {ROWS}", 0, "its command may need a running program"),
+        ("", f"test ! -e stopped && {ROWS}", 0, "which exited with code 1"),
+    ],
+)
+def test_no_later_reading_is_dropped_silently(tmp_path: Path, habits: str, sink: str, code: int, message: str) -> None:
+    assert message in run(tmp_path, habits, code, sink=sink)
+
+
+def test_a_refusal_in_a_database_is_no_loss_but_a_mark_is(tmp_path: Path) -> None:
+    printed = run(tmp_path, "notes skips-4 declines", 0)
+    assert "1 ended as declined" in printed and "history in redis/1 as declined" in printed
+    assert "in history in redis/1, as are inputs that succeeded" in run(tmp_path, "notes skips-4", 1)
+
+
+def test_a_crash_is_late_only_without_a_recent_fault(tmp_path: Path) -> None:
+    def keys(at: int) -> str:
+        return f'forbid = ["late-failure"]\nfaults = [{{ at = "{at}s", for = "1s", pause = "client service/1" }}]'
+
+    assert "long after any fault: it printed `RuntimeError: the" in run(tmp_path, "crashes", 1, keys(2), seconds=55)
+    run(tmp_path, "crashes", 0, keys(35), seconds=55)
+    assert '`forbid = ["late-failure"]` makes this a failure' in run(tmp_path, "crashes", 0, seconds=55)
+
+
+def test_an_exit_at_the_timeout_of_a_lost_request_is_not_late(tmp_path: Path) -> None:
+    drop = 'drop = { from = "client service/1", to = "all", api = "Produce" }'
+    keys = f'forbid = ["late-failure"]\nfaults = [{{ at = "3s", for = "3s", {drop} }}]'
+    run(tmp_path, "copies", 0, keys, seconds=65)
+    scenario = tmp_path / "store.toml"
+    scenario.write_text(scenario.read_text().replace("on-failure", "never"))
+    done = subprocess.run([TRIAL, "exec", scenario, "--no-plots"], cwd=tmp_path, capture_output=True, text=True)
+    assert "command-failed" in done.stdout + done.stderr
+
+
+def test_the_first_sentence_does_not_blame_a_later_crash(tmp_path: Path) -> None:
+    def first_sentence(habits: str) -> str:
+        kill = 'faults = [{ at = "7s", for = "1s", kill = "client service/1" }]'
+        printed = run(tmp_path, habits, 1, kill, seconds=14)
+        return printed.split(" is missing from orders.id")[1].split(". ")[0]
+
+    assert "the first records that service received after each start are missing" in first_sentence("skips-1")
+    sentence = first_sentence("skips-4")
+    assert "first records" not in sentence and "killed" not in sentence
