@@ -6,7 +6,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use broker_core::protocol::{ApiKey, Response};
+use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::types::{NodeId, Offset};
 
 use super::stalls::LONGEST_TIMEOUT;
@@ -19,6 +19,12 @@ use crate::sequence::routine::Routine;
 const SLOW: Duration = Duration::from_secs(12);
 /// A request has not failed just because its client ended within this time.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
+const STALE_METADATA: [ErrorCode; 4] = [
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::FencedLeaderEpoch,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnknownTopicId,
+];
 
 #[derive(Default)]
 pub(super) struct Quiet {
@@ -32,19 +38,24 @@ struct Troubles {
     fault: Option<(SimTime, SimTime)>,
     /// When it last got an error from a broker, or was kept waiting.
     delay: SimTime,
-    /// When it got its current metadata, if that has an error.
-    bad_metadata: Option<SimTime>,
+    /// When it last got metadata without an error.
+    refreshed: SimTime,
+    /// When a response last showed its metadata to be wrong or incomplete.
+    misled: SimTime,
 }
 
 impl Quiet {
     pub fn answered(&mut self, scene: &Scene<'_>, response: &Response) {
         let troubles = self.programs.entry(scene.node).or_default();
-        let has_error = first_error(response).is_some();
-        if has_error {
+        let error = first_error(response);
+        if error.is_some() {
             troubles.delay = scene.at.time;
         }
-        if matches!(response, Response::Metadata(_)) {
-            troubles.bad_metadata = has_error.then_some(scene.at.time);
+        match (response, error) {
+            (Response::Metadata(_), None) => troubles.refreshed = scene.at.time,
+            (Response::Metadata(_), _) => troubles.misled = scene.at.time,
+            (_, Some(error)) if STALE_METADATA.contains(&error) => troubles.misled = scene.at.time,
+            _ => {}
         }
     }
 
@@ -113,8 +124,11 @@ impl Quiet {
         };
         let writes = bad_calls(scene, model, node).filter(|call| call.is_of_producer() || call.is_to_dependency());
         let last_failure = writes.max_by_key(|call| call.ended);
-        let bad_metadata = self.programs.get(&node).and_then(|troubles| troubles.bad_metadata);
-        bad_metadata > Some(horizon) || last_failure.is_some_and(|call| call.ended.time > horizon && !is_overcome(call))
+        let troubles = self.programs.get(&node).copied().unwrap_or_default();
+        let exits = model.brokers.keys().map(|broker| scene.nodes.ended_at(*broker).time);
+        let outdated = exits.fold(troubles.misled, SimTime::max);
+        outdated > troubles.refreshed.max(horizon)
+            || last_failure.is_some_and(|call| call.ended.time > horizon && !is_overcome(call))
     }
 }
 

@@ -87,7 +87,7 @@ fn evidence(scene: &Scene<'_>, model: &Model, claim: &Claim) -> Option<Evidence>
         let usual = model.external.reads.usual_advance(&other.group, other.partition);
         usual.or(other.committed(model).map(|offset| offset.0))
     });
-    let lag = partition.ledger.end().0 - committed.0;
+    let lag = partition.ledger.end().0 - committed.max(partition.deleted_below).0;
     if received < RECORDS || lag <= 2 * advances.max().unwrap_or_default() || last.time.since(first.time) < SPAN {
         return None;
     }

@@ -111,8 +111,9 @@ impl Survey<'_> {
     /// Why an input that is in a place has not ended there.
     fn objection(&self, place: &Place) -> Option<&'static str> {
         let (successes, failures) = self.visits[&self.describe(place)];
+        let is_common = successes > 0 && 2 * successes >= self.successes;
         // A service may give up on a write that has timed out, although it took effect.
-        let is_rare = names::is_dead_letter_queue(&place.name) && 2 * successes < self.successes;
+        let is_telling = successes < failures || names::is_dead_letter_queue(&place.name);
         let is_of_service = match place.holder {
             Holder::Topic(_, writer) => self.deciders.contains(&writer),
             Holder::Table(server) => self.service.model.dependencies_of(&self.deciders).contains(&server),
@@ -120,7 +121,7 @@ impl Survey<'_> {
         };
         if is_reread(self.service, place) {
             Some("from which it should have come back")
-        } else if successes >= failures && !is_rare {
+        } else if is_common || !is_telling {
             Some("as are inputs that succeeded")
         } else if !is_refusal(place) || names::is_auxiliary(&place.name) || names::is_log(&place.name) {
             Some("which the pipeline does not list as a result")
