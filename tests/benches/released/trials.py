@@ -56,6 +56,10 @@ def symptoms(bug: Bug, trial: Trial) -> frozenset[str]:
     """The bug's checks that a trial violates. A check such as `L7 unstable-group` may be named by either word."""
     if trial["verdict"] != "violation":
         return frozenset()
-    violations = [finding for finding in trial.get("findings", []) if finding["ruling"] == "violation"]
+    # A finding that fails through `forbid` keeps the ruling "allowed".
+    forbidden = {*(setting(bug.folder / "scenario.toml", "forbid") or []), *NEWER_CHECKS}
+    forbidden -= set(setting(bug.folder / "scenario.toml", "allow") or [])
+    findings = trial.get("findings", [])
+    violations = [finding for finding in findings if finding["ruling"] == "violation" or finding["check"] in forbidden]
     names = {name for finding in violations for name in (finding["check"], finding.get("name"))}
     return frozenset(check for check in bug.checks if names.intersection(check.split()))
