@@ -49,6 +49,29 @@ def test_a_retry_charges_again_unless_it_has_the_idempotency_header(header: str,
         assert "duplicate-output" in result["signature"]
 
 
+@pytest.mark.parametrize("size", [10, 5_000_000])
+def test_a_rejected_request_never_reaches_its_server(size: int, tmp_path: Path) -> None:
+    scenario = """
+        programs = [{ name = "bank", stub = { kind = "http", responses = [{ body = "ch_${id}" }] } }]
+        [[faults]]
+        at = "0s"
+        for = "5s"
+        http_error = { from = "client external", to = "client bank/1", exchange = "POST /charges", status = 429 }
+    """
+    caller = f"""if True:
+        import http.client, time
+        bank = http.client.HTTPConnection("bank")
+        for wait, path in [(1, "/refunds"), (0, "/charges"), (0, "/charges"), (5, "/charges")]:
+            time.sleep(wait)
+            bank.request("POST", path, b"x" * ({size} if wait == 0 else 1))
+            response = bank.getresponse()
+            print(response.status, response.read().decode())
+    """
+    result, printed = run(tmp_path, scenario, sys.executable, "-c", caller)
+    assert printed.split() == ["200", "ch_1", "429", "429", "200", "ch_2"]
+    assert run(tmp_path, scenario, sys.executable, "-c", caller)[0]["digest"] == result["digest"]
+
+
 SENDER = """
 import email.message, smtplib
 with smtplib.SMTP("mail", 587) as server:

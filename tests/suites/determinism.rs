@@ -144,8 +144,8 @@ fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
     let kinds = names
         .flat_map(|name| load(name).faults)
         .map(|planned| planned.fault.entry().key.name);
-    // `revoke` and `stall` act only on real clients. Their tests repeat them in virtual time.
-    let kinds = kinds.chain(["revoke", "stall"]);
+    // These act only on real clients. Their tests repeat them in virtual time.
+    let kinds = kinds.chain(["revoke", "stall", "http_error"]);
     assert_eq!(kinds.collect::<BTreeSet<_>>(), BTreeSet::from(registry::NAMES));
     // Panics if a fault has no effect.
     digest((EVERY_FAULT, SEEDS[0]));

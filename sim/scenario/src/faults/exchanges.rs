@@ -15,7 +15,7 @@ use crate::toml_file::reader::Value;
 use crate::toml_file::writer::quoted;
 
 /// The label that matches every exchange.
-const ANY: &str = "*";
+pub(super) const ANY: &str = "*";
 
 pub(super) const EXCHANGE: Key = key(
     "exchange",
@@ -81,7 +81,7 @@ pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages, bool) ->
             Some(for_api(messages, one_connection?))
         }
         (None, Some(label)) => {
-            let label = Some(label.text()?.to_owned()).filter(|label| label != ANY);
+            let label = read_label(&label)?;
             let mut fault = ExchangeFault::new(ends?, label, response?, fate);
             fault.one_connection = one_connection?;
             Some(fault.into())
@@ -134,19 +134,7 @@ impl FaultKind for ExchangeFault {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let path = format!("{}.exchange", self.entry().key.name);
-        let mut objections = Objection::of(path, needs_virtual_time(scenario));
-        for (path, end) in self.targets() {
-            let result = end.each().iter().try_for_each(|target| match target {
-                Target::Client(name) => is_program(scenario, name),
-                _ => Err((
-                    format!("`{target}` is not a program, so it has no exchanges"),
-                    "name one of Kafka's APIs with `api` instead of `exchange`".to_owned(),
-                )),
-            });
-            objections.extend(Objection::of(path, result));
-        }
-        objections
+        between_programs(self, scenario, "name one of Kafka's APIs with `api` instead of `exchange`")
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -157,6 +145,26 @@ impl FaultKind for ExchangeFault {
         }));
         Applied::Lasting(Box::new(Filtering))
     }
+}
+
+/// Reads the key `exchange`. The inner `None` stands for any label.
+pub(super) fn read_label(value: &Value<'_>) -> Option<Option<String>> {
+    let label = value.text()?;
+    Some((label != ANY).then(|| label.to_owned()))
+}
+
+/// Why a fault cannot act on the exchanges between its ends. `hint` is for an end that is a node of the cluster.
+pub(super) fn between_programs(fault: &dyn FaultKind, scenario: &Surroundings, hint: &str) -> Vec<Objection> {
+    let path = format!("{}.exchange", fault.entry().key.name);
+    let mut objections = Objection::of(path, needs_virtual_time(scenario));
+    for (path, end) in fault.targets() {
+        let result = end.each().iter().try_for_each(|target| match target {
+            Target::Client(name) => is_program(scenario, name),
+            _ => Err((format!("`{target}` is not a program, so it has no exchanges"), hint.to_owned())),
+        });
+        objections.extend(Objection::of(path, result));
+    }
+    objections
 }
 
 struct Matching {
@@ -185,7 +193,7 @@ impl Filter for Matching {
     }
 }
 
-fn has_label(wanted: Option<&str>, label: Option<&str>) -> bool {
+pub(super) fn has_label(wanted: Option<&str>, label: Option<&str>) -> bool {
     wanted.is_none_or(|wanted| label.is_some_and(|label| label.eq_ignore_ascii_case(wanted)))
 }
 

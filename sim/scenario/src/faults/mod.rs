@@ -41,6 +41,7 @@ pub mod disk_full;
 pub mod drop;
 pub mod elect_leaders;
 pub mod hold;
+pub mod http_error;
 pub mod kill;
 pub mod link;
 pub mod load_balancer;

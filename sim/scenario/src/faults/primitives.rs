@@ -262,6 +262,11 @@ pub trait Filter {
     fn pass_bytes(&mut self, _bytes: &PassingBytes<'_>) -> Fate {
         Fate::Sent
     }
+
+    /// The status with which the HTTP request that begins with these bytes is answered, instead of by its server.
+    fn rejects(&self, _bytes: &PassingBytes<'_>) -> Option<u16> {
+        None
+    }
 }
 
 /// Bytes that one program is about to send to another, or the end of their stream. No fault holds them yet.

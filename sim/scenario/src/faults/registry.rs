@@ -45,6 +45,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::stall_appends::ENTRY,
     &super::reset_offsets::ENTRY,
     &super::elect_leaders::ENTRY,
+    &super::http_error::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -66,7 +66,13 @@ impl Filters {
                         api,
                         (route.direction == Direction::ToClient).then_some(&mut opaque),
                     )),
-                    None => filter.pass_bytes(&passing_bytes(route, segment)),
+                    None => match filter.rejects(&passing_bytes(route, segment)) {
+                        Some(status) => {
+                            segment.rejection = Some(status);
+                            Fate::Changed
+                        }
+                        None => filter.pass_bytes(&passing_bytes(route, segment)),
+                    },
                 },
             };
             // It may have been changed.

@@ -65,6 +65,8 @@ pub enum StreamOrder {
     Deliver(Direction, Payload),
     /// Tell both ends that it is gone.
     Break(CloseReason),
+    /// Take it from the server, and answer the request that arrives next with this HTTP status.
+    Reject(u16),
 }
 
 /// A payload on its way.
@@ -79,6 +81,8 @@ pub(super) struct Segment {
     /// The label of its exchange's request.
     pub label: Option<Arc<str>>,
     pub status: Option<Arc<str>>,
+    /// The status with which a fault answers the HTTP request that begins with it.
+    pub rejection: Option<u16>,
 }
 
 /// A connection that one of its programs may still use.

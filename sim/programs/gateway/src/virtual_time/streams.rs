@@ -131,6 +131,11 @@ impl Streams {
             StreamOrder::Deliver(_, Payload::Reset) | StreamOrder::Break(CloseReason::Refused) => Delivery::Reset,
             StreamOrder::Break(CloseReason::Peer) => Delivery::Death,
             StreamOrder::Break(_) => Delivery::Timeout,
+            StreamOrder::Reject(status) => {
+                let is_http2 = self.streams.get(&id).is_some_and(|stream| stream.http2.is_some());
+                let response = if is_http2 { String::new() } else { http_error(status) };
+                return supervisor.answer(id, response.into_bytes());
+            }
         };
         supervisor.deliver(id, delivery);
         if let Some(stream) = self.streams.get_mut(&id) {
@@ -197,6 +202,16 @@ impl Stream {
         };
         StreamEvent::Began { direction, size, label }
     }
+}
+
+fn http_error(status: u16) -> String {
+    let (reason, header) = match status {
+        401 => ("Unauthorized", "WWW-Authenticate: Bearer\r\n"),
+        429 => ("Too Many Requests", "Retry-After: 1\r\n"),
+        503 => ("Service Unavailable", ""),
+        _ => ("Error", ""),
+    };
+    format!("HTTP/1.1 {status} {reason}\r\n{header}Content-Length: 0\r\nConnection: close\r\n\r\n")
 }
 
 fn direction(sender: Side) -> Direction {

@@ -23,11 +23,17 @@ pub struct End {
     pub is_shut_down: bool,
     /// Whether the program has sent its own FIN.
     pub has_finished: bool,
+    /// Whether the supervisor has answered in the program's place, and drops the rest of the request.
+    pub is_discarding: bool,
 }
 
 impl End {
     /// Hands the program what has arrived. Fails if it has closed its socket, which TCP answers with a reset.
     pub fn flush(&mut self) -> Result<()> {
+        if self.is_discarding {
+            self.inbox.drain(..std::mem::take(&mut self.arrived));
+            self.is_shut_down = self.has_fin_arrived;
+        }
         let Some(socket) = &self.socket else { return Ok(()) };
         while self.arrived > 0 {
             let (bytes, _) = self.inbox.as_slices();

@@ -284,6 +284,24 @@ impl Network {
         self.pump(id);
     }
 
+    /// Takes the place of the server, unless that has closed the connection.
+    pub fn answer(&mut self, id: ConnectionId, response: Vec<u8>) {
+        let Some(connection) = self.relay.connections.get_mut(&id) else {
+            return;
+        };
+        let [client, server] = &mut connection.ends;
+        if server.has_finished || server.socket.take().is_none() {
+            return;
+        }
+        server.has_finished = true;
+        server.is_discarding = true;
+        if !response.is_empty() {
+            client.inbox.extend(&response);
+            self.relay.traffic.push((id, Traffic::Sent(Side::Server, response)));
+        }
+        self.relay.traffic.push((id, Traffic::Finished(Side::Server)));
+    }
+
     /// Serves the connections on which programs have read, written or closed.
     pub fn pump_ready(&mut self) {
         let Some(switch) = self

@@ -50,6 +50,12 @@ impl Supervisor {
         self.touch();
     }
 
+    /// Closes a connection towards its server, and sends the client `response` and a FIN in the server's name.
+    pub fn answer(&mut self, connection: ConnectionId, response: Vec<u8>) {
+        self.network.answer(connection, response);
+        self.touch();
+    }
+
     /// Relays what programs have written or closed. [`Supervisor::run`] does so whenever they wait.
     pub fn relay(&mut self) {
         self.network.pump_ready();

@@ -97,6 +97,7 @@ impl World<'_> {
             api: stream.api,
             label: stream.label.clone(),
             status,
+            rejection: None,
         };
         self.note_step(connection, direction, step, Some(&segment));
         self.depart(connection, RequestId(0), Body::Segment(Box::new(segment)), self.now);
@@ -119,6 +120,7 @@ impl World<'_> {
             api: None,
             label: None,
             status: None,
+            rejection: None,
         };
         self.depart(connection, RequestId(0), Body::Segment(Box::new(segment)), self.now);
     }
@@ -127,6 +129,9 @@ impl World<'_> {
     pub(in crate::world) fn segment_arrives(&mut self, connection: Connection, segment: &Segment) {
         if segment.payload == Payload::Reset {
             return self.stream_broke(connection, CloseReason::Lost);
+        }
+        if let Some(status) = segment.rejection {
+            self.order_stream(connection, StreamOrder::Reject(status));
         }
         self.order_stream(connection, StreamOrder::Deliver(segment.direction, segment.payload));
         let Some(stream) = self.stream(connection) else { return };

@@ -1,0 +1,147 @@
+//! `http_error`: a proxy in front of a server answers its HTTP requests with an error status.
+
+use core::time::Duration;
+
+use super::exchanges::{ANY, between_programs, has_label, read_label};
+use super::kind_keys::kind;
+use super::lasting::Filtering;
+use super::{
+    Applied, Ends, Entry, Fate, Fault, FaultKind, Filter, Node, Objection, Passing, PassingBytes, Primitives,
+    Surroundings, Target,
+};
+use crate::toml_file::keys::{Default, Section, Type, key};
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::quoted;
+
+/// See [`HttpError`].
+pub const ENTRY: Entry = Entry {
+    key: kind("http_error", Type::Table(&SECTION), SECTION.meaning),
+    allows: "nothing: the caller must send the request again, or give its record to a dead-letter topic",
+    examples: &[
+        "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", status = 429 }",
+    ],
+    read,
+    drawn: &[],
+};
+
+const SECTION: Section = Section {
+    name: "faults.http_error",
+    meaning: "in virtual time, answers one program's HTTP requests to another with an error and closes the \
+              connection, as a proxy does. The server never sees them. With HTTP/2, it only closes the connection; \
+              TLS and gRPC are not affected",
+    rules: &[],
+    keys: &[
+        key("from", Type::Target, Default::Required, "the caller"),
+        key("to", Type::Target, Default::Required, "the server"),
+        key(
+            "exchange",
+            Type::String,
+            Default::Value("\"*\""),
+            "a label such as `POST /charges`, or `*` for any",
+        ),
+        key("status", Type::Whole(400, 599), Default::Value("503"), "the status code"),
+    ],
+};
+
+/// Rejects the HTTP requests that one program sends to another.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct HttpError {
+    /// The caller and the server.
+    pub ends: Ends,
+    /// The label of the requests; `None` for any.
+    pub label: Option<String>,
+    /// The status code of the responses.
+    pub status: u16,
+}
+
+impl HttpError {
+    /// See the fields.
+    #[must_use]
+    pub fn new(ends: Ends, label: Option<String>, status: u16) -> HttpError {
+        HttpError { ends, label, status }
+    }
+
+    /// Whether a label is that of an HTTP request: a method and a path.
+    #[must_use]
+    pub fn applies_to(label: &str) -> bool {
+        label.contains(" /")
+    }
+}
+
+fn read(value: &Value<'_>) -> Option<Fault> {
+    let table = value.table()?;
+    let ends = Ends::read(&table);
+    let label = table.or_default("exchange", |value| read_label(&value));
+    let status = table.or_default("status", |value| value.count());
+    Some(HttpError::new(ends?, label, status).into())
+}
+
+impl FaultKind for HttpError {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        let label = quoted(self.label.as_deref().unwrap_or(ANY));
+        format!("{{ {}, exchange = {label}, status = {} }}", self.ends.write(), self.status)
+    }
+
+    fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
+        format!(
+            "answer {} requests from {} to {} with {}",
+            self.label.as_deref().unwrap_or("HTTP"),
+            name(&self.ends.from),
+            name(&self.ends.to),
+            self.status
+        )
+    }
+
+    fn ends(&self) -> Option<&Ends> {
+        Some(&self.ends)
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        let mut objections = between_programs(self, scenario, "name an instance of the `[[programs]]`: `client api/1`");
+        if let Some(label) = &self.label
+            && !HttpError::applies_to(label)
+        {
+            objections.push(Objection::new(
+                "http_error.exchange",
+                format!("`{label}` is not the label of an HTTP request"),
+                "write a method and a path, such as `POST /charges`; `drop` fails the calls of other protocols",
+            ));
+        }
+        objections
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        let pairs = world.pairs(&self.ends.from, &self.ends.to);
+        world.filter(Box::new(Rejecting {
+            fault: self.clone(),
+            pairs,
+        }));
+        Applied::Lasting(Box::new(Filtering))
+    }
+}
+
+struct Rejecting {
+    fault: HttpError,
+    /// Callers and servers.
+    pairs: Vec<(Node, Node)>,
+}
+
+impl Filter for Rejecting {
+    fn pass(&mut self, _: &mut Passing<'_>) -> Fate {
+        Fate::Sent
+    }
+
+    fn rejects(&self, bytes: &PassingBytes<'_>) -> Option<u16> {
+        let matches = bytes.is_first
+            && !bytes.is_response
+            && bytes.label.is_some_and(HttpError::applies_to)
+            && has_label(self.fault.label.as_deref(), bytes.label)
+            && self.pairs.contains(&(bytes.from, bytes.to));
+        matches.then_some(self.fault.status)
+    }
+}
