@@ -256,6 +256,8 @@ pub(super) struct External<'a> {
     pub stage: Stage,
     /// The clients that the plan waits for.
     pub unready: BTreeSet<usize>,
+    /// When each of those sent its first heartbeat as a member of a group.
+    pub first_heartbeats: BTreeMap<usize, SimTime>,
     /// The clients that wait for their dependencies before their first start.
     pub unstarted: BTreeSet<usize>,
     /// Each client that has connected to another, with that other.

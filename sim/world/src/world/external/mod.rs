@@ -80,6 +80,7 @@ pub fn run<O: Observer>(
         stage: Stage::Working,
         unready: BTreeSet::new(),
         unstarted: BTreeSet::new(),
+        first_heartbeats: BTreeMap::new(),
         callers: BTreeSet::new(),
         stopped: BTreeSet::new(),
         restarts: BTreeMap::new(),

@@ -15,6 +15,8 @@ use sim_history::units::show_duration;
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 const MOST_DOUBLINGS: u32 = 4;
 const SHORT_RUN: Duration = Duration::from_secs(10);
+/// Longer than a member waits for its partitions in a rebalance of two rounds.
+const SPARE_AFTER: Duration = Duration::from_secs(12);
 
 impl<'a> World<'a> {
     /// The programs that a client is an instance of.
@@ -64,13 +66,23 @@ impl<'a> World<'a> {
     }
 
     pub(super) fn program_requested(&mut self, client: usize, api: ApiKey) {
-        if self.is_awaited(client)
-            && self
-                .group_of(client)
-                .is_some_and(|group| group.ready == Some(Ready::Request(api)))
-        {
+        if !self.is_awaited(client) {
+            return;
+        }
+        let Some(group) = self.group_of(client) else { return };
+        let may_be_spare = group.count > 1 && group.ready == Some(Ready::Request(ApiKey::Fetch));
+        if group.ready == Some(Ready::Request(api)) || may_be_spare && self.is_spare_member(client, api) {
             self.program_is_ready(client);
         }
+    }
+
+    /// A member that gets no partition never fetches, but it keeps sending heartbeats.
+    fn is_spare_member(&mut self, client: usize, api: ApiKey) -> bool {
+        let (ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat, Some(external)) = (api, &mut self.external) else {
+            return false;
+        };
+        let now = SimTime(self.now);
+        now.since(*external.first_heartbeats.entry(client).or_insert(now)) >= SPARE_AFTER
     }
 
     pub(super) fn is_awaited(&self, client: usize) -> bool {
