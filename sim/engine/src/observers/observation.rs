@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_core::protocol::{
-    AcknowledgeType, AcknowledgementBatch, ApiKey, CoordinatorType, Record, RecordBatch, Request,
+    AcknowledgeType, AcknowledgementBatch, ApiKey, CoordinatorType, IsolationLevel, Record, RecordBatch, Request,
 };
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicId, TopicPartition};
@@ -102,6 +102,8 @@ pub struct Client {
     pub created: BTreeSet<String>,
     /// The partitions that it has fetched from.
     pub reads: BTreeSet<(String, i32)>,
+    /// Whether any of those fetches asked for uncommitted records too.
+    pub reads_uncommitted: bool,
     /// The partitions that it has written to.
     pub writes: BTreeSet<(String, i32)>,
     /// The longest session timeout that its JoinGroup requests state.
@@ -329,9 +331,12 @@ impl Observation {
                 client.timeouts.insert(body.timeout);
                 client.last_write = Some(at.time);
             }
-            Request::Fetch(body) => client
-                .reads
-                .extend(body.partitions.iter().filter_map(|wanted| named(wanted.partition))),
+            Request::Fetch(body) => {
+                client.reads_uncommitted |= body.isolation == IsolationLevel::ReadUncommitted;
+                client
+                    .reads
+                    .extend(body.partitions.iter().filter_map(|wanted| named(wanted.partition)));
+            }
             Request::OffsetCommit(body) => {
                 for (partition, position) in &body.partitions {
                     let committed = named(*partition).map(|partition| client.committed.entry(partition).or_default());

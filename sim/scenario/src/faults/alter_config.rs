@@ -128,6 +128,18 @@ pub struct AlterConfig {
 }
 
 impl AlterConfig {
+    /// Has a compacted topic roll and clean its segments within seconds.
+    #[must_use]
+    pub fn eager_compaction(topic: &str) -> AlterConfig {
+        AlterConfig {
+            topic: topic.to_owned(),
+            config: toml::Table::from_iter([
+                ("min.cleanable.dirty.ratio".to_owned(), 0.01.into()),
+                ("segment.ms".to_owned(), 2_000.into()),
+            ]),
+        }
+    }
+
     /// Sets a topic's `min.insync.replicas`.
     #[must_use]
     pub fn min_insync_replicas(topic: &str, replicas: u16) -> AlterConfig {

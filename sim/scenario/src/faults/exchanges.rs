@@ -134,7 +134,11 @@ impl FaultKind for ExchangeFault {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        between_programs(self, scenario, "name one of Kafka's APIs with `api` instead of `exchange`")
+        between_programs(
+            self,
+            scenario,
+            "name one of Kafka's APIs with `api` instead of `exchange`",
+        )
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -160,7 +164,10 @@ pub(super) fn between_programs(fault: &dyn FaultKind, scenario: &Surroundings, h
     for (path, end) in fault.targets() {
         let result = end.each().iter().try_for_each(|target| match target {
             Target::Client(name) => is_program(scenario, name),
-            _ => Err((format!("`{target}` is not a program, so it has no exchanges"), hint.to_owned())),
+            _ => Err((
+                format!("`{target}` is not a program, so it has no exchanges"),
+                hint.to_owned(),
+            )),
         });
         objections.extend(Objection::of(path, result));
     }

@@ -17,9 +17,7 @@ use crate::toml_file::writer::quoted;
 pub const ENTRY: Entry = Entry {
     key: kind("http_error", Type::Table(&SECTION), SECTION.meaning),
     allows: "nothing: the caller must send the request again, or give its record to a dead-letter topic",
-    examples: &[
-        "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", status = 429 }",
-    ],
+    examples: &["{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", status = 429 }"],
     read,
     drawn: &[],
 };
@@ -39,7 +37,12 @@ const SECTION: Section = Section {
             Default::Value("\"*\""),
             "a label such as `POST /charges`, or `*` for any",
         ),
-        key("status", Type::Whole(400, 599), Default::Value("503"), "the status code"),
+        key(
+            "status",
+            Type::Whole(400, 599),
+            Default::Value("503"),
+            "the status code",
+        ),
     ],
 };
 
@@ -84,7 +87,11 @@ impl FaultKind for HttpError {
 
     fn write(&self) -> String {
         let label = quoted(self.label.as_deref().unwrap_or(ANY));
-        format!("{{ {}, exchange = {label}, status = {} }}", self.ends.write(), self.status)
+        format!(
+            "{{ {}, exchange = {label}, status = {} }}",
+            self.ends.write(),
+            self.status
+        )
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
