@@ -1,15 +1,17 @@
 //! The arguments of `trial hunt`.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
+use wildmatch::WildMatch;
 
 use super::{Profile, PublishArgs, Seed, time};
 use crate::filter::Filter;
 use crate::overrides::Overrides;
-use crate::search::derived::Odd;
+use crate::search::derived::{Odd, kind_names};
 use crate::shard::Shard;
 
 /// `trial hunt`
@@ -36,6 +38,13 @@ pub struct HuntArgs {
     #[arg(long, requires = "exec", value_name = "KINDS", num_args = 0.., require_equals = true, value_delimiter = ',')]
     #[arg(value_parser = odd_kind())]
     pub odd_inputs: Option<Vec<Odd>>,
+    /// Derive only these kinds of faults: names such as `rolling-deploy`, patterns such as `kill-*`, or the areas
+    /// `service`, `dependency`, `input` and `cluster`
+    #[arg(long, requires = "exec", value_name = "KINDS", value_delimiter = ',', value_parser = fault_kinds)]
+    pub only_faults: Vec<FaultKinds>,
+    /// Derive no faults of these kinds, which are named as for `--only-faults`
+    #[arg(long, requires = "exec", value_name = "KINDS", value_delimiter = ',', value_parser = fault_kinds)]
+    pub skip_faults: Vec<FaultKinds>,
     /// Search for this long, such as `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub time: Option<Duration>,
@@ -90,6 +99,36 @@ pub struct HuntArgs {
     /// Print only the summary
     #[arg(long, short)]
     pub quiet: bool,
+}
+
+/// The names of the kinds of derived faults that one word of a flag stands for.
+type FaultKinds = BTreeSet<&'static str>;
+
+impl HuntArgs {
+    /// The kinds of derived faults that the flags rule out.
+    pub fn skipped_kinds(&self) -> FaultKinds {
+        let has = |flag: &[FaultKinds], name: &str| flag.iter().any(|kinds| kinds.contains(name));
+        let is_selected = |name: &str| self.only_faults.is_empty() || has(&self.only_faults, name);
+        let names = kind_names().map(|(name, _)| name);
+        names
+            .filter(|name| !is_selected(name) || has(&self.skip_faults, name))
+            .collect()
+    }
+}
+
+fn fault_kinds(text: &str) -> Result<FaultKinds, String> {
+    let text = text.trim();
+    let pattern = WildMatch::new(text);
+    let matching = kind_names().filter(|(name, area)| pattern.matches(name) || *area == text);
+    let kinds = FaultKinds::from_iter(matching.map(|(name, _)| name));
+    if kinds.is_empty() {
+        let names = Vec::from_iter(kind_names().map(|(name, _)| name));
+        return Err(format!(
+            "no kind of fault has this name\n  hint: the kinds are {}",
+            names.join(", ")
+        ));
+    }
+    Ok(kinds)
 }
 
 fn odd_kind() -> impl TypedValueParser<Value = Odd> {

@@ -68,6 +68,7 @@ pub fn observe(
             kinds => kinds.unwrap_or_default().to_vec(),
         },
         longest: args.time.filter(|_| !executor.is_deterministic()).map(|time| time / 2),
+        skipped: args.skipped_kinds(),
         single_instance: try_second_instances(&base, observation, executor),
     };
     match Search::new(&base, observation, &options) {

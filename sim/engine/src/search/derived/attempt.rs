@@ -35,6 +35,7 @@ pub(super) struct Attempt {
     pub faults: Vec<PlannedFault>,
     pub burst: Option<Burst>,
     pub odd: Option<Odd>,
+    pub transactional: Option<Transactional>,
     /// Until its faults are over.
     pub length: Duration,
     /// From then until the programs work again.
@@ -82,6 +83,14 @@ pub(super) struct Burst {
     pub cost: f64,
 }
 
+/// Producers that send in transactions throughout a trial.
+#[derive(Clone, Copy)]
+pub(super) struct Transactional {
+    /// Their index in the scenario.
+    pub producers: usize,
+    pub abort_rate: f64,
+}
+
 impl Attempt {
     pub fn new(kind: Kind, target: &str, faults: Vec<PlannedFault>) -> Attempt {
         let end = |fault: &PlannedFault| fault.until.unwrap_or(fault.at) + fault.occasions.delay;
@@ -94,6 +103,7 @@ impl Attempt {
             faults,
             burst: None,
             odd: None,
+            transactional: None,
             recovery: Duration::ZERO,
             settle: Duration::ZERO,
             cost: 0.0,
@@ -166,7 +176,10 @@ impl Attempt {
     /// cluster in the background, so they can do that while a long fault waits for a timeout.
     pub fn lead_over(&self, next: &Attempt) -> Option<Duration> {
         // Another fault would excuse a program that stands still while a broker stays down.
-        let is_routine = self.kind.area() == Area::Cluster && self.is_unlikely() && self.kind != Kind::BrokerStaysDown;
+        let is_routine = self.kind.area() == Area::Cluster
+            && self.is_unlikely()
+            && !self.kind.is_combination()
+            && self.kind != Kind::BrokerStaysDown;
         let leaves_connections = matches!(next.kind.area(), Area::Service | Area::Dependency)
             && next.kind != Kind::ClusterUnreachable
             && self.restarted().chain(next.restarted()).next().is_none();

@@ -15,6 +15,17 @@ pub(super) enum Weight {
     Requested = 200,
 }
 
+/// How often a deployment meets a kind of fault.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Frequency {
+    /// With every release or upgrade. A hunt opens with these kinds.
+    Routine,
+    /// In an ordinary incident.
+    Common,
+    /// Many deployments never do. These kinds end the first pass.
+    Seldom,
+}
+
 /// What a fault does to its target: a column of the printed table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Action {
@@ -36,8 +47,19 @@ pub(super) enum Area {
     Cluster,
 }
 
+impl Area {
+    pub fn name(self) -> &'static str {
+        match self {
+            Area::Service => "service",
+            Area::Dependency => "dependency",
+            Area::Input => "input",
+            Area::Cluster => "cluster",
+        }
+    }
+}
+
 macro_rules! kinds {
-    ($($kind:ident $name:literal $area:ident $action:ident $weight:ident;)*) => {
+    ($($kind:ident $name:literal $area:ident $action:ident $weight:ident $frequency:ident;)*) => {
         /// A kind of derived fault.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub(super) enum Kind {
@@ -45,7 +67,6 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            #[cfg(test)]
             pub const ALL: &[Kind] = &[$(Kind::$kind,)*];
 
             /// Users see this name, so it must not change.
@@ -67,6 +88,12 @@ macro_rules! kinds {
                 }
             }
 
+            pub fn frequency(self) -> Frequency {
+                match self {
+                    $(Kind::$kind => Frequency::$frequency,)*
+                }
+            }
+
             pub fn weight(self) -> Weight {
                 match self {
                     $(Kind::$kind => Weight::$weight,)*
@@ -76,81 +103,123 @@ macro_rules! kinds {
     };
 }
 
+// The everyday kinds come first: findings are ranked in this order.
 kinds! {
-    KillBeforeOutput       "kill-before-output"       Service     LoseAndKill  Classic;
-    KillBeforeCommit       "kill-before-commit"       Service     LoseAndKill  Classic;
-    KillBeforeCall         "kill-before-call"         Service     LoseAndKill  Frequent;
-    KillBeforeRequest      "kill-before-request"      Service     LoseAndKill  Rare;
-    KillAfterDelivery      "kill-after-delivery"      Service     Kill         Frequent;
-    KillAfterCommit        "kill-after-commit"        Service     Kill         Classic;
-    KillAfterCall          "kill-after-call"          Service     Kill         Classic;
-    KillAtStep             "kill-at-step"             Service     Kill         Occasional;
-    KillAtFirstRecord      "kill-at-first-record"     Service     Kill         Occasional;
-    KillInBatch            "kill-in-batch"            Service     Kill         Classic;
-    StopAtStep             "stop-at-step"             Service     Stop         Occasional;
-    StopInBatch            "stop-in-batch"            Service     Stop         Frequent;
-    StopWhileBlocked       "stop-while-blocked"       Service     Stop         Frequent;
-    Zombie                 "zombie"                   Service     Pause        Frequent;
-    ZombieAfterRead        "zombie-after-read"        Service     Pause        Classic;
-    KillWhenOvertaken      "kill-when-overtaken"      Service     LoseAndKill  Classic;
-    ThreadsStall           "threads-stall"            Service     Delay        Classic;
-    PartitionReturns       "partition-returns"        Service     Stop         Classic;
-    InstanceCrashes        "instance-crashes"         Service     Kill         Occasional;
-    RollingDeploy          "rolling-deploy"           Service     Stop         Occasional;
-    RebalanceInBatch       "rebalance-in-batch"       Service     Other        Frequent;
-    RebalanceWhileBlocked  "rebalance-while-blocked"  Service     Other        Frequent;
+    RollingDeploy          "rolling-deploy"           Service     Stop         Occasional  Routine;
+    InstanceCrashes        "instance-crashes"         Service     Kill         Occasional  Routine;
+    ConnectionsReset       "connections-reset"        Service     Lose         Frequent    Routine;
+    BrokerStops            "broker-stops"             Cluster     Stop         Occasional  Routine;
+    RollingRestart         "rolling-restart"          Cluster     Stop         Occasional  Routine;
+    LeaderCrashes          "leader-crashes"           Cluster     Kill         Occasional  Routine;
+    CoordinatorCrashes     "coordinator-crashes"      Cluster     Kill         Occasional  Routine;
 
-    OutputTimesOut         "output-times-out"         Service     Lose         Classic;
-    OutputFails            "output-fails"             Service     Lose         Frequent;
-    AckLost                "ack-lost"                 Service     Lose         Frequent;
-    CommitTimesOut         "commit-times-out"         Service     Lose         Frequent;
-    MessageLost            "message-lost"             Service     Lose         Occasional;
-    MessageTimesOut        "message-times-out"        Service     Lose         Rare;
-    MessageLate            "message-late"             Service     Delay        Occasional;
-    ClusterUnreachable     "cluster-unreachable"      Service     Lose         Frequent;
-    IdleConnections        "idle-connections"         Service     Lose         Rare;
+    StopAtStep             "stop-at-step"             Service     Stop         Occasional  Common;
+    StopInBatch            "stop-in-batch"            Service     Stop         Frequent    Common;
+    PartitionReturns       "partition-returns"        Service     Stop         Classic     Common;
+    RebalanceInBatch       "rebalance-in-batch"       Service     Other        Frequent    Common;
+    KillBeforeOutput       "kill-before-output"       Service     LoseAndKill  Classic     Common;
+    KillBeforeCommit       "kill-before-commit"       Service     LoseAndKill  Classic     Common;
+    KillBeforeCall         "kill-before-call"         Service     LoseAndKill  Frequent    Common;
+    KillBeforeRequest      "kill-before-request"      Service     LoseAndKill  Rare        Common;
+    KillAfterDelivery      "kill-after-delivery"      Service     Kill         Frequent    Common;
+    KillAfterCommit        "kill-after-commit"        Service     Kill         Classic     Common;
+    KillAfterCall          "kill-after-call"          Service     Kill         Classic     Common;
+    KillAtStep             "kill-at-step"             Service     Kill         Occasional  Common;
+    KillAtFirstRecord      "kill-at-first-record"     Service     Kill         Occasional  Common;
+    KillInBatch            "kill-in-batch"            Service     Kill         Classic     Common;
+    KillInRewrite          "kill-in-rewrite"          Service     Kill         Classic     Common;
+    ThreadsStall           "threads-stall"            Service     Delay        Classic     Common;
 
-    PowerLoss              "power-loss"               Service     Kill         Classic;
-    KillInRewrite          "kill-in-rewrite"          Service     Kill         Classic;
-    CrashInWrite           "crash-in-write"           Service     Kill         Occasional;
-    DiskFull               "disk-full"                Service     Lose         Frequent;
-    DiskError              "disk-error"               Service     Lose         Occasional;
-    DiskStuck              "disk-stuck"               Service     Pause        Occasional;
-    DiskSlow               "disk-slow"                Service     Delay        Rare;
+    CallRejected           "call-rejected"            Dependency  Other        Classic     Common;
+    CallFails              "call-fails"               Dependency  Lose         Classic     Common;
+    CallTimesOut           "call-times-out"           Dependency  Lose         Occasional  Common;
+    CallLate               "call-late"                Dependency  Delay        Frequent    Common;
+    ReplyLost              "reply-lost"               Dependency  Lose         Classic     Common;
+    ReplyLate              "reply-late"               Dependency  Delay        Frequent    Common;
+    DependencyDown         "dependency-down"          Dependency  Kill         Classic     Common;
+    DependencyRestarts     "dependency-restarts"      Dependency  Kill         Occasional  Common;
+    DependencyResets       "dependency-resets"        Dependency  Lose         Frequent    Common;
+    DependencySlow         "dependency-slow"          Dependency  Delay        Frequent    Common;
+    StartInOutage          "start-in-outage"          Dependency  Other        Occasional  Common;
+    StartWithoutBrokers    "start-without-brokers"    Cluster     Other        Frequent    Common;
 
-    CallFails              "call-fails"               Dependency  Lose         Classic;
-    CallTimesOut           "call-times-out"           Dependency  Lose         Occasional;
-    CallLate               "call-late"                Dependency  Delay        Frequent;
-    ReplyLost              "reply-lost"               Dependency  Lose         Classic;
-    ReplyLate              "reply-late"               Dependency  Delay        Frequent;
-    DependencyDown         "dependency-down"          Dependency  Kill         Classic;
-    DependencyRestarts     "dependency-restarts"      Dependency  Kill         Occasional;
-    DependencyResets       "dependency-resets"        Dependency  Lose         Frequent;
-    DependencyFrozen       "dependency-frozen"        Dependency  Pause        Occasional;
-    DependencySlow         "dependency-slow"          Dependency  Delay        Frequent;
-    DependencyUnreachable  "dependency-unreachable"   Dependency  Lose         Occasional;
-    LongOutage             "long-outage"              Dependency  Other        Frequent;
-    StartInOutage          "start-in-outage"          Dependency  Other        Occasional;
-    BacklogInOutage        "backlog-in-outage"        Dependency  Other        Frequent;
+    BacklogFillsPoll       "backlog-fills-poll"       Input       Stop         Classic     Common;
+    BacklogFillsBuffer     "backlog-fills-buffer"     Input       Stop         Frequent    Common;
+    OffsetGaps             "offset-gaps"              Input       Other        Frequent    Common;
+    OddRecords             "odd-records"              Input       Other        Requested   Common;
+    FlakyNetwork           "flaky-network"            Service     Lose         Frequent    Common;
+    SlowNetwork            "slow-network"             Service     Delay        Occasional  Common;
+    MessageLost            "message-lost"             Service     Lose         Occasional  Common;
+    MessageLate            "message-late"             Service     Delay        Occasional  Common;
+    OutputTimesOut         "output-times-out"         Service     Lose         Classic     Common;
+    AckLost                "ack-lost"                 Service     Lose         Frequent    Common;
+    CommitTimesOut         "commit-times-out"         Service     Lose         Frequent    Common;
+    MessageTimesOut        "message-times-out"        Service     Lose         Rare        Common;
+    IdleConnections        "idle-connections"         Service     Lose         Rare        Common;
+    BelowMinIsr            "below-min-isr"            Cluster     Stop         Occasional  Common;
+    BrokerStaysDown        "broker-stays-down"        Cluster     Kill         Occasional  Common;
 
-    BacklogFillsPoll       "backlog-fills-poll"       Input       Stop         Classic;
-    BacklogFillsBuffer     "backlog-fills-buffer"     Input       Stop         Frequent;
-    ServiceStaysDown       "service-stays-down"       Input       Stop         Occasional;
-    OddRecords             "odd-records"              Input       Other        Requested;
+    StopWhileBlocked       "stop-while-blocked"       Service     Stop         Frequent    Common;
+    KillWhenOvertaken      "kill-when-overtaken"      Service     LoseAndKill  Classic     Common;
+    RebalanceWhileBlocked  "rebalance-while-blocked"  Service     Other        Frequent    Common;
+    RebalanceWhilePaused   "rebalance-while-paused"   Service     Other        Frequent    Common;
+    FailoverWhilePaused    "failover-while-paused"    Cluster     Other        Occasional  Common;
+    RebalanceInRestore     "rebalance-in-restore"     Service     Other        Frequent    Common;
+    KillInRestore          "kill-in-restore"          Service     Kill         Occasional  Common;
+    ResetInRebalance       "reset-in-rebalance"       Service     Lose         Frequent    Common;
+    FailoverInRebalance    "failover-in-rebalance"    Cluster     Other        Frequent    Common;
+    KillInRebalance        "kill-in-rebalance"        Service     Kill         Occasional  Common;
+    RebalanceInFailover    "rebalance-in-failover"    Cluster     Other        Frequent    Common;
+    BacklogInOutage        "backlog-in-outage"        Dependency  Other        Frequent    Common;
 
-    LeaderCrashes          "leader-crashes"           Cluster     Kill         Occasional;
-    CoordinatorCrashes     "coordinator-crashes"      Cluster     Kill         Occasional;
-    BrokerStops            "broker-stops"             Cluster     Stop         Occasional;
-    BrokerFrozen           "broker-frozen"            Cluster     Pause        Rare;
-    BrokerStaysDown        "broker-stays-down"        Cluster     Kill         Occasional;
-    RollingRestart         "rolling-restart"          Cluster     Stop         Occasional;
-    BelowMinIsr            "below-min-isr"            Cluster     Stop         Occasional;
-    NewPartition           "new-partition"            Cluster     Other        Frequent;
-    RetentionOvertakes     "retention-overtakes"      Cluster     Other        Frequent;
-    TopicRecreated         "topic-recreated"          Cluster     Other        Occasional;
-    RightRevoked           "right-revoked"            Cluster     Other        Frequent;
-    BrokerReplaced         "broker-replaced"          Cluster     Other        Rare;
-    MoveCancelled          "move-cancelled"           Cluster     Other        Rare;
-    QuotaExceeded          "quota-exceeded"           Cluster     Delay        Rare;
-    ZoneFails              "zone-fails"               Cluster     Kill         Occasional;
+    Zombie                 "zombie"                   Service     Pause        Frequent    Common;
+    ZombieAfterRead        "zombie-after-read"        Service     Pause        Classic     Common;
+    PowerLoss              "power-loss"               Service     Kill         Classic     Common;
+    OutputFails            "output-fails"             Service     Lose         Frequent    Common;
+    ClusterUnreachable     "cluster-unreachable"      Service     Lose         Frequent    Common;
+    ClusterRestarts        "cluster-restarts"         Cluster     Kill         Frequent    Common;
+    LongOutage             "long-outage"              Dependency  Other        Frequent    Common;
+    NewPartition           "new-partition"            Cluster     Other        Frequent    Common;
+
+    DependencyFrozen       "dependency-frozen"        Dependency  Pause        Occasional  Seldom;
+    DependencyUnreachable  "dependency-unreachable"   Dependency  Lose         Occasional  Seldom;
+    ServiceStaysDown       "service-stays-down"       Input       Stop         Occasional  Seldom;
+    CrashInWrite           "crash-in-write"           Service     Kill         Occasional  Seldom;
+    DiskFull               "disk-full"                Service     Lose         Frequent    Seldom;
+    DiskError              "disk-error"               Service     Lose         Occasional  Seldom;
+    DiskStuck              "disk-stuck"               Service     Pause        Occasional  Seldom;
+    DiskSlow               "disk-slow"                Service     Delay        Rare        Seldom;
+    BrokerFrozen           "broker-frozen"            Cluster     Pause        Rare        Seldom;
+    BrokerReplaced         "broker-replaced"          Cluster     Other        Rare        Seldom;
+    QuotaExceeded          "quota-exceeded"           Cluster     Delay        Rare        Seldom;
+    ZoneFails              "zone-fails"               Cluster     Kill         Occasional  Seldom;
+    RightRevoked           "right-revoked"            Cluster     Other        Frequent    Seldom;
+    RetentionOvertakes     "retention-overtakes"      Cluster     Other        Frequent    Seldom;
+    TopicRecreated         "topic-recreated"          Cluster     Other        Occasional  Seldom;
+    MoveCancelled          "move-cancelled"           Cluster     Other        Rare        Seldom;
+}
+
+impl Kind {
+    /// Whether the first pass aims it at every program, since each has its own code for starting and stopping.
+    pub fn is_for_each_program(self) -> bool {
+        matches!(
+            self,
+            Kind::RollingDeploy | Kind::InstanceCrashes | Kind::StartWithoutBrokers
+        )
+    }
+
+    /// Whether it has a second fault during the recovery from a first.
+    pub fn is_combination(self) -> bool {
+        matches!(
+            self,
+            Kind::RebalanceWhilePaused
+                | Kind::FailoverWhilePaused
+                | Kind::RebalanceInRestore
+                | Kind::KillInRestore
+                | Kind::ResetInRebalance
+                | Kind::FailoverInRebalance
+                | Kind::KillInRebalance
+                | Kind::RebalanceInFailover
+        )
+    }
 }

@@ -7,7 +7,7 @@ use sim_scenario::faults::PlannedFault;
 use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::trigger::Counted;
 use sim_scenario::scaled::scaled;
-use sim_scenario::scenario::{RateChange, Scenario, Time};
+use sim_scenario::scenario::{RateChange, Scenario, Time, Transactions};
 
 use super::attempt::{Attempt, Sender};
 use super::catalog::disks::with_ext4;
@@ -66,8 +66,11 @@ impl Search {
         let (faults, owners) = faults.into_iter().unzip();
         let name =
             |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| self.attempts[*index].name())).join(" + ");
+        let is_recovery =
+            |group: &&Vec<usize>| matches!(group[..], [index] if self.attempts[index].kind.is_combination());
         Derived {
             scenario: with_ext4(with_authorizer(Scenario { faults, ..scenario })),
+            recoveries: groups.iter().filter(is_recovery).count() as u64,
             names: groups.iter().map(name).collect(),
             owners,
             groups,
@@ -172,6 +175,11 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
         if scenario.time == Some(Time::Virtual) && attempt.multicore.as_ref() == Some(&group.name) {
             group.cores.get_or_insert(CORES);
         }
+    }
+    if let Some(transactional) = attempt.transactional {
+        let group = &mut scenario.producers[transactional.producers];
+        group.config.transactional_id = Some(group.name.clone());
+        group.transactions.insert(Transactions::default()).abort_rate = transactional.abort_rate;
     }
     if let Some(odd) = attempt.odd {
         odd.apply(&mut scenario);

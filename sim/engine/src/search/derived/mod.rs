@@ -55,6 +55,8 @@ pub struct Options {
     pub longest: Option<Duration>,
     /// The programs that cannot have a second instance, each with the reason.
     pub single_instance: BTreeMap<String, String>,
+    /// The names of the kinds that the user does not want.
+    pub skipped: BTreeSet<&'static str>,
 }
 
 /// The trials of a scenario that has no faults.
@@ -68,6 +70,8 @@ pub struct Search {
     scalable: BTreeSet<String>,
     /// What is not tried, and why.
     left_out: Vec<String>,
+    /// The nemesis knows nothing of kinds, so it stays away if any are skipped.
+    has_nemesis: bool,
 }
 
 /// A trial of a search.
@@ -80,6 +84,8 @@ pub struct Derived {
     owners: Vec<usize>,
     /// The attempts that overlap, in groups. A trial of the nemesis has none.
     groups: Vec<Vec<usize>>,
+    /// How many of the single attempts combine two faults by themselves.
+    recoveries: u64,
 }
 
 impl Search {
@@ -109,6 +115,7 @@ impl Search {
             subjects,
             attempts,
             left_out,
+            has_nemesis: options.skipped.is_empty(),
         })
     }
 
@@ -116,6 +123,16 @@ impl Search {
     #[must_use]
     pub fn single_faults(&self) -> usize {
         self.attempts.len()
+    }
+
+    /// The number of trials that try every kind once, and their estimated cost in runs without faults.
+    #[must_use]
+    pub fn first_pass(&self) -> (usize, f64) {
+        let prices = &self.subjects.prices;
+        let trials = &self.order.trials[..self.order.first_pass];
+        let faults: f64 = trials.iter().flatten().map(|index| self.attempts[*index].cost).sum();
+        let plain_run = prices.trial + self.base.duration.as_secs_f64() * prices.second;
+        (trials.len(), (trials.len() as f64 * prices.trial + faults) / plain_run)
     }
 
     /// Puts first what the earlier hunts of `table` have tried least.
@@ -132,11 +149,11 @@ impl Search {
     pub fn trial(&self, number: u64, random: &mut Random) -> Derived {
         let groups = match self.order.turn(number) {
             Turn::Listed(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
-            Turn::Overlaps => self.draw_groups(random),
-            Turn::Nemesis => match self.draw_nemesis(random) {
+            Turn::Nemesis if self.has_nemesis => match self.draw_nemesis(random) {
                 Some(derived) => return derived,
                 None => self.draw_groups(random),
             },
+            Turn::Overlaps | Turn::Nemesis => self.draw_groups(random),
         };
         self.lay_out(groups, random)
     }
@@ -149,6 +166,10 @@ impl Search {
             let mut group = Vec::new();
             for _ in 0..if random.chance(0.25) { 3 } else { 2 } {
                 group.extend(self.draw_beside(&group, random));
+            }
+            if group.is_empty() {
+                // None of the selected kinds may overlap.
+                return vec![vec![random.below(self.attempts.len() as u64) as usize]];
             }
             span += group
                 .iter()
@@ -166,7 +187,9 @@ impl Search {
         let has_cluster = group.iter().any(|index| is_of_cluster(&self.attempts[*index]));
         let weight = |attempt: &Attempt| {
             // Another attempt may add or start an instance, which would run while its topic is recreated.
-            if attempt.is_at_start() || attempt.kind == Kind::TopicRecreated || has_cluster && is_of_cluster(attempt) {
+            // A fault of the cluster may abort an input's transaction, which not every reader ignores.
+            let is_alone = attempt.is_at_start() || matches!(attempt.kind, Kind::TopicRecreated | Kind::OffsetGaps);
+            if is_alone || has_cluster && is_of_cluster(attempt) {
                 0.0
             } else {
                 attempt.promise() / attempt.cost.sqrt()
@@ -178,6 +201,11 @@ impl Search {
             ticket < 0.0
         })
     }
+}
+
+/// The name of each kind of derived fault, with that of its area: `service`, `dependency`, `input` or `cluster`.
+pub fn kind_names() -> impl Iterator<Item = (&'static str, &'static str)> {
+    Kind::ALL.iter().map(|kind| (kind.name(), kind.area().name()))
 }
 
 /// The scenario in which programs without a restart policy are restarted when they fail, as in any deployment.

@@ -56,6 +56,7 @@ impl Search {
             names: Vec::new(),
             owners: Vec::new(),
             groups: Vec::new(),
+            recoveries: 0,
         })
     }
 }

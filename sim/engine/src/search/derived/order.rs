@@ -1,7 +1,8 @@
 //! The order of a search's attempts.
 //!
-//! The first pass has every kind of fault, however long, so that a short hunt misses none. The rest follows by its
-//! promise. The seed orders all but the opening trials, so that hunts with different seeds try different faults.
+//! The first pass has every kind of fault, however long, so that a short hunt misses none. It opens with the faults that
+//! break the obvious code, in turn with those that every deployment meets, and ends with the rare ones. The rest follows
+//! by its promise. The seed orders all but the opening trials, so that hunts with different seeds try different faults.
 //! A hunt that continues others begins with what they have tried least.
 
 use core::time::Duration;
@@ -10,12 +11,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::random::Random;
 
 use super::attempt::{Attempt, Importance};
-use super::kinds::{Kind, Weight};
+use super::kinds::{Frequency, Kind, Weight};
 use super::packing::{Room, SHORT_TRIAL, packed, packed_by_yield};
 use super::seconds;
 
-/// How many trials are the same for every seed.
-pub(super) const OPENING: usize = 4;
+/// The opening is the same for every seed. Its trials come from these parts, as far as each has any.
+pub(super) const OPENING: [Part; 7] = [
+    Part::Classic,
+    Part::Routine,
+    Part::Classic,
+    Part::Routine,
+    Part::Recovery,
+    Part::Classic,
+    Part::Classic,
+];
+/// Routine faults share a trial of this length whatever they cost, so that even a hunt of a few trials has them all.
+const ROUTINE_TRIAL: Duration = seconds(110);
 /// How many programs a classic kind is aimed at in the first pass, and how many steps if its attempts are brief.
 const CLASSIC_TARGETS: usize = 2;
 const BRIEF_CLASSIC_TARGETS: usize = 5;
@@ -24,6 +35,13 @@ const BRIEF_SPAN: Duration = seconds(10);
 /// step from one [`Importance`] to the next.
 const FIRST_PASS_SPREAD: f64 = 1.9;
 const LATER_SPREAD: f64 = 4.0;
+
+#[derive(Clone, Copy)]
+pub(super) enum Part {
+    Classic,
+    Routine,
+    Recovery,
+}
 
 /// The trials whose attempts come one after another.
 pub(super) struct Order {
@@ -47,15 +65,7 @@ impl Order {
     pub fn new(attempts: &[Attempt], room: Room, seed: u64, tried: &[u64], repeats_opening: bool) -> Order {
         let all = || 0..attempts.len();
         let is_due = |index: &usize| Some(&tried[*index]) == tried.iter().min();
-        let no_luck = vec![1.0; attempts.len()];
-        // The opening finds most bugs, so its trials are short, and have only the best attempts.
-        let mut best = first_pass(attempts, &[], &no_luck);
-        best.retain(|index| attempts[*index].kind.weight() >= Weight::Classic);
-        let opening_room = Room {
-            to_end: room.to_end.min(SHORT_TRIAL),
-            ..room
-        };
-        let opening = packed(attempts, &best, opening_room).into_iter().take(OPENING);
+        let opening = opening(attempts, room).into_iter();
         let (mut trials, mut repeated): (Vec<_>, Vec<_>) = opening.partition(|trial| trial.iter().all(is_due));
         if !repeats_opening {
             repeated.clear();
@@ -69,7 +79,10 @@ impl Order {
         let placed = [trials.concat(), repeated.concat()].concat();
         let taken = Vec::from_iter(all().filter(|index| !is_due(index) || placed.contains(index)));
         let rest_of_pass = first_pass(attempts, &taken, &luck(FIRST_PASS_SPREAD));
-        trials.extend(packed_by_yield(attempts, &rest_of_pass, room));
+        let is_rare = |index: &&usize| attempts[**index].kind.frequency() == Frequency::Seldom;
+        let (rare, common): (Vec<usize>, Vec<usize>) = rest_of_pass.iter().partition(is_rare);
+        trials.extend(packed_by_yield(attempts, &common, room));
+        trials.extend(packed_by_yield(attempts, &rare, room));
         let first_pass = trials.len() + repeated.len();
 
         let later_luck = luck(LATER_SPREAD);
@@ -95,6 +108,39 @@ impl Order {
             _ => Turn::Overlaps,
         }
     }
+}
+
+fn opening(attempts: &[Attempt], room: Room) -> Vec<Vec<usize>> {
+    let best = first_pass(attempts, &[], &vec![1.0; attempts.len()]);
+    let select = |is_meant: fn(Kind) -> bool| {
+        Vec::from_iter(best.iter().copied().filter(|index| is_meant(attempts[*index].kind)))
+    };
+    // The classic kinds find most bugs, so their trials are short.
+    let short = Room {
+        to_end: room.to_end.min(SHORT_TRIAL),
+        ..room
+    };
+    let classic = select(|kind| kind.weight() >= Weight::Classic);
+    let mut classic = packed(attempts, &classic, short).into_iter();
+
+    let generous = Room {
+        to_end: room.to_end.min(ROUTINE_TRIAL),
+        trial_price: f64::INFINITY,
+        ..room
+    };
+    let mut routine = select(|kind| kind.frequency() == Frequency::Routine);
+    // A consumer goes before a program that only sends.
+    routine.sort_by_key(|index| (attempts[*index].kind, attempts[*index].doubled.is_none()));
+    routine.dedup_by_key(|index| attempts[*index].kind);
+    let mut routine = packed(attempts, &routine, generous).into_iter();
+
+    let mut recovery = packed(attempts, &select(Kind::is_combination), room).into_iter();
+    let next = |part| match part {
+        Part::Classic => classic.next(),
+        Part::Routine => routine.next(),
+        Part::Recovery => recovery.next(),
+    };
+    OPENING.into_iter().filter_map(next).collect()
 }
 
 /// What the first pass needs besides the attempts that are `taken`, the most promising first.
@@ -123,6 +169,7 @@ fn first_pass(attempts: &[Attempt], taken: &[usize], luck: &[f64]) -> Vec<usize>
         let attempt = &attempts[*index];
         let targets = match attempt.kind.weight() {
             Weight::Requested => usize::MAX,
+            _ if attempt.kind.is_for_each_program() => usize::MAX,
             Weight::Classic if attempt.importance < Importance::Secondary => 1,
             Weight::Classic if is_brief(attempt) => BRIEF_CLASSIC_TARGETS,
             Weight::Classic => CLASSIC_TARGETS,

@@ -120,13 +120,13 @@ fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
     if replaces_broker(earlier) && replaces_broker(later) {
         return false;
     }
-    // Odd records, a failed start and a backlog would hide whatever follows them.
+    // Unusual records, a failed start and a backlog would hide whatever follows them.
     let is_alone = |attempt: &Attempt| {
         let is_backlog = matches!(
             attempt.kind,
             Kind::BacklogFillsPoll | Kind::BacklogFillsBuffer | Kind::BacklogInOutage
         );
-        is_backlog || attempt.odd.is_some() || attempt.is_at_start()
+        is_backlog || attempt.kind == Kind::OffsetGaps || attempt.odd.is_some() || attempt.is_at_start()
     };
     // A restart would cure a program that the earlier attempt has left stuck.
     let cures = later
@@ -137,7 +137,9 @@ fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
     // A new partition moves keys, which would hide an earlier reordering.
     let moves_keys = later.kind == Kind::NewPartition;
     // A second instance may take the work that a fault is aimed at, but the cluster's faults reach both.
-    let suits_any = |attempt: &Attempt| attempt.kind.area() == Area::Cluster && attempt.restarted().next().is_none();
+    let suits_any = |attempt: &Attempt| {
+        attempt.kind.area() == Area::Cluster && !attempt.kind.is_combination() && attempt.restarted().next().is_none()
+    };
     let has_its_instances = earlier.doubled == later.doubled || suits_any(earlier) || suits_any(later);
     !erases && !moves_keys && !is_alone(earlier) && !is_alone(later) && !cures && has_its_instances
 }

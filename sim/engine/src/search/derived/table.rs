@@ -41,6 +41,7 @@ impl Derived {
     /// Counts this trial.
     pub(in crate::search) fn count_in(&self, table: &mut FaultTable, outcome: &Outcome) {
         table.nemesis.now += u64::from(self.groups.is_empty());
+        table.combinations.now += self.recoveries;
         for (group, name) in self.groups.iter().zip(&self.names) {
             let Some(fault) = table.faults.get_mut(name) else {
                 table.combinations.now += 1;
@@ -52,7 +53,7 @@ impl Derived {
                 .zip(&outcome.fired)
                 .filter(|(owner, _)| group.contains(owner))
                 .peekable();
-            // Only odd records have no fault. Other attempts without one came after the end of the command.
+            // Only unusual records have no fault. Other attempts without one came after the end of the command.
             let has_begun = own.peek().is_some() || self.scenario.command.is_none();
             fault.took_effect.now += u64::from(has_begun && own.all(|(_, fired)| *fired));
             fault.tried.now += 1;

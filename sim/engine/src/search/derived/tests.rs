@@ -3,7 +3,7 @@ use sim_history::history::SimTime;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::write::to_toml;
 
-use super::kinds::{Kind, Weight};
+use super::kinds::{Frequency, Kind, Weight};
 use super::*;
 use crate::observers::observation::{Call, Client, Step, Updates};
 use crate::runner::{Wanted, run};
@@ -48,9 +48,13 @@ fn observation() -> Observation {
         label: Some("SELECT".into()),
         ..insert.clone()
     };
+    let post = Call {
+        label: Some("POST /audit".into()),
+        ..insert.clone()
+    };
     let billing = Client {
         steps: steady.into_iter().chain([(ApiKey::JoinGroup, step(1, 2))]).collect(),
-        calls: [(insert, step(20, 400)), (select, step(20, 200))].into(),
+        calls: [(insert, step(20, 400)), (select, step(20, 200)), (post, step(20, 20))].into(),
         groups: ["billing".to_owned()].into(),
         transactional_ids: ["billing-1".to_owned()].into(),
         reads: (0..3).map(|partition| ("orders".to_owned(), partition)).collect(),
@@ -263,12 +267,62 @@ fn the_first_pass_has_every_kind_and_repeats_only_classic_ones() {
     }
 }
 
+fn first_trial_of(search: &Search, kind: Kind) -> usize {
+    let has_kind = |trial: &Vec<usize>| trial.iter().any(|index| search.attempts[*index].kind == kind);
+    search.order.trials.iter().position(has_kind).unwrap()
+}
+
+#[test]
+fn everyday_faults_and_a_combination_come_early_and_rare_ones_last() {
+    for search in (0..3).map(seeded) {
+        let mut last_common = 0;
+        for kind in kinds(&search) {
+            let number = first_trial_of(&search, kind);
+            match kind.frequency() {
+                Frequency::Routine => assert!(number < 4, "{kind:?} in {number}"),
+                Frequency::Common => last_common = last_common.max(number),
+                Frequency::Seldom => assert!(number > last_common, "{kind:?} in {number}"),
+            }
+        }
+        assert!(trials(&search).take(5).any(|derived| derived.recoveries > 0));
+    }
+}
+
+#[test]
+fn skipped_kinds_occur_in_no_trial() {
+    for only in [Kind::RollingDeploy, Kind::KillAtFirstRecord] {
+        let names = kind_names().map(|(name, _)| name);
+        let search = search(&Options {
+            skipped: names.filter(|name| *name != only.name()).collect(),
+            ..Options::default()
+        });
+        assert_eq!(kinds(&search), [only].into());
+        for number in 0..20 {
+            let derived = search.trial(number, &mut Random::new(number, "test"));
+            assert!(derived.names[0].starts_with(only.name()));
+            assert_eq!(scenario(&to_toml(&derived.scenario)), derived.scenario);
+        }
+    }
+}
+
+#[test]
+fn inputs_are_aborted_only_if_no_reader_would_see_them() {
+    for reads_uncommitted in [false, true] {
+        let mut observation = observation();
+        observation.clients.get_mut("billing/1").unwrap().reads_uncommitted = reads_uncommitted;
+        let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+        let trial = trial_with(&search, "offset-gaps at the records of checkout (transactions)");
+        let abort_rate = trial.producers[0].transactions.as_ref().unwrap().abort_rate;
+        assert_eq!(abort_rate > 0.0, !reads_uncommitted);
+    }
+}
+
 #[test]
 fn the_seed_orders_all_but_the_opening() {
     let [first, again, second] = [1, 1, 2].map(|seed| seeded(seed).order.trials);
     assert_eq!(first, again);
-    assert_eq!(first[..order::OPENING], second[..order::OPENING]);
-    assert_ne!(first[..order::OPENING * 2], second[..order::OPENING * 2]);
+    assert_eq!(first[..order::OPENING.len()], second[..order::OPENING.len()]);
+    assert_ne!(first[..order::OPENING.len() * 2], second[..order::OPENING.len() * 2]);
 }
 
 #[test]
@@ -444,7 +498,7 @@ fn hunts_on_one_table_try_every_fault_before_any_twice() {
 #[test]
 fn changed_programs_get_the_opening_again_and_nothing_else() {
     let mut table = FaultTable::default();
-    let opening = continued(&mut table, 0, order::OPENING, false);
+    let opening = continued(&mut table, 0, order::OPENING.len(), false);
     let tried = [opening.clone(), continued(&mut table, 1, 10, false)].concat();
     let mut repeated = continued(&mut table, 2, 12, true);
     repeated.retain(|name| tried.contains(name));

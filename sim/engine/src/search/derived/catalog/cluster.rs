@@ -19,7 +19,9 @@ use sim_scenario::faults::stop_in_sync::StopInSync;
 use sim_scenario::faults::{PlannedFault, Procedure, Target};
 use sim_scenario::scenario::Topic;
 
-use super::{BEYOND_DELIVERY, BEYOND_MINUTE, BEYOND_REQUEST, BRIEF, Catalog, LONGEST, NOW, SECOND, lasting, once};
+use super::{
+    BEYOND_DELIVERY, BEYOND_MINUTE, BEYOND_REQUEST, BEYOND_RETRIES, BRIEF, Catalog, LONGEST, NOW, SECOND, lasting, once,
+};
 use crate::search::derived::attempt::{Attempt, Importance};
 use crate::search::derived::kinds::Kind;
 use crate::search::derived::seconds;
@@ -69,7 +71,39 @@ impl Catalog<'_> {
         if subjects.iter().any(|subject| !subject.client.share_groups.is_empty()) {
             self.add_share_coordinators();
         }
+        self.add_total_outages();
         self.add_operations();
+    }
+
+    /// Every broker refuses connections. Killed processes keep their page cache, so no record is lost.
+    fn add_total_outages(&mut self) {
+        let recovery = self.failover() + REJOIN;
+        for (length, importance) in [
+            (BEYOND_REQUEST, Importance::Primary),
+            (BEYOND_RETRIES, Importance::Secondary),
+        ] {
+            let outage = |kind, target: &str, faults| {
+                attempt(kind, target, faults)
+                    .of_length(length)
+                    .at_most(importance)
+                    .waiting(recovery)
+            };
+            self.add(outage(
+                Kind::ClusterRestarts,
+                "the cluster",
+                vec![lasting(NOW, length, Kill(Target::All))],
+            ));
+            for subject in &self.subjects.all {
+                if subject.uses_kafka() && !subject.is_command() {
+                    let faults = vec![
+                        lasting(NOW, BRIEF * 2, Stop(subject.target())),
+                        lasting(BRIEF + SECOND, length, Kill(Target::All)),
+                    ];
+                    let target = format!("{}: its connections", subject.name);
+                    self.add(outage(Kind::StartWithoutBrokers, &target, faults).recovering(subject.handover()));
+                }
+            }
+        }
     }
 
     /// The topic's id decides which partition stores a group's state, and differs by seed. Consecutive partitions have
@@ -88,7 +122,7 @@ impl Catalog<'_> {
 
     /// A leader or a coordinator moves to another broker.
     fn add_failovers(&mut self, broker: &Target, target: &str, crash: Kind) {
-        let failover = seconds(self.scenario.cluster.config.broker_session_timeout_ms / 1_000 + 2);
+        let failover = self.failover();
         let kill = |length| vec![lasting(NOW, length, Kill(broker.clone()))];
         let stop = |at| lasting(at, SECOND, Stop(broker.clone()));
         let pause = lasting(NOW, failover, Pause(broker.clone()));

@@ -2,15 +2,16 @@
 
 use core::time::Duration;
 
+use sim_scenario::faults::http_error::HttpError;
 use sim_scenario::faults::kill::Kill;
 use sim_scenario::faults::link::Link;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::pause::Pause;
 use sim_scenario::faults::stop::Stop;
-use sim_scenario::faults::{Ends, PlannedFault};
+use sim_scenario::faults::{Ends, PlannedFault, Target};
 use sim_scenario::scenario::DatabaseKind;
 
-use super::{BEYOND_MINUTE, BEYOND_RETRIES, Catalog, LONGEST, NOW, SECOND, lasting};
+use super::{BEYOND_MINUTE, BEYOND_RETRIES, BRIEF, Catalog, LONGEST, NOW, SECOND, lasting};
 use crate::search::derived::attempt::{Attempt, Importance};
 use crate::search::derived::kinds::Kind;
 use crate::search::derived::seconds;
@@ -23,6 +24,8 @@ const LATENCIES: [(Duration, Importance); 2] = [
     (Duration::from_millis(600), Importance::Primary),
     (seconds(3), Importance::Secondary),
 ];
+/// An expired token, a rate limit, a bug and an overload. All of them pass, so the caller must not drop its record.
+const STATUSES: [u16; 4] = [401, 429, 500, 503];
 
 impl Catalog<'_> {
     pub(super) fn add_dependency(&mut self, server: &Subject) {
@@ -58,6 +61,44 @@ impl Catalog<'_> {
                     .any(|call| server.instances.contains(&call.server))
             {
                 self.add_outages(caller, server);
+            }
+        }
+    }
+
+    /// A server answers a program's HTTP requests with errors for a while.
+    pub(super) fn add_rejections(&mut self, caller: &Subject) {
+        if caller.is_command() {
+            return;
+        }
+        for (call, step) in &caller.client.calls {
+            let label = call.label.as_deref().filter(|label| HttpError::applies_to(label));
+            let Some((label, period)) = label.zip(self.subjects.period(caller, step)) else {
+                continue;
+            };
+            let target = format!("{}: {} {label} request", caller.name, call.server);
+            let rejection = |at, length, status| {
+                let ends = Ends {
+                    from: caller.target(),
+                    to: Target::Client(call.server.clone()),
+                };
+                lasting(at, length, HttpError::new(ends, Some(label.to_owned()), status))
+            };
+            let wait = seconds(period.as_secs());
+            let turn = wait + BRIEF * 2;
+            let each = (0..)
+                .zip(STATUSES)
+                .map(|(index, status)| rejection(turn * index, turn, status));
+            self.add(Attempt::new(Kind::CallRejected, &target, each.collect()).variant("each status in turn"));
+            for status in STATUSES {
+                let long = Attempt::new(
+                    Kind::CallRejected,
+                    &target,
+                    vec![rejection(NOW, wait + BEYOND_MINUTE, status)],
+                );
+                self.add(
+                    long.variant(format!("{status} for a minute"))
+                        .at_most(Importance::Minor),
+                );
             }
         }
     }

@@ -1,10 +1,13 @@
 //! A deployment scales in and out, replaces its instances, and loses its connections to the cluster.
 
-use sim_scenario::faults::Target;
+use core::time::Duration;
+
 use sim_scenario::faults::kill::Kill;
+use sim_scenario::faults::link::Link;
 use sim_scenario::faults::load_balancer::LoadBalancer;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::stop::Stop;
+use sim_scenario::faults::{Ends, Target};
 
 use super::{BEYOND_MINUTE, Catalog, LONGEST, NOW, SECOND, lasting};
 use crate::search::derived::attempt::{Attempt, Importance};
@@ -23,6 +26,10 @@ impl Catalog<'_> {
         if subject.is_member() || subject.instances.len() > 1 {
             self.add_scaling(subject);
         }
+        let stays_single = !subject.is_member() || self.options.single_instance.contains_key(&subject.name);
+        if subject.uses_kafka() && !subject.is_command() && subject.instances.len() == 1 && stays_single {
+            self.add_replacements(subject);
+        }
     }
 
     fn add_connection_faults(&mut self, subject: &Subject) {
@@ -35,6 +42,23 @@ impl Catalog<'_> {
                     .at_most(importance),
             );
         }
+        for (kind, length, drop, delay) in [
+            (Kind::ConnectionsReset, seconds(4), 1.0, Duration::ZERO),
+            (Kind::FlakyNetwork, seconds(30), 0.15, Duration::ZERO),
+            (Kind::SlowNetwork, seconds(20), 0.0, Duration::from_millis(300)),
+        ] {
+            let ends = Ends {
+                from: subject.target(),
+                to: Target::All,
+            };
+            let link = Link {
+                ends,
+                drop,
+                delay,
+                stall: false,
+            };
+            self.add(Attempt::new(kind, &target, vec![lasting(NOW, length, link)]));
+        }
         // The timeouts of real load balancers are minutes. What counts is that some connection is idle for longer.
         let balancer = LoadBalancer {
             clients: subject.target(),
@@ -45,6 +69,17 @@ impl Catalog<'_> {
             &target,
             vec![lasting(NOW, seconds(20), balancer)],
         ));
+    }
+
+    /// A program's only instance is replaced.
+    fn add_replacements(&mut self, subject: &Subject) {
+        let target = format!("{}: its only instance", subject.name);
+        let stop = lasting(NOW, SECOND, Stop(subject.target()));
+        self.add(Attempt::new(Kind::RollingDeploy, &target, vec![stop]).recovering(subject.handover()));
+        let kill = lasting(NOW, SECOND, Kill(subject.target()));
+        self.add(
+            Attempt::new(Kind::InstanceCrashes, &target, vec![kill]).recovering(subject.session + subject.handover()),
+        );
     }
 
     fn add_scaling(&mut self, subject: &Subject) {

@@ -4,10 +4,12 @@ mod cluster;
 mod dependencies;
 pub(super) mod disks;
 mod equivalence;
+mod gaps;
 mod inputs;
 mod instances;
 mod operators;
 mod points;
+mod recoveries;
 mod steps;
 mod threads;
 
@@ -20,7 +22,7 @@ use sim_scenario::faults::{Fault, PlannedFault, Surroundings, Target};
 use sim_scenario::scenario::Scenario;
 
 use super::attempt::Attempt;
-use super::kinds::Kind;
+use super::kinds::{Area, Kind};
 use super::subjects::{Subjects, with_second_instances};
 use super::{Options, seconds, with_spare_broker};
 
@@ -68,7 +70,10 @@ pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) 
         omitted: Vec::new(),
     };
     for subject in &subjects.all {
-        catalog.add_steps(subject);
+        let points = catalog.points(subject);
+        catalog.add_steps(subject, &points);
+        catalog.add_recoveries(subject, &points);
+        catalog.add_rejections(subject);
         catalog.add_instances(subject);
         catalog.add_stalls(subject);
         catalog.add_dependency(subject);
@@ -77,6 +82,7 @@ pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) 
     }
     catalog.add_cluster();
     catalog.add_operator_faults();
+    catalog.add_offset_gaps();
     catalog.add_odd_records();
     let refused = catalog.refused.iter().map(|(reason, attempts)| match &attempts[..] {
         [attempt] => format!("{}, because {reason}", attempt.name()),
@@ -93,12 +99,20 @@ impl Catalog<'_> {
         }
     }
 
+    /// How long a crashed broker's partitions take to get new leaders.
+    fn failover(&self) -> Duration {
+        seconds(self.scenario.cluster.config.broker_session_timeout_ms / 1_000 + 2)
+    }
+
     fn omit(&mut self, what: &str, reason: &str) {
         self.omitted.push(format!("{what}, because {reason}"));
     }
 
     /// Why an attempt cannot be made, or would fail a correct service.
     fn refusal(&self, attempt: &Attempt) -> Option<String> {
+        if self.options.skipped.contains(attempt.kind.name()) {
+            return Some("of `--only-faults` or `--skip-faults`".to_owned());
+        }
         let mut restarted = attempt
             .restarted()
             .filter_map(|instance| self.subjects.with_instance(instance));
@@ -137,6 +151,7 @@ impl Catalog<'_> {
             Target::FollowerOf(topic, _) if attempt.kind == Kind::BelowMinIsr => {
                 command.client.writes.iter().any(|(written, _)| written == topic)
             }
+            Target::All => attempt.kind.area() == Area::Cluster && command.uses_kafka(),
             target => *target == command.target(),
         })
     }

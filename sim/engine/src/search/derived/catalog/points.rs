@@ -87,11 +87,14 @@ impl Point {
 
 impl Catalog<'_> {
     pub(super) fn kafka_points(&self, subject: &Subject) -> Vec<Point> {
-        let mut points = Vec::new();
-        for (&api, step) in &subject.client.steps {
-            points.extend([false, true].map(|is_response| self.kafka_point(subject, api, step, is_response)));
-        }
-        points
+        let apis = subject.client.steps.keys();
+        apis.filter_map(|api| self.exchange(subject, *api)).flatten().collect()
+    }
+
+    /// The request and the response of an API, if the subject uses it.
+    pub(super) fn exchange(&self, subject: &Subject, api: ApiKey) -> Option<[Point; 2]> {
+        let step = subject.client.steps.get(&api)?;
+        Some([false, true].map(|is_response| self.kafka_point(subject, api, step, is_response)))
     }
 
     pub(super) fn points(&mut self, subject: &Subject) -> Vec<Point> {

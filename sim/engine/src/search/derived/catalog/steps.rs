@@ -59,9 +59,9 @@ impl Aim<'_> {
 }
 
 impl Catalog<'_> {
-    pub(super) fn add_steps(&mut self, subject: &Subject) {
+    pub(super) fn add_steps(&mut self, subject: &Subject, points: &[Point]) {
         let is_load = subject.is_command() && self.subjects.command.is_some_and(|command| command.is_load);
-        for point in &self.points(subject) {
+        for point in points {
             let aim = Aim {
                 subject,
                 point,
