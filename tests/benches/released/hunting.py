@@ -99,7 +99,9 @@ class Hunt:
             (replay,) = run(scenario, out / f"fixed-{seed}", f"--seed={seed}")
             cured -= symptoms(self.bug, replay)
             is_conclusive = replay["as_expected"] or replay["verdict"] == "violation"
-            if not cured or not is_conclusive:
+            # One standstill can be a `stalled-consumer` in one run, and a `late-failure` in another.
+            has_other_symptom = not symptoms(self.bug, replay) <= symptoms(self.bug, trial)
+            if not cured or has_other_symptom or not is_conclusive:
                 return frozenset()
         return cured
 

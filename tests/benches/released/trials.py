@@ -59,7 +59,7 @@ def symptoms(bug: Bug, trial: Trial) -> frozenset[str]:
     # A finding that fails through `forbid` keeps the ruling "allowed".
     forbidden = {*(setting(bug.folder / "scenario.toml", "forbid") or []), *NEWER_CHECKS}
     forbidden -= set(setting(bug.folder / "scenario.toml", "allow") or [])
-    findings = trial.get("findings", [])
+    findings = [finding for finding in trial.get("findings", []) if finding["ruling"] != "unknown"]
     violations = [finding for finding in findings if finding["ruling"] == "violation" or finding["check"] in forbidden]
     names = {name for finding in violations for name in (finding["check"], finding.get("name"))}
     return frozenset(check for check in bug.checks if names.intersection(check.split()))
