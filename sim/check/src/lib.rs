@@ -20,6 +20,7 @@ macro_rules! scene {
             policy: &$checks.policy,
             findings: &mut $checks.findings,
             drafts: &mut $checks.drafts,
+            sightings: &mut $checks.sightings,
         }
     };
 }
@@ -33,6 +34,7 @@ pub mod contents;
 mod contract;
 mod deadline;
 mod dispatch;
+mod distinct;
 mod durability;
 mod external;
 mod groups;
@@ -81,15 +83,20 @@ use deadline::{Deadline, Excuses, Who, slack};
 use liveness::settling::Settling;
 use model::Model;
 use model::nodes::Nodes;
+use model::sightings::Sightings;
 use model::witness::{Draft, Noted};
 use policy::Policy;
 use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
+#[doc(hidden)]
+pub use distinct::Distinct;
 pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::id_set::IdSet;
 pub use model::external::ids::{id_of, protobuf_fields};
+#[doc(hidden)]
+pub use model::sightings::FailedStep;
 #[doc(hidden)]
 pub use policy::MODEL_DEFECT;
 pub use policy::{RuleInfo, RuleKind, Tier};
@@ -115,6 +122,7 @@ pub struct Checks {
     periods: calm::Periods,
     findings: Findings,
     drafts: Vec<Draft>,
+    sightings: Sightings,
     output: Vec<Printed>,
     now: At,
     over_budget: Option<String>,
@@ -160,6 +168,9 @@ pub struct Judged {
     /// The witnesses of findings about real programs, as values.
     #[doc(hidden)]
     pub sequences: Vec<Sequence>,
+    /// With real programs, the earliest finding of each cause that may fail the trial.
+    #[doc(hidden)]
+    pub distinct: Vec<Distinct>,
     /// What was compared, for each pipeline.
     #[doc(hidden)]
     pub compared: Vec<reports::checked::Counts>,
@@ -201,6 +212,10 @@ impl Checks {
             periods: calm::Periods::default(),
             findings: Findings::default(),
             drafts: Vec::new(),
+            sightings: Sightings {
+                forbidden: (!contract.real_clients.is_empty()).then(|| contract.forbidden.clone()),
+                ..Sightings::default()
+            },
             output: Vec::new(),
             now: At::default(),
             over_budget: None,
@@ -259,6 +274,14 @@ impl Checks {
         &self.findings
     }
 
+    /// Says when the first fault took effect, since the history does not show every kind. No ruling depends on it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_first_fault(mut self, time: Option<history::SimTime>) -> Checks {
+        self.sightings.first_fault = time;
+        self
+    }
+
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
@@ -290,6 +313,7 @@ impl Checks {
         let invariants = self.rules.invariants.take().unwrap_or_default();
         let shares = self.rules.share_outcomes.take().unwrap_or_default();
         Judged {
+            distinct: distinct::list(&self.model, &self.nodes, &self.sightings, &self.drafts, &self.output),
             sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
             unchecked: [outputs.unchecked, shares.unchecked, programs.unchecked].concat(),
             undecided: verdict::model_defect(&self.findings)

@@ -20,6 +20,7 @@ pub(crate) enum Ruling {
 }
 
 /// The parts of a [`Finding`] that are worked out only if it is kept.
+#[derive(Clone)]
 pub(crate) struct Description<'a> {
     pub shape: &'a str,
     pub evidence: String,

@@ -90,6 +90,7 @@ fn ask_congested<T>(
         nodes: &nodes,
         findings: &mut Findings::default(),
         drafts: &mut Vec::new(),
+        sightings: &mut Default::default(),
     })
 }
 
@@ -149,6 +150,7 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
                 nodes: &nodes,
                 findings: &mut Findings::default(),
                 drafts: &mut Vec::new(),
+                sightings: &mut Default::default(),
             };
             scene.is_overdue(Deadline::new(who, excuses, at(8).time, Duration::from_secs(6)))
         };

@@ -68,45 +68,40 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
     let lost_at = version.map(|version| version.at).or_else(|| loss()?.at());
     // The guarantee is broken when both the loss and the ack have happened.
     let at = lost_at.unwrap_or_default().max(ack.at);
-    ruling.report(
-        scene.findings,
-        scene.policy,
-        (scene.reporter, Check::LostWrite),
-        at,
-        Count::ONE,
-        |ruling| {
-            let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
-            let (sender, acks) = (model.sends.sender(send, nodes), words::acks(ack.acks));
-            let acked = Line {
-                at: ack.at,
-                text: format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0),
-            };
-            let mut lines = vec![send_line(model, send, nodes), acked];
-            lines.extend(reuse.clone());
-            lines.extend(causes.into_iter().filter(|line| line.at <= at));
-            let faults = nodes.disturbances.faults(send.invoked.time, at.time);
-            let fault = faults
-                .filter(|(began, ..)| *began <= at)
-                .max_by_key(|(began, ..)| *began);
-            lines.extend(fault.map(|(at, name, _)| Line {
-                at,
-                text: format!("a fault began: {name}"),
-            }));
-            let place = ack
-                .offset
-                .map_or_else(|| "for".to_owned(), |offset| format!("at offset {offset} of"));
-            let (record, label) = (model.sends.record(send), &partition.label);
-            let mut text =
-                format!("{record} was acknowledged with acks={acks} {place} {label} and is not in the committed log");
-            text.extend(reuse.map(|reuse| format!(": {}", reuse.text)));
-            Description {
-                shape,
-                evidence: with_reason(text, ruling),
-                at,
-                witness: shown(lines),
-            }
-        },
-    );
+    let mut scene = scene.earlier(at);
+    scene.node = model.sends.nodes[send.program as usize];
+    scene.report_described(Check::LostWrite, &ruling, shape, Count::ONE, |ruling, _| {
+        let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
+        let (sender, acks) = (model.sends.sender(send, nodes), words::acks(ack.acks));
+        let acked = Line {
+            at: ack.at,
+            text: format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0),
+        };
+        let mut lines = vec![send_line(model, send, nodes), acked];
+        lines.extend(reuse.clone());
+        lines.extend(causes.into_iter().filter(|line| line.at <= at));
+        let faults = nodes.disturbances.faults(send.invoked.time, at.time);
+        let fault = faults
+            .filter(|(began, ..)| *began <= at)
+            .max_by_key(|(began, ..)| *began);
+        lines.extend(fault.map(|(at, name, _)| Line {
+            at,
+            text: format!("a fault began: {name}"),
+        }));
+        let place = ack
+            .offset
+            .map_or_else(|| "for".to_owned(), |offset| format!("at offset {offset} of"));
+        let (record, label) = (model.sends.record(send), &partition.label);
+        let mut text =
+            format!("{record} was acknowledged with acks={acks} {place} {label} and is not in the committed log");
+        text.extend(reuse.map(|reuse| format!(": {}", reuse.text)));
+        Description {
+            shape,
+            evidence: with_reason(text, ruling),
+            at,
+            witness: shown(lines),
+        }
+    });
 }
 
 /// What happened to the logs that had a lost record.

@@ -46,6 +46,7 @@ pub(crate) mod sends;
 pub(crate) mod sent_keys;
 mod sequences;
 pub(crate) mod share;
+pub(crate) mod sightings;
 pub(crate) mod sizes;
 mod stale_epochs;
 mod transaction_index;

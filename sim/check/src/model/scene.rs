@@ -4,11 +4,12 @@ use core::time::Duration;
 
 use broker_core::types::NodeId;
 
+use super::sightings::{Sighting, Sightings};
 use super::witness::Draft;
 use super::{Evidence, Named, Nodes, Noted, Notes};
 use crate::history::{At, SimTime};
 use crate::policy::{Policy, RuleInfo};
-use crate::verdict::{Check, Count, Description, Findings, Ruling};
+use crate::verdict::{Check, Count, Description, Findings, Ruling, Worded};
 
 /// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
 pub(crate) const CLOCKS: i64 = 1_000;
@@ -29,6 +30,8 @@ pub(crate) struct Scene<'a> {
     pub findings: &'a mut Findings,
     /// Where the subjects of findings go.
     pub drafts: &'a mut Vec<Draft>,
+    /// Where the findings about real programs go besides.
+    pub sightings: &'a mut Sightings,
 }
 
 impl Named<'_> {
@@ -109,6 +112,7 @@ impl<'a> Scene<'a> {
             policy: self.policy,
             findings: self.findings,
             drafts: self.drafts,
+            sightings: self.sightings,
         }
     }
 
@@ -143,9 +147,9 @@ impl<'a> Scene<'a> {
             Some((weakness, checks)) if ruling == Ruling::Violation && checks.contains(&check) => weakness.into(),
             _ => ruling,
         };
-        ruling.report(self.findings, self.policy, (self.reporter, check), at, count, |_| {
+        self.report_described(check, &ruling, shape, count, |_, drafts| {
             let mut evidence = evidence();
-            self.drafts.extend(evidence.take_draft(check, at));
+            drafts.extend(evidence.take_draft(check, at));
             Description {
                 shape,
                 at,
@@ -153,6 +157,41 @@ impl<'a> Scene<'a> {
                 evidence: evidence.text,
             }
         });
+    }
+
+    /// Adds a finding whose rule words its witness. `describe` runs only if it is kept, and may add a draft.
+    pub fn report_described<'s>(
+        &mut self,
+        check: Check,
+        ruling: &Ruling,
+        shape: &str,
+        count: Count,
+        describe: impl FnOnce(&Worded, &mut Vec<Draft>) -> Description<'s>,
+    ) {
+        let finder = (self.reporter, check);
+        let key = self.sightings.admit(check, ruling, shape, self.node, self.at);
+        let deviation = self.sightings.deviation.take();
+        let next_draft = self.drafts.len();
+        let describe = |worded: &Worded| describe(worded, self.drafts);
+        let Some(key) = key else {
+            return ruling.report(self.findings, self.policy, finder, self.at, count, describe);
+        };
+        let mut alone = Findings::default();
+        let mut description = None;
+        ruling.report(&mut alone, self.policy, finder, self.at, count.clone(), |worded| {
+            description.insert(describe(worded)).clone()
+        });
+        ruling.report(self.findings, self.policy, finder, self.at, count, |_| {
+            description.expect("what is kept among others is also kept alone")
+        });
+        if let [finding] = alone.kept() {
+            let sighting = Sighting {
+                finding: finding.clone(),
+                draft: (next_draft < self.drafts.len()).then_some(next_draft),
+                deviation,
+            };
+            self.sightings.add(key, sighting);
+        }
     }
 
     /// Adds a violation, as [`Scene::rule`] does.

@@ -14,6 +14,7 @@ use reports::numbers::counted;
 use crate::Finish;
 use crate::durability::loss::ruling_of_lost;
 use crate::history::{At, Uid};
+use crate::model::sightings::Deviation;
 use crate::model::transactions::Status;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
@@ -42,12 +43,14 @@ impl Rule for Outputs {
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
         workers::check(scene, model);
         self.note_unsearched(model);
-        for pipeline in &model.external.pipelines {
+        for (index, pipeline) in model.external.pipelines.iter().enumerate() {
+            scene.sightings.pipeline = Some(index);
             let mut counts = self.check_pipeline(scene, model, pipeline, end);
             let without_id = pipeline.without_id.inputs.iter().filter(|input| !input.is_discarded);
             counts.without_id = without_id.filter(|input| input.is_committed(model)).count() as u64;
             self.compared.push(counts);
         }
+        scene.sightings.pipeline = None;
     }
 }
 
@@ -175,13 +178,14 @@ impl<S: Service> Matched<S> {
 }
 
 /// Compares the inputs and outputs of one id. With a `doubt`, an output that seems to be missing may exist for that
-/// reason.
+/// reason. `trace` finds the step at which a real program failed an input.
 fn judge<S: Service>(
     scene: &mut Scene<'_>,
     service: &S,
     guarantee: Guarantee,
     matched: &Matched<S>,
     doubt: Option<&str>,
+    trace: &dyn Fn(&S::Input) -> Option<Deviation>,
 ) {
     let (Some((first, _)), stored) = (matched.inputs.first(), matched.count(&Fate::Stored)) else {
         return;
@@ -189,6 +193,9 @@ fn judge<S: Service>(
     let mut report = |input: &S::Input, check, ruling, shape, count: usize| {
         let (check, count) = (service.reported_as(check), Count::Plus(count as u64));
         let scene = &mut scene.earlier(matched.at);
+        if check != Check::AbortedRead && scene.sightings.concerns(check, &ruling) {
+            scene.sightings.deviation = trace(input);
+        }
         scene.rule_counting(check, ruling, shape, &Notes::default(), count, || {
             evidence(service, input, matched)
         });

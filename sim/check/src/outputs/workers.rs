@@ -98,7 +98,14 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
                 false => Guarantee::AtLeastOnce,
             };
             let (at, inputs) = (last.at, vec![(last, worker.duty(last.step))]);
-            judge(scene, &worker, guarantee, &Matched { at, inputs, outputs }, None);
+            judge(
+                scene,
+                &worker,
+                guarantee,
+                &Matched { at, inputs, outputs },
+                None,
+                &|_| None,
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The scenario's `[[pipelines]]`, whose inputs and outputs are matched by their content.
 
 mod aggregates;
+mod deviations;
 mod explanations;
 mod invented;
 pub(super) mod late;
@@ -207,6 +208,8 @@ impl<'a> Pipeline<'a> {
             .filter(|output| output.is_committed(self.model))
             .map(|output| output.at)
             .collect();
+        let nodes = scene.nodes;
+        let tracer = core::cell::LazyCell::new(|| deviations::Tracer::new(self, nodes));
         for (_, mut matched) in self.all_matched().filter(|(id, _)| !self.has_ended_elsewhere(id)) {
             self.put_unanswered_last(&mut matched);
             let mut doubt = doubt;
@@ -216,7 +219,8 @@ impl<'a> Pipeline<'a> {
                 spare.remove(index);
                 doubt = Some("an output with nothing to match by may be its own");
             }
-            judge(scene, self, self.pipeline.spec.guarantee, &matched, doubt);
+            let trace = |input: &Input<'a>| Some(tracer.trace(input, &matched));
+            judge(scene, self, self.pipeline.spec.guarantee, &matched, doubt, &trace);
         }
     }
 
