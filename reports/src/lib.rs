@@ -15,6 +15,7 @@
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
 //! | [`faults`] | which of a hunt's derived faults were tried |
 //! | [`figures`] | throughput, peak lag and recovery time of each trial |
+//! | [`findings`] | the identities of a hunt's findings, and their ranking |
 //! | [`run::grid`] | a scenario's figures for each combination of settings |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
@@ -40,6 +41,7 @@ pub mod diagnosis;
 pub mod escape;
 pub mod faults;
 pub mod figures;
+pub mod findings;
 pub mod latency;
 pub mod numbers;
 pub mod openmetrics;

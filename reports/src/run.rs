@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::account::Account;
 use crate::details::Details;
 use crate::figures::Figure;
+use crate::findings::{Identified, Ranking};
 use crate::summary::SummaryRow;
 use crate::table::Table;
 use crate::verdict::Word;
@@ -65,12 +66,12 @@ pub struct ScenarioSummary {
     pub failures: Vec<FailureSummary>,
 }
 
-/// Failures of one signature.
+/// Failures of one signature, or in a hunt of real programs, of one identity.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FailureSummary {
     /// Check and shape.
     pub signature: String,
-    /// The same for a reader, if the check has a name in words besides its id.
+    /// The same for a reader, if the check has a name in words besides its id. For a finding, its identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// The verdict of these trials; absent in older summaries.
@@ -205,6 +206,13 @@ impl RunSummary {
         words.max().unwrap_or(Word::Pass)
     }
 
+    /// The findings of a hunt of real programs, unless it has neither new nor accepted ones.
+    #[must_use]
+    pub fn findings(&self) -> Option<Ranking> {
+        let ranking = Ranking::of(self.scenarios.iter().flat_map(|scenario| &scenario.row.findings));
+        (!ranking.rows().is_empty()).then_some(ranking)
+    }
+
     /// The scenarios that did not do what they say.
     fn failed(&self) -> impl Iterator<Item = &ScenarioSummary> {
         self.scenarios
@@ -251,6 +259,17 @@ impl RunSummary {
         let _ = writeln!(text, "{trials}, build {}\n", escape::markdown_code(&self.build));
         for missing in self.missing_shards_text() {
             let _ = writeln!(text, "**Incomplete:** {missing}\n");
+        }
+        if let Some(findings) = self.findings() {
+            let _ = writeln!(
+                text,
+                "**Findings:** {}\n\n{}",
+                findings.headline(),
+                findings.table().markdown()
+            );
+            for note in findings.notes() {
+                let _ = writeln!(text, "{}\n", escape::markdown(&note));
+            }
         }
         text.push_str("| scenario | verdict | trials | records | sim time | |\n|---|---|---:|---:|---:|---|\n");
         for ScenarioSummary { row, .. } in &self.scenarios {
@@ -414,13 +433,20 @@ impl ScenarioSummary {
     /// Derives the row's verdict and detail from the failures and from what the scenario expects. It puts the gravest
     /// failures first, and otherwise keeps their order.
     pub fn conclude(&mut self) {
-        self.failures.sort_by_key(|failure| Reverse(failure.verdict()));
+        let ranking = Ranking::of(&self.row.findings);
+        self.failures
+            .sort_by_cached_key(|failure| (Reverse(failure.verdict()), ranking.position(failure.title())));
+        let noun = if ranking.rows().is_empty() {
+            "other signature"
+        } else {
+            "other finding"
+        };
         let row = &mut self.row;
         let trials = numbers::thousands(row.trials);
         let failed = self.failures.split_first().map(|(first, others)| {
             let others = match others.len() {
                 0 => String::new(),
-                others => format!(", and {}", numbers::counted(others as u64, "other signature")),
+                others => format!(", and {}", numbers::counted(others as u64, noun)),
             };
             let (title, count, seed) = (first.title(), numbers::thousands(first.count), first.seed);
             (
@@ -441,13 +467,42 @@ impl ScenarioSummary {
             (row.verdict, row.detail.clone())
         } else if row.expected.iter().any(|one| one.trials > 0) {
             (Word::Found, found)
-        } else if row.allowed.is_empty() {
+        } else if row.allowed.is_empty() && row.findings.iter().all(|finding| finding.trials == 0) {
             (Word::Pass, found)
         } else {
             (Word::Allowed, found)
         };
         let failed = failed.filter(|(verdict, _)| *verdict >= otherwise.0);
         (row.verdict, row.detail) = failed.unwrap_or(otherwise);
+    }
+
+    /// The finding that a failure stands for, in a hunt of real programs.
+    #[must_use]
+    pub fn finding_of(&self, failure: &FailureSummary) -> Option<&Identified> {
+        let mut findings = self.row.findings.iter().map(|row| &row.finding);
+        findings.find(|finding| finding.identity.to_string() == failure.title())
+    }
+
+    /// What a failure shares with those of the same cause: the identity of its finding, or else its signature.
+    #[must_use]
+    pub fn key_of<'a>(&self, failure: &'a FailureSummary) -> &'a str {
+        if self.finding_of(failure).is_some() {
+            failure.title()
+        } else {
+            &failure.signature
+        }
+    }
+
+    /// Where the first trial of a failure is kept, relative to the folder of its `run`. A trial has a folder for each
+    /// of its findings: `SEED` for the first, and `SEED-ID` for the others.
+    #[must_use]
+    pub fn trial_path(&self, failure: &FailureSummary, run: &Path) -> PathBuf {
+        let trials = escape::relative_path(&self.row.scenario);
+        let own = self
+            .finding_of(failure)
+            .map(|finding| trials.join(format!("{}-{}", failure.seed, finding.id)));
+        own.filter(|own| own.parent() == Some(&trials) && run.join(own).is_dir())
+            .unwrap_or_else(|| trials.join(failure.seed.to_string()))
     }
 
     fn merge(&mut self, other: ScenarioSummary, folder: &Path) -> Result<(), RunError> {
@@ -466,13 +521,15 @@ impl ScenarioSummary {
         }
         self.seeds.extend(other.seeds);
         self.seeds.sort_unstable();
+        self.row.merge(other.row);
         for failure in other.failures {
             match self
                 .failures
-                .iter_mut()
-                .find(|known| known.signature == failure.signature)
+                .iter()
+                .position(|known| self.key_of(known) == self.key_of(&failure))
             {
-                Some(known) => {
+                Some(index) => {
+                    let known = &mut self.failures[index];
                     let count = known.count + failure.count;
                     if failure.seed < known.seed {
                         *known = failure;
@@ -482,7 +539,6 @@ impl ScenarioSummary {
                 None => self.failures.push(failure),
             }
         }
-        self.row.merge(other.row);
         self.conclude();
         Ok(())
     }

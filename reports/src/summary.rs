@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::details::{Coverage, Details};
 use crate::faults::FaultTable;
+use crate::findings::FindingRow;
 use crate::latency::{self, Latencies};
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
@@ -195,6 +196,9 @@ pub struct SummaryRow {
     /// The faults that a hunt has derived, and which of them were tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub derived: Option<FaultTable>,
+    /// The findings of a hunt of real programs, ranked. Each new one is also a failure, with its identity as the title.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<FindingRow>,
     /// The settings that `--vary` gave it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cell: Option<Cell>,
@@ -230,6 +234,7 @@ impl SummaryRow {
             important_notes: Vec::new(),
             coverage: Coverage::default(),
             derived: None,
+            findings: Vec::new(),
             cell: None,
             baseline: None,
             details: Details::default(),
@@ -282,6 +287,9 @@ impl SummaryRow {
         self.coverage.merge(other.coverage);
         if let Some(table) = other.derived {
             self.derived.get_or_insert_default().merge(table);
+        }
+        for finding in other.findings {
+            finding.add_to(&mut self.findings);
         }
         self.details.merge(other.details);
         latency::add(&mut self.latencies, &other.latencies);

@@ -8,6 +8,7 @@ use reports::account::Account;
 use reports::chart;
 use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{file_name, relative_path, xml};
+use reports::findings::Ranking;
 use reports::numbers::{self, counted, thousands};
 use reports::run::{FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
@@ -43,10 +44,14 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}{}{}{}{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
         section("Over settings", &grids(folder, scenarios)?),
         section("Kafka and the model", &bands(folder, scenarios, "kafka.svg")?),
+        section(
+            "Findings",
+            &summary.findings().as_ref().map(findings).unwrap_or_default()
+        ),
         section("Failures", &failures(folder, scenarios)),
         section(
             "Against the baseline",
@@ -111,26 +116,42 @@ fn link(folder: &Path, scenario: &str, subfolder: &str, label: &str) -> Option<S
     (folder.join(&path).is_file()).then(|| format!("<a href=\"{target}\">{}</a>", xml(label)))
 }
 
-/// One row for each signature, the gravest and most frequent first.
+fn findings(ranking: &Ranking) -> String {
+    let notes: String = ranking.notes().iter().map(|line| note(line)).collect();
+    format!("<p>{}</p>\n{}{notes}", ranking.headline(), ranking.table().html())
+}
+
+/// One row for each signature or finding, the gravest and most frequent first.
 fn failures(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
-    let mut by_signature: BTreeMap<&str, Vec<(&str, &FailureSummary)>> = BTreeMap::new();
-    for ScenarioSummary { row, failures, .. } in scenarios {
-        for failure in failures {
-            let cases = by_signature.entry(&failure.signature).or_default();
-            cases.push((&row.scenario, failure));
+    let mut by_signature: BTreeMap<&str, Vec<(&ScenarioSummary, &FailureSummary)>> = BTreeMap::new();
+    for scenario in scenarios {
+        for failure in &scenario.failures {
+            let cases = by_signature.entry(scenario.key_of(failure)).or_default();
+            cases.push((scenario, failure));
         }
     }
-    let count = |cases: &[(&str, &FailureSummary)]| cases.iter().map(|(_, failure)| failure.count).sum::<u64>();
+    let count = |cases: &[(_, &FailureSummary)]| cases.iter().map(|(_, failure)| failure.count).sum::<u64>();
     let mut signatures: Vec<_> = by_signature.into_values().collect();
-    signatures.sort_by_key(|cases| Reverse((cases[0].1.verdict(), count(cases))));
+    let ranking = Ranking::of(scenarios.iter().flat_map(|scenario| &scenario.row.findings));
+    signatures.sort_by_cached_key(|cases| {
+        let first = cases[0].1;
+        (
+            Reverse(first.verdict()),
+            ranking.position(first.title()),
+            Reverse(count(cases)),
+        )
+    });
     let rows = signatures.iter().map(|cases| {
         let first = cases[0].1;
         let evidence: String = first.evidence.lines().map(note).collect();
         let replay = (!first.replay.is_empty()).then(|| format!("<pre>{}</pre>", xml(&first.replay)));
-        let trials = cases.iter().map(|(scenario, FailureSummary { seed, .. })| {
-            let name = format!("{scenario}, seed {seed}");
-            let report = link(folder, scenario, &seed.to_string(), &name).unwrap_or_else(|| xml(&name));
-            let shrunk = link(folder, scenario, &format!("{seed}/{SHRUNK_FOLDER}"), "shrunk");
+        let trials = cases.iter().map(|(summary, failure)| {
+            let scenario = &summary.row.scenario;
+            let name = format!("{scenario}, seed {}", failure.seed);
+            let path = summary.trial_path(failure, folder);
+            let trial = path.file_name().unwrap_or_default().to_string_lossy();
+            let report = link(folder, scenario, &trial, &name).unwrap_or_else(|| xml(&name));
+            let shrunk = link(folder, scenario, &format!("{trial}/{SHRUNK_FOLDER}"), "shrunk");
             report + &shrunk.map(|link| format!(" ({link})")).unwrap_or_default()
         });
         format!(

@@ -7,6 +7,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::{FailureSummary, RunSummary, ScenarioSummary};
 use crate::escape::{printable, terminal_lines};
+use crate::findings::{FindingRow, Ranking};
 use crate::verdict::Word;
 
 /// The XML.
@@ -25,6 +26,13 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
         let suite = suites.entry(suite).or_insert_with(|| TestSuite::new(printable(suite)));
         suite.add_test_case(case(name, scenario));
         suite.add_test_cases(baseline_case(name, scenario));
+        suite.add_test_cases(
+            scenario
+                .row
+                .findings
+                .iter()
+                .filter_map(|row| known_case(name, scenario, row)),
+        );
     }
     for missing in run.missing_shards_text() {
         let mut status = TestCaseStatus::skipped();
@@ -69,11 +77,33 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
     };
     let mut case = TestCase::new(printable(name), status);
     case.set_classname(printable(&scenario.file));
-    if let Some(checked) = row.details.checked_line() {
-        case.set_system_out(printable(&checked));
+    let mut output = Vec::from_iter(row.details.checked_line().as_deref().map(printable));
+    if !row.findings.is_empty() {
+        let ranking = Ranking::of(&row.findings);
+        output.push(format!("findings: {}", ranking.headline()));
+        output.extend(
+            ranking
+                .table()
+                .lines()
+                .iter()
+                .chain(&ranking.notes())
+                .map(|line| printable(line)),
+        );
+    }
+    if !output.is_empty() {
+        case.set_system_out(output.join("\n"));
     }
     case.set_time(Duration::from_secs_f64(row.wall_seconds.max(0.0)));
     case
+}
+
+/// An accepted finding is a skipped case, as an expected failure is in other test runners.
+fn known_case(name: &str, scenario: &ScenarioSummary, row: &FindingRow) -> Option<TestCase> {
+    let mut status = TestCaseStatus::skipped();
+    status.set_message(printable(&format!("{}: {}", row.status, row.finding.known.as_ref()?)));
+    let mut case = TestCase::new(printable(&format!("{name}: {}", row.finding.identity)), status);
+    case.set_classname(printable(&scenario.file));
+    Some(case)
 }
 
 /// The comparison with a baseline is a case of its own, since it can fail although every trial passed.

@@ -1,0 +1,289 @@
+//! The findings of a hunt of real programs: what identifies each, how they rank, and which of them are known.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::table::{Cell, Table};
+
+/// What an engineer would fix. It has no seed, time, offset or instance. Projects commit it, so its words are stable.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Identity {
+    /// The name of the check, or else the verdict: `missed` or `inconclusive`.
+    pub check: String,
+    /// `orders -> invoices`
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<String>,
+    /// The name of a `[[programs]]` entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<String>,
+    /// What went wrong first: `INSERT to postgres failed`.
+    pub step: String,
+}
+
+/// What a finding costs, the gravest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Harm {
+    /// An effect is missing.
+    Lost,
+    /// An effect happened more than once.
+    Doubled,
+    /// A result is wrong in another way.
+    Wrong,
+    /// Work stopped.
+    Stall,
+    /// A table of processed ids or the like is wrong.
+    Bookkeeping,
+    /// A client broke a rule, which need not have cost anything.
+    Protocol,
+    /// A bound was missed, or there is no verdict.
+    #[default]
+    Other,
+}
+
+/// A finding as a trial's line of `--json` has it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Identified {
+    /// A hash of the identity, which is also in the name of its file.
+    pub id: String,
+    /// What it is.
+    #[serde(flatten)]
+    pub identity: Identity,
+    /// Check and shape. It is empty for a known finding that was not seen.
+    pub signature: String,
+    /// What it costs.
+    pub harm: Harm,
+    /// The kind of the fault that was nearest to the failed step, if any came before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<String>,
+    /// The known bug of a client library that it matches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub library_bug: Option<String>,
+    /// The reason for which the project has accepted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known: Option<String>,
+}
+
+/// A finding in all trials of a scenario.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FindingRow {
+    /// With the most common kind of fault that has led to it.
+    #[serde(flatten)]
+    pub finding: Identified,
+    /// Whether it fails the hunt.
+    pub status: Status,
+    /// How many trials had it.
+    pub trials: u64,
+    /// The rank of its kind of fault: 0 for none, and higher for those that production meets less often.
+    pub rarity: u32,
+}
+
+/// How a finding compares with those that the project has accepted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Status {
+    /// It is not among them.
+    New,
+    /// It is, and a trial had it.
+    Known,
+    /// It is, and no trial had it.
+    #[default]
+    NotSeen,
+}
+
+/// The findings of a hunt: new ones first, then by harm, then everyday causes before rare ones.
+#[derive(Clone, Debug)]
+pub struct Ranking(Vec<FindingRow>);
+
+impl FindingRow {
+    /// Adds it to the rows of other trials, which stay ranked.
+    pub fn add_to(self, rows: &mut Vec<FindingRow>) {
+        match rows
+            .iter_mut()
+            .find(|row| row.finding.identity == self.finding.identity)
+        {
+            Some(row) => {
+                let trials = row.trials.saturating_add(self.trials);
+                if self.rank() < row.rank() {
+                    *row = self;
+                }
+                row.trials = trials;
+            }
+            None => rows.push(self),
+        }
+        rows.sort_by(|one, other| one.rank().cmp(&other.rank()));
+    }
+
+    fn rank(&self) -> impl Ord {
+        let finding = &self.finding;
+        (
+            self.status,
+            finding.harm,
+            self.rarity,
+            &finding.identity,
+            &finding.fault,
+        )
+    }
+}
+
+impl Ranking {
+    /// A finding that several scenarios have counts once.
+    pub fn of<'a>(rows: impl IntoIterator<Item = &'a FindingRow>) -> Ranking {
+        let mut ranked = Vec::new();
+        for row in rows {
+            row.clone().add_to(&mut ranked);
+        }
+        Ranking(ranked)
+    }
+
+    /// The first is the one to look at first.
+    #[must_use]
+    pub fn rows(&self) -> &[FindingRow] {
+        &self.0
+    }
+
+    /// The rank of the finding whose identity reads as `title`.
+    #[must_use]
+    pub fn position(&self, title: &str) -> Option<usize> {
+        self.0.iter().position(|row| row.finding.identity.to_string() == title)
+    }
+
+    /// `1 new, 2 known, 1 not seen`
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let count = |status| format!("{} {status}", self.0.iter().filter(|row| row.status == status).count());
+        [Status::New, Status::Known, Status::NotSeen].map(count).join(", ")
+    }
+
+    /// A row for each finding.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn table(&self) -> Table {
+        let head = [
+            "finding", "status", "harm", "check", "pipeline", "program", "step", "fault", "trials",
+        ];
+        let mut table = Table::new(head, head.len() - 1);
+        let optional = |text: Option<&str>| Cell::new(text.unwrap_or("-"));
+        for row in &self.0 {
+            let Identified {
+                id,
+                identity,
+                harm,
+                fault,
+                ..
+            } = &row.finding;
+            let is_seen = row.status != Status::NotSeen;
+            table.rows.push(vec![
+                Cell::new(id),
+                Cell::new(row.status).bad_if(row.status == Status::New),
+                optional(is_seen.then_some(harm.name())),
+                Cell::new(&identity.check),
+                optional(identity.pipeline.as_deref()),
+                optional(identity.program.as_deref()),
+                Cell::new(&identity.step),
+                optional(fault.as_deref().or(is_seen.then_some("none"))),
+                Cell::new(row.trials),
+            ]);
+        }
+        table
+    }
+
+    /// The bugs of libraries and the reasons for accepting findings, a line each.
+    #[must_use]
+    pub fn notes(&self) -> Vec<String> {
+        let mut ids: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for FindingRow { finding, .. } in &self.0 {
+            let bug = finding
+                .library_bug
+                .iter()
+                .map(|bug| format!("matches a known bug of {bug}"));
+            for note in bug.chain(finding.known.iter().map(|reason| format!("accepted: {reason}"))) {
+                ids.entry(note).or_default().push(&finding.id);
+            }
+        }
+        ids.iter()
+            .map(|(note, ids)| format!("{}: {note}", ids.join(", ")))
+            .collect()
+    }
+}
+
+impl Harm {
+    fn name(self) -> &'static str {
+        match self {
+            Harm::Lost => "lost",
+            Harm::Doubled => "doubled",
+            Harm::Wrong => "wrong",
+            Harm::Stall => "stall",
+            Harm::Bookkeeping => "bookkeeping",
+            Harm::Protocol => "protocol",
+            Harm::Other => "other",
+        }
+    }
+}
+
+/// `missing-output: orders -> invoices: billing: crash`
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.check)?;
+        let mut parts = self.pipeline.iter().chain(&self.program).chain([&self.step]);
+        parts.try_for_each(|part| write!(f, ": {part}"))
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Status::New => "new",
+            Status::Known => "known",
+            Status::NotSeen => "not seen",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_rank_alike_in_any_order() {
+        let mut rows = [
+            ("gone", Status::NotSeen, Harm::Other, 0),
+            ("accepted", Status::NotSeen, Harm::Other, 0),
+            ("accepted", Status::Known, Harm::Lost, 1),
+            ("commit", Status::New, Harm::Protocol, 0),
+            ("mark", Status::New, Harm::Bookkeeping, 1),
+            ("hang", Status::New, Harm::Stall, 1),
+            ("twice", Status::New, Harm::Doubled, 1),
+            ("rare", Status::New, Harm::Lost, 5),
+            ("usual", Status::New, Harm::Lost, 9),
+            ("usual", Status::New, Harm::Lost, 2),
+        ]
+        .map(|(step, status, harm, rarity)| {
+            let mut finding = Identified {
+                harm,
+                ..Identified::default()
+            };
+            step.clone_into(&mut finding.identity.step);
+            FindingRow {
+                finding,
+                status,
+                trials: u64::from(status != Status::NotSeen),
+                rarity,
+            }
+        });
+        let ranking = Ranking::of(&rows);
+        let steps = Vec::from_iter(ranking.rows().iter().map(|row| &*row.finding.identity.step));
+        assert_eq!(steps.join(" "), "usual rare twice hang mark commit accepted gone");
+        assert_eq!(ranking.headline(), "6 new, 1 known, 1 not seen");
+        assert_eq!(ranking.rows()[0].trials, 2);
+        rows.reverse();
+        assert_eq!(Ranking::of(&rows).rows(), ranking.rows());
+    }
+}
