@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use sim_engine::diagnose::{self, DiagnoseError, Shrinking, Trials};
 use sim_engine::runner::Outcome;
+use sim_engine::sweep::accepting::{Accepting, Known};
 use sim_engine::sweep::executor::Executor;
 use sim_engine::sweep::keep::Store;
 use sim_engine::sweep::wall::Stopwatch;
@@ -23,6 +24,8 @@ pub struct Backend<'a> {
     pub clients: Clients<'a>,
     /// Whether programs in virtual time may start from snapshots.
     pub allows_snapshots: bool,
+    /// The findings that fail no trial.
+    pub known: &'a Known,
     pub threads: usize,
     /// Aborts the trials of real programs.
     pub stop: Arc<AtomicBool>,
@@ -57,7 +60,7 @@ impl<'a> Backend<'a> {
 
     fn executor(&self, form: fn(&VirtualTime) -> VirtualTime) -> Box<dyn Executor + 'a> {
         let interrupted = Arc::clone(&self.stop);
-        match &self.clients {
+        let inner: Box<dyn Executor + 'a> = match &self.clients {
             Clients::Simulated(simulator) => Box::new(*simulator),
             Clients::RealTime(store) => Box::new(RealTime {
                 interrupted,
@@ -68,7 +71,11 @@ impl<'a> Backend<'a> {
                 programs.interrupted = interrupted;
                 Box::new(programs)
             }
-        }
+        };
+        Box::new(Accepting {
+            inner,
+            known: self.known,
+        })
     }
 
     pub fn is_warm(&self) -> bool {

@@ -191,6 +191,7 @@ fn with_failure(
         let backend = Backend {
             clients: programs.map_or(Clients::Simulated(host.simulator), Clients::VirtualTime),
             allows_snapshots: !args.no_snapshots,
+            known: &Default::default(),
             threads: threads(args.jobs),
             stop: Default::default(),
         };

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use reports::details::Details;
+use reports::findings::Identified;
 use reports::latency::{Percentiles, Span};
 use reports::record::{FindingLine, Measured, RunRecord};
 use serde::{Deserialize, Serialize};
@@ -65,6 +66,9 @@ pub struct TrialLine {
     /// The first finding of each check and kind of ruling, also those that the contract allows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<FindingLine>,
+    /// With real programs, each distinct finding that fails the trial, or that a hunt has accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub identities: Vec<Identified>,
     /// Notes on the scenario, why requests failed, and how records were compressed.
     #[serde(flatten)]
     pub details: Details,
@@ -100,12 +104,16 @@ impl TrialLine {
             untested: ruled.untested.clone(),
             quirks: scenario.quirks.clone(),
             findings: ruled.findings.clone(),
+            identities: Vec::new(),
             details: without_histograms(ruled.details.clone()),
         }
     }
 
     pub(crate) fn of(scenario: &Scenario, outcome: &Outcome, wall: Duration) -> TrialLine {
-        TrialLine::new(scenario, &Ruled::of(outcome, wall))
+        TrialLine {
+            identities: outcome.identities.all.iter().map(|one| one.about.clone()).collect(),
+            ..TrialLine::new(scenario, &Ruled::of(outcome, wall))
+        }
     }
 
     /// The line of a stored trial that could not be repeated. A record does not count its faults, so those are null.
@@ -133,6 +141,7 @@ impl TrialLine {
             untested: record.untested,
             quirks,
             findings: record.findings,
+            identities: Vec::new(),
             details: without_histograms(record.details),
         };
         let mut line = serde_json::to_value(line).expect("numbers and texts are JSON");

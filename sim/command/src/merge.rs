@@ -20,7 +20,7 @@ use super::exit::Exit;
 use super::publish::Publish;
 use super::voice::Voice;
 use super::{Host, hunt, summary};
-use parts::{Parts, trial_path};
+use parts::Parts;
 
 /// Puts summaries together, shows what came out, and writes what is asked for.
 pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
@@ -50,7 +50,7 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     // A recording is replayed from its folder, which may have moved since its shard ran.
     for ScenarioSummary { row, failures, .. } in &mut parts.whole.scenarios {
         for failure in failures {
-            let folder = kept.get(&(row.scenario.clone(), failure.seed));
+            let folder = kept.get(&(row.scenario.clone(), failure.title().to_owned()));
             if let Some(folder) = folder.filter(|folder| folder.join(RECORDING).is_file()) {
                 failure.replay = summary::command("replay", folder, "", &[]);
             }
@@ -64,10 +64,14 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     let of_hunts = hunt::merge(&parts.folders, &mut parts.whole, args.out.as_deref(), &mut voice);
     let whole = &parts.whole;
     let failures = Failures::of(&whole.scenarios);
-    let text = failures.text(|scenario, seed| kept.get(&(scenario.to_owned(), seed)).cloned());
+    let text = failures.text_with(|scenario, failure| {
+        kept.get(&(scenario.row.scenario.clone(), failure.title().to_owned()))
+            .cloned()
+    });
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
     }
+    hunt::rank(None, whole, &mut voice);
     for grid in Grid::all(whole) {
         voice.say(format!("\n{}", grid.text()));
     }
@@ -106,19 +110,24 @@ fn merge_bands(parts: &Parts, out: &Path) -> Result<(), BandsError> {
     bands.draw(&parts.whole, out)
 }
 
-/// The folder of the first trial of each failure, by scenario and seed: in its shard, or a copy of it in `out`.
-fn gather(parts: &Parts, out: Option<&Path>) -> Result<BTreeMap<(String, u64), PathBuf>, KeepError> {
+/// The folder of the first trial of each failure, by scenario and title: in its shard, or a copy of it in `out`.
+fn gather(parts: &Parts, out: Option<&Path>) -> Result<BTreeMap<(String, String), PathBuf>, KeepError> {
     let mut folders = BTreeMap::new();
-    for ScenarioSummary { row, failures, .. } in &parts.whole.scenarios {
-        for failure in failures {
-            let Some(kept) = parts.kept(&row.scenario, failure) else {
+    for scenario in &parts.whole.scenarios {
+        for failure in &scenario.failures {
+            let Some(shard) = parts.keeper(scenario, failure) else {
                 continue;
             };
-            let copy = out.map(|out| out.join(trial_path(&row.scenario, failure.seed)));
+            let trial = scenario.trial_path(failure, shard);
+            let kept = shard.join(&trial);
+            let copy = out.map(|out| out.join(&trial));
             if let Some(copy) = &copy {
                 copy_trial(&kept, copy)?;
             }
-            folders.insert((row.scenario.clone(), failure.seed), copy.unwrap_or(kept));
+            folders.insert(
+                (scenario.row.scenario.clone(), failure.title().to_owned()),
+                copy.unwrap_or(kept),
+            );
         }
     }
     Ok(folders)

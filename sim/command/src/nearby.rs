@@ -61,7 +61,7 @@ impl Nearby {
     fn add(&mut self, failure: &Failure, seed: u64, outcome: &Outcome) {
         self.has_same_project |= outcome.programs.as_ref().map(|files| &files.project) == failure.project.as_ref();
         match Exit::of(outcome.judgement.word) {
-            exit if outcome.judgement.signature.as_ref() == Some(&failure.signature) => {
+            exit if outcome.reproduces(failure) => {
                 self.reproduced.push(seed);
                 self.exit = Some(exit);
             }

@@ -50,10 +50,10 @@ pub fn compare(failure: &Failure, outcome: &Outcome, nearby: Option<&Nearby>) ->
 }
 
 fn compare_one(failure: &Failure, outcome: &Outcome) -> (String, Exit) {
-    let recorded = readable(&failure.signature);
+    let recorded = readable(failure.finding.as_ref().unwrap_or(&failure.signature));
     let version = &failure.version;
     let is_same_version = version == env!("CARGO_PKG_VERSION");
-    if outcome.judgement.signature.as_ref() == Some(&failure.signature) {
+    if outcome.reproduces(failure) {
         let how = if is_same_trial(failure, outcome) {
             "the same signature and digest".to_owned()
         } else if is_same_version {
@@ -83,7 +83,7 @@ fn compare_one(failure: &Failure, outcome: &Outcome) -> (String, Exit) {
 
 /// Real programs have given another trial than the recorded one.
 fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, nearby: &Nearby) -> (String, Exit) {
-    let recorded = readable(&failure.signature);
+    let recorded = readable(failure.finding.as_ref().unwrap_or(&failure.signature));
     let word = outcome.judgement.word;
     let has_changed = !nearby.has_same_project
         && failure
@@ -106,7 +106,7 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
     } else {
         "the project's files have not changed, but packages, caches or system files differ".to_owned()
     };
-    if outcome.judgement.signature.as_ref() == Some(&failure.signature) {
+    if outcome.reproduces(failure) {
         (
             format!("reproduced: the same signature in another trial, and {nearby}; {cause}"),
             Exit::of(word),

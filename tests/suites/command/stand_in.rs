@@ -123,6 +123,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
         programs: None,
         fired: Vec::new(),
         observation: None,
+        identities: Default::default(),
         judgement,
         verdict,
         findings,

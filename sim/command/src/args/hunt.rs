@@ -76,6 +76,9 @@ pub struct HuntArgs {
     /// First replay the committed findings in DIR. One that fails again fails the hunt, and is in its reports
     #[arg(long, value_name = "DIR", requires = "exec")]
     pub regressions: Option<PathBuf>,
+    /// The file of accepted findings, which do not fail the hunt [default: known-findings.toml beside each scenario]
+    #[arg(long, value_name = "FILE", requires = "exec")]
+    pub known: Option<PathBuf>,
     /// Time limit for shrinking all failures, after the search [default: 2m, or less with `--exec` and a short `--for`]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub shrink_for: Option<Duration>,

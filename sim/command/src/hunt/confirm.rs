@@ -9,7 +9,7 @@ use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::{Executor, Finished};
 use sim_scenario::scenario::Scenario;
 
-use crate::search::signature;
+use crate::search::keys;
 
 /// A cold trial has another schedule than a warm one, so a race may need another seed.
 const MOST_SEEDS: u64 = 6;
@@ -17,7 +17,7 @@ const MOST_SEEDS: u64 = 6;
 const LEAST_SEEDS: u64 = 2;
 const MOST_EVENTS: u64 = 60_000;
 
-/// A failure whose signature was new when its trial ended.
+/// A trial with a failure that was new when it ended.
 pub struct Suspect {
     /// What `cold` ran.
     pub scenario: Scenario,
@@ -45,15 +45,15 @@ pub struct Suspects<'a> {
 }
 
 struct State {
-    /// By scenario and signature, the first place in the round at which it needs no confirmation.
+    /// By scenario and key, the first place in the round at which it needs no confirmation.
     known_from: BTreeMap<(String, String), usize>,
-    /// Held while a signature is confirmed, which spares the later trials that have it too.
+    /// Held while a failure is confirmed, which spares the later trials that have it too.
     turns: BTreeMap<(String, String), Arc<Mutex<()>>>,
     waiting: BTreeMap<usize, Suspect>,
 }
 
 impl<'a> Suspects<'a> {
-    /// `known` has the scenario and the signature of each finding so far.
+    /// `known` has the scenario and the key of each finding so far.
     pub fn new(reruns: Reruns<'a>, known: impl Iterator<Item = (String, String)>) -> Suspects<'a> {
         let state = State {
             known_from: known.map(|key| (key, 0)).collect(),
@@ -75,15 +75,19 @@ impl<'a> Suspects<'a> {
         prolonged: Option<Scenario>,
         finished: Finished,
     ) -> io::Result<Finished> {
-        let key = |trial: &Finished| Some((scenario.name.clone(), signature(&trial.outcome)?.to_owned()));
-        let Some(failure) = key(&finished) else {
+        let first_new = |trial: &Finished| {
+            let state = self.lock();
+            let mut failures = keys(&trial.outcome).into_iter().map(|key| (scenario.name.clone(), key));
+            failures.find(|failure| state.known_from.get(failure).is_none_or(|from| *from > place))
+        };
+        let Some(failure) = first_new(&finished) else {
             return Ok(finished);
         };
-        let turn = Arc::clone(self.lock().turns.entry(failure.clone()).or_default());
+        let turn = Arc::clone(self.lock().turns.entry(failure).or_default());
         let _turn = prolonged
             .is_none()
             .then(|| turn.lock().unwrap_or_else(PoisonError::into_inner));
-        if self.lock().known_from.get(&failure).is_some_and(|from| *from <= place) {
+        if first_new(&finished).is_none() {
             return Ok(finished);
         }
         (self.reruns.on_suspect)();
@@ -94,7 +98,9 @@ impl<'a> Suspects<'a> {
                 warm: Some(finished),
                 seeds: None,
             },
-            None if self.reruns.is_search_warm => self.reruns.confirm(scenario, finished)?,
+            None if self.reruns.is_search_warm => self
+                .reruns
+                .confirm(scenario, finished, &|cold| first_new(cold).is_some())?,
             None => Suspect {
                 scenario: scenario.clone(),
                 cold: finished,
@@ -104,8 +110,8 @@ impl<'a> Suspects<'a> {
         };
         let counted = Finished::new(suspect.cold.outcome.clone(), suspect.cold.wall);
         let mut state = self.lock();
-        if let Some(key) = key(&suspect.cold) {
-            let from = state.known_from.entry(key).or_insert(place);
+        for key in keys(&suspect.cold.outcome) {
+            let from = state.known_from.entry((scenario.name.clone(), key)).or_insert(place);
             *from = place.min(*from);
         }
         state.waiting.insert(place, suspect);
@@ -122,8 +128,8 @@ impl<'a> Suspects<'a> {
 }
 
 impl Reruns<'_> {
-    /// Runs the faults of a warm failure cold, until the verdict is as grave.
-    fn confirm(&self, scenario: &Scenario, warm: Finished) -> io::Result<Suspect> {
+    /// Runs the faults of a warm failure cold, until the verdict is as grave and some failure is new.
+    fn confirm(&self, scenario: &Scenario, warm: Finished, is_new: &dyn Fn(&Finished) -> bool) -> io::Result<Suspect> {
         let seed = warm.outcome.seed;
         let scenario = if scenario.nemesis.is_some() {
             explicit(scenario, seed)
@@ -133,12 +139,11 @@ impl Reruns<'_> {
         let affordable = (MOST_EVENTS / warm.outcome.events.max(1)).min(MOST_SEEDS);
         let mut cold = self.run(&scenario, seed)?;
         let mut seeds = 1;
-        while cold.outcome.judgement.word < warm.outcome.judgement.word
-            && (seeds < LEAST_SEEDS || seeds < affordable && (self.has_time)())
-        {
+        let gravity = |trial: &Finished| (trial.outcome.judgement.word, is_new(trial));
+        while gravity(&cold) < gravity(&warm) && (seeds < LEAST_SEEDS || seeds < affordable && (self.has_time)()) {
             let next = self.run(&scenario, seed + seeds)?;
             seeds += 1;
-            if next.outcome.judgement.word > cold.outcome.judgement.word {
+            if gravity(&next) > gravity(&cold) {
                 cold = next;
             }
         }
@@ -167,6 +172,7 @@ mod tests {
     use sim_scenario::scenario::parse::parse;
 
     use super::*;
+    use crate::search::signature;
 
     #[test]
     fn a_warm_failure_counts_only_if_a_cold_trial_has_it_too() {

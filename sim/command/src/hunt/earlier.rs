@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use reports::escape::terminal;
+use reports::findings::Status;
 use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::keep::KeepError;
@@ -17,7 +18,7 @@ use super::search::Line;
 use crate::backend::Backend;
 use crate::line::TrialLine;
 use crate::search::corpus::{Earlier, Finding, Hunted};
-use crate::search::{Corpus, signature};
+use crate::search::{Corpus, keys};
 use crate::voice::Voice;
 
 /// Any change to a program changes its schedule, so its finding gets this many seeds before it becomes dormant.
@@ -66,14 +67,28 @@ impl Findings<'_> {
             hunted.retire_findings();
             counted = core::mem::take(&mut hunted.tally.failures);
         }
+        let accepted = self.accepted.get(name).cloned().unwrap_or_default();
+        let mut seen = core::mem::take(&mut hunted.seen);
+        for row in &mut seen {
+            row.finding.known = accepted.get(&row.finding.identity).cloned();
+            row.status = Status::New;
+            if row.finding.known.is_some() {
+                row.status = Status::Known;
+                row.clone().add_to(&mut hunted.seen);
+            }
+        }
         let mut has_violation = false;
-        for earlier in hunted.earlier.iter_mut().rev() {
-            if hunted.findings.contains_key(&earlier.signature) {
+        for index in (0..hunted.earlier.len()).rev() {
+            let earlier = &mut hunted.earlier[index];
+            let about = earlier.finding.about.as_ref();
+            if hunted.findings.contains_key(&earlier.key())
+                || about.is_some_and(|about| accepted.contains_key(&about.identity))
+            {
                 continue;
             }
             voice.remark(terminal(&format!(
                 "{name}: checking an earlier finding: {}",
-                readable(&earlier.signature)
+                readable(&earlier.key())
             )));
             voice.flush();
             let Reproduced {
@@ -90,6 +105,13 @@ impl Findings<'_> {
                 }
             };
             let outcome = &finished.outcome;
+            // An earlier release has filed it under its signature.
+            let key = keys(outcome).remove(0);
+            if hunted.findings.contains_key(&key) {
+                continue;
+            }
+            let about = finding.about.clone();
+            let row = seen.iter().find(|row| row.finding.identity.to_string() == key);
             has_violation |= outcome.judgement.word == Word::Violation;
             if let Some((signature, group)) = outcome
                 .judgement
@@ -97,7 +119,7 @@ impl Findings<'_> {
                 .and_then(|failure| counted.remove_entry(failure))
             {
                 hunted.tally.failures.insert(signature, group);
-            } else {
+            } else if row.is_none() {
                 hunted.tally.merge(Tally::of(outcome, finished.wall, story::evidence));
                 voice.json(&Line {
                     trial: TrialLine::of(&scenario, outcome, finished.wall),
@@ -107,27 +129,33 @@ impl Findings<'_> {
                     earlier: true,
                 });
             }
-            if has_same_digest && finding.shrunk.is_some() && self.kept(name, earlier.finding.seed).is_some() {
-                finding = earlier.finding.clone();
+            let is_kept = key == earlier.key() && self.kept(name, &key, earlier.finding.seed).is_some();
+            if has_same_digest && finding.shrunk.is_some() && is_kept {
+                finding = Finding {
+                    about: about.clone(),
+                    ..earlier.finding.clone()
+                };
             } else {
                 self.keep(&scenario, finished, has_same_digest)?;
             }
-            hunted.findings.insert(earlier.signature.clone(), finding);
+            hunted.findings.insert(key, finding);
+            if let Some(row) = row {
+                row.clone().add_to(&mut hunted.seen);
+            } else if let Some(about) = about {
+                hunted.count(&about);
+            }
         }
         Ok(has_violation)
     }
 
-    fn set_aside(
-        &mut self,
-        name: &str,
-        Earlier { signature, finding, .. }: &Earlier,
-        reason: &str,
-    ) -> Result<(), KeepError> {
-        // Several may have one signature, so the file is named after its text.
+    fn set_aside(&mut self, name: &str, earlier: &Earlier, reason: &str) -> Result<(), KeepError> {
+        let finding = &earlier.finding;
+        let key = earlier.key();
+        // Several may have one key, so the file is named after its text.
         let kept = write(self.folder, &format!("earlier/{name}"), &finding.scenario, finding)?;
         // Only a resumed hunt has this file.
-        let _ = std::fs::remove_file(file(self.folder, name, signature));
-        let title = readable(signature);
+        let _ = std::fs::remove_file(file(self.folder, name, &key));
+        let title = readable(&key);
         self.warn(
             name,
             format!(
@@ -174,18 +202,19 @@ fn reproduce(
                 .cold()
                 .finished(&scenario, failure.seed.wrapping_add(offset), Wanted::files());
             let outcome = &finished.outcome;
-            match signature(outcome) {
+            match keys(outcome).first() {
                 _ if backend.is_stopped() => return Err("the hunt was interrupted before it was checked"),
+                None if !outcome.identities.all.is_empty() => reason = "its trial now has only known findings",
                 None => {}
-                Some(other) if other != earlier.signature => reason = "its trial now fails differently",
-                Some(signature) => {
-                    let mut finding = Finding::new(&scenario, outcome, signature);
-                    if offset == 0 {
+                Some(_) if !outcome.reproduces(&failure) => reason = "its trial now fails differently",
+                Some(key) => {
+                    let mut finding = Finding::new(&scenario, outcome, key);
+                    if offset == 0 && *key == earlier.key() {
                         text.clone_into(&mut finding.scenario);
                     }
                     finding.shrunk =
                         (earlier.finding.shrunk.as_deref() == Some(text)).then(|| finding.scenario.clone());
-                    let has_same_digest = outcome.failure(signature).digest == failure.digest;
+                    let has_same_digest = outcome.failure(key).digest == failure.digest;
                     return Ok(Reproduced {
                         scenario,
                         finished,

@@ -4,31 +4,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use reports::escape::{relative_path, terminal};
-use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use reports::findings::{FindingRow, Status};
+use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::whole;
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::Outcome;
+use sim_engine::runner::outcome::{Signature, identified};
+use sim_engine::sweep::accepting::Known;
 use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::identity;
-use sim_engine::sweep::keep::{KeepError, Store};
+use sim_engine::sweep::keep::{KeepError, Store, keep_finished_in};
 use sim_engine::sweep::summary::{Notes, conclude, summarize};
 use sim_history::verdict::{Word, readable};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{Scenario, Time};
 
 use crate::plan;
-use crate::search::corpus::Finding;
-use crate::search::{Corpus, signature};
+use crate::search::corpus::{Finding, Hunted};
+use crate::search::{Corpus, keys};
 use crate::shard::Shard;
 use crate::summary::command;
 use crate::voice::Voice;
 
-/// A scenario's name and a signature.
+/// A scenario's name and the [key](keys) of a failure.
 type Key = (String, String);
 
 /// Writes the findings of a hunt's scenarios.
 pub struct Findings<'a> {
     pub scenarios: &'a [Loaded],
+    pub accepted: &'a Known,
     pub store: &'a Store,
     /// The hunt's folder.
     pub folder: &'a Path,
@@ -36,7 +40,7 @@ pub struct Findings<'a> {
     pub trials: BTreeMap<Key, Kept>,
     /// How the second run of a finding differed from the first.
     pub differences: BTreeMap<Key, String>,
-    /// The signatures whose files are written, each with its scenario.
+    /// The keys whose files are written, each with its scenario.
     written: BTreeSet<(String, String)>,
     unconfirmed: BTreeSet<Key>,
     warnings: BTreeMap<String, Notes>,
@@ -50,9 +54,10 @@ pub struct Kept {
 }
 
 impl<'a> Findings<'a> {
-    pub fn new(scenarios: &'a [Loaded], store: &'a Store, folder: &'a Path) -> Findings<'a> {
+    pub fn new(scenarios: &'a [Loaded], accepted: &'a Known, store: &'a Store, folder: &'a Path) -> Findings<'a> {
         Findings {
             scenarios,
+            accepted,
             store,
             folder,
             trials: BTreeMap::new(),
@@ -63,16 +68,20 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// The findings so far, ordered by signature.
+    /// The findings so far, ordered by key.
     pub fn known(&self) -> impl Iterator<Item = Key> {
-        self.written
-            .iter()
-            .map(|(signature, name)| (name.clone(), signature.clone()))
+        self.written.iter().map(|(key, name)| (name.clone(), key.clone()))
     }
 
     /// Whether a trial failed in a way that its scenario has no finding for.
     pub fn is_new(&self, scenario: &str, outcome: &Outcome) -> bool {
-        signature(outcome).is_some_and(|signature| !self.written.contains(&(signature.to_owned(), scenario.to_owned())))
+        self.first_new(scenario, outcome).is_some()
+    }
+
+    fn first_new(&self, scenario: &str, outcome: &Outcome) -> Option<String> {
+        keys(outcome)
+            .into_iter()
+            .find(|key| !self.written.contains(&(key.clone(), scenario.to_owned())))
     }
 
     pub fn warn(&mut self, scenario: &str, warning: String) {
@@ -83,17 +92,17 @@ impl<'a> Findings<'a> {
             .push(warning);
     }
 
-    /// Writes the findings that have no file yet, and prints those of new signatures.
+    /// Writes the findings that have no file yet, and prints those of new keys.
     pub fn write_new(&mut self, corpus: &Corpus, voice: &mut Voice) -> Result<(), KeepError> {
         for name in self.scenarios.iter().map(|loaded| &loaded.scenario.name) {
-            for (signature, finding) in &corpus.scenarios[name].findings {
-                let is_known = self.written.iter().any(|(known, _)| known == signature);
-                if !self.written.insert((signature.clone(), name.clone())) {
+            for (key, finding) in &corpus.scenarios[name].findings {
+                let is_known = self.written.iter().any(|(known, _)| known == key);
+                if !self.written.insert((key.clone(), name.clone())) {
                     continue;
                 }
-                let file = write(self.folder, name, signature, finding)?;
+                let file = write(self.folder, name, key, finding)?;
                 if !is_known {
-                    voice.remark(terminal(&format!("found {}: {}", readable(signature), file.display())));
+                    voice.remark(terminal(&format!("found {}: {}", readable(key), file.display())));
                     for line in finding.evidence.lines() {
                         voice.remark(terminal(&format!("  {line}")));
                     }
@@ -104,25 +113,52 @@ impl<'a> Findings<'a> {
         Ok(())
     }
 
-    /// Keeps the cold trial of a finding, with its report.
-    pub fn keep(&mut self, scenario: &Scenario, finished: Finished, has_repeated: bool) -> Result<(), KeepError> {
+    /// Keeps a trial of the search if its report is about a finding that it has added. The others get theirs from a
+    /// rerun, except in real time.
+    pub fn keep_confirmed(
+        &mut self,
+        scenario: &Scenario,
+        cold: Finished,
+        has_repeated: bool,
+        corpus: &Corpus,
+    ) -> Result<(), KeepError> {
+        let outcome = &cold.outcome;
+        let findings = &corpus.scenarios[&scenario.name].findings;
+        let is_first = keys(outcome)
+            .first()
+            .and_then(|key| findings.get(key))
+            .is_some_and(|finding| finding.seed == outcome.seed);
+        if is_first && outcome.identities.focused().is_none() {
+            self.keep(scenario, cold, has_repeated)?;
+        } else if scenario.time == Some(Time::Real) {
+            self.store.keep_finished(scenario, &cold, true)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps the cold trial of the finding that its verdict is about, with its report.
+    pub fn keep(&mut self, scenario: &Scenario, mut finished: Finished, has_repeated: bool) -> Result<(), KeepError> {
         let outcome = &finished.outcome;
-        let Some(signature) = signature(outcome).map(str::to_owned) else {
+        let Some(key) = keys(outcome).into_iter().next() else {
             return Ok(());
         };
-        // Mutations of one case share its seed, and so its folder. A panic leaves nothing to write.
-        let is_taken = self
-            .trials
-            .iter()
-            .any(|((name, _), kept)| *name == scenario.name && kept.outcome.seed == outcome.seed);
-        let has_folder = !is_taken && (outcome.judgement.word != Word::Error || finished.scratch.is_some());
-        let folder = has_folder
-            .then(|| self.store.keep_finished(scenario, &finished, true))
-            .transpose()?;
+        // The findings of one trial share its seed, and so do mutations of one case. A panic leaves nothing to write.
+        let [own, usual] = self.folders(&scenario.name, &key, outcome.seed);
+        let is_taken = own.is_dir() || self.trials.values().any(|kept| kept.folder.as_ref() == Some(&usual));
+        let folder = if is_taken && outcome.identities.headline().is_some() {
+            keep_finished_in(&own, scenario, &finished, self.store.has_plots())?;
+            Some(own)
+        } else if !is_taken && (outcome.judgement.word != Word::Error || finished.scratch.is_some()) {
+            Some(self.store.keep_finished(scenario, &finished, true)?)
+        } else {
+            None
+        };
+        finished.outcome.focus(scenario, &key);
+        let outcome = finished.outcome;
         self.trials.insert(
-            (scenario.name.clone(), signature),
+            (scenario.name.clone(), key),
             Kept {
-                outcome: finished.outcome,
+                outcome,
                 folder,
                 has_repeated,
             },
@@ -130,14 +166,14 @@ impl<'a> Findings<'a> {
         Ok(())
     }
 
-    /// Warns of a warm failure that no cold trial had, once for each signature.
+    /// Warns of a warm failure that no cold trial had, once for each key.
     pub fn keep_unconfirmed(&mut self, scenario: &Scenario, warm: &Finished, seeds: u64) -> Result<(), KeepError> {
-        let headline = warm.outcome.judgement.headline();
+        let headline = readable(&self.first_new(&scenario.name, &warm.outcome).unwrap_or_default());
         if self.unconfirmed.insert((scenario.name.clone(), headline.clone())) {
             let folder = self.store.keep_finished(scenario, warm, false)?;
             let warning = format!(
                 "a trial that started from snapshots failed ({headline}), but {seeds} cold ones with its faults \
-                 passed; its recording is in {}, and `--no-snapshots` hunts without them",
+                 did not fail so; its recording is in {}, and `--no-snapshots` hunts without them",
                 folder.display()
             );
             self.warn(&scenario.name, warning);
@@ -145,9 +181,17 @@ impl<'a> Findings<'a> {
         Ok(())
     }
 
-    /// The folder of a trial, if it has one.
-    pub fn kept(&self, scenario: &str, seed: u64) -> Option<PathBuf> {
-        Some(self.folder.join(relative_path(scenario)).join(seed.to_string())).filter(|folder| folder.is_dir())
+    /// The folder of a finding's trial, if it has one.
+    pub fn kept(&self, scenario: &str, key: &str, seed: u64) -> Option<PathBuf> {
+        self.folders(scenario, key, seed)
+            .into_iter()
+            .find(|folder| folder.is_dir())
+    }
+
+    /// The two that [`ScenarioSummary::trial_path`] chooses from.
+    fn folders(&self, scenario: &str, key: &str, seed: u64) -> [PathBuf; 2] {
+        [format!("{seed}-{}", id(key)), seed.to_string()]
+            .map(|name| self.folder.join(relative_path(scenario)).join(name))
     }
 
     /// The summary of the corpus's trials, in which each failure is replayed from its finding's file.
@@ -167,16 +211,15 @@ impl<'a> Findings<'a> {
             // The trials of a hunt have different faults, and only the kept ones have figures.
             summary.row.details.figures = Default::default();
             summary.row.derived = hunted.derived.as_ref().map(|searched| searched.table.clone());
-            for failure in &mut summary.failures {
-                if let Some(finding) = hunted.findings.get(&failure.signature) {
+            self.list_findings(&mut summary, hunted);
+            for (key, failure) in keyed_failures(&mut summary) {
+                if let Some(finding) = hunted.findings.get(&key) {
                     failure.seed = finding.seed;
                     failure.evidence.clone_from(&finding.evidence);
                     let needs_recording = scenario.time == Some(Time::Real)
-                        || self
-                            .differences
-                            .contains_key(&(name.clone(), failure.signature.clone()));
-                    let file = file(self.folder, name, &failure.signature);
-                    failure.replay = match self.kept(name, finding.seed).filter(|_| needs_recording) {
+                        || self.differences.contains_key(&(name.clone(), key.clone()));
+                    let file = file(self.folder, name, &key);
+                    failure.replay = match self.kept(name, &key, finding.seed).filter(|_| needs_recording) {
                         Some(recorded) => command("replay", &recorded, "", &[]),
                         None => command("replay", &file, plan::exec_flag(scenario), &[]),
                     };
@@ -194,21 +237,58 @@ impl<'a> Findings<'a> {
             missing_shards: Vec::new(),
         }
     }
+
+    /// Lists the findings about real programs, and makes each new one a failure in place of its signature.
+    fn list_findings(&self, summary: &mut ScenarioSummary, hunted: &Hunted) {
+        let Some(accepted) = self.accepted.get(&summary.row.scenario) else {
+            return;
+        };
+        summary.row.findings.clone_from(&hunted.seen);
+        for (identity, reason) in accepted {
+            let mut unseen = FindingRow::default();
+            unseen.finding = identified(identity.clone());
+            unseen.finding.known = Some(reason.clone());
+            unseen.add_to(&mut summary.row.findings);
+        }
+        let lacks_identity = |finding: &Finding| finding.about.is_none();
+        summary
+            .failures
+            .retain(|failure| hunted.findings.get(&failure.signature).is_some_and(lacks_identity));
+        for row in hunted.seen.iter().filter(|row| row.status == Status::New) {
+            let signature = Signature::from(row.finding.signature.clone());
+            summary.failures.push(FailureSummary {
+                signature: signature.to_string(),
+                title: Some(row.finding.identity.to_string()),
+                verdict: Some(signature.word()),
+                check: signature.check().map(|check| check.id().to_owned()),
+                count: row.trials,
+                seed: 0,
+                evidence: String::new(),
+                replay: String::new(),
+            });
+        }
+    }
+}
+
+fn keyed_failures(summary: &mut ScenarioSummary) -> impl Iterator<Item = (String, &mut FailureSummary)> {
+    let keys = Vec::from_iter(
+        summary
+            .failures
+            .iter()
+            .map(|failure| summary.key_of(failure).to_owned()),
+    );
+    keys.into_iter().zip(&mut summary.failures)
 }
 
 /// Writes the findings of merged shards to `out`, and has the summary replay them from there if a seed can.
 pub fn write_merged(corpus: &Corpus, whole: &mut RunSummary, out: &Path) -> Result<(), KeepError> {
-    for ScenarioSummary { row, failures, .. } in &mut whole.scenarios {
-        let name = &row.scenario;
-        for failure in failures {
-            let Some(finding) = corpus
-                .scenarios
-                .get(name)
-                .and_then(|hunted| hunted.findings.get(&failure.signature))
-            else {
+    for summary in &mut whole.scenarios {
+        let name = &summary.row.scenario.clone();
+        for (key, failure) in keyed_failures(summary) {
+            let Some(finding) = corpus.scenarios.get(name).and_then(|hunted| hunted.findings.get(&key)) else {
                 continue;
             };
-            let file = write(out, name, &failure.signature, finding)?;
+            let file = write(out, name, &key, finding)?;
             if let Ok(parsed) = parse(name, name, finding.text())
                 && parsed.scenario.time != Some(Time::Real)
                 && whole.not_deterministic.is_empty()
@@ -220,15 +300,20 @@ pub fn write_merged(corpus: &Corpus, whole: &mut RunSummary, out: &Path) -> Resu
     Ok(())
 }
 
-/// `findings/SCENARIO-HASH.toml` in a hunt's folder.
-pub fn file(folder: &Path, scenario: &str, signature: &str) -> PathBuf {
+/// For an identity, this is the `id` of its finding.
+fn id(key: &str) -> String {
+    identity::hash([key])[..8].to_owned()
+}
+
+/// `findings/SCENARIO-ID.toml` in a hunt's folder.
+pub fn file(folder: &Path, scenario: &str, key: &str) -> PathBuf {
     let mut name = relative_path(scenario).into_os_string();
-    name.push(format!("-{}.toml", &identity::hash([signature])[..8]));
+    name.push(format!("-{}.toml", id(key)));
     folder.join("findings").join(name)
 }
 
-pub fn write(folder: &Path, scenario: &str, signature: &str, finding: &Finding) -> Result<PathBuf, KeepError> {
-    let path = file(folder, scenario, signature);
+pub fn write(folder: &Path, scenario: &str, key: &str, finding: &Finding) -> Result<PathBuf, KeepError> {
+    let path = file(folder, scenario, key);
     let made = std::fs::create_dir_all(path.parent().unwrap_or(folder));
     match made.and_then(|()| whole::write(&path, finding.text().as_bytes())) {
         Ok(()) => Ok(path),

@@ -5,6 +5,7 @@ mod budget;
 mod confirm;
 mod earlier;
 mod findings;
+mod known;
 mod observe;
 mod regressions;
 mod report;
@@ -17,6 +18,7 @@ use reports::escape::terminal;
 use reports::numbers::counted;
 use reports::run::RunSummary;
 use sim_engine::load::files::{self, Loaded};
+use sim_engine::load::known::KnownError;
 use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store};
@@ -50,6 +52,8 @@ enum Error {
     #[error("{0}\n  hint: give a folder that `trial hunt` or `trial merge` of this version has written")]
     Load(CorpusError),
     #[error(transparent)]
+    Known(#[from] KnownError),
+    #[error(transparent)]
     Save(#[from] CorpusError),
     #[error("failed to {0}")]
     Keep(#[from] KeepError),
@@ -77,7 +81,7 @@ pub fn merge(folders: &[PathBuf], whole: &mut RunSummary, out: Option<&Path>, vo
             if whole.scenarios.iter().all(|scenario| scenario.row.derived.is_none()) {
                 report::coverage(&corpus, voice);
             }
-            report::tried(whole, voice);
+            report::tried(whole, &corpus, voice);
             if let Some(out) = out {
                 corpus.save(out)?;
                 findings::write_merged(&corpus, whole, out)?;
@@ -88,16 +92,30 @@ pub fn merge(folders: &[PathBuf], whole: &mut RunSummary, out: Option<&Path>, vo
     merged().unwrap_or_else(|error: Error| error.report(voice))
 }
 
+/// Ends a hunt of real programs, or the merge of several, with its findings. `known` is the value of `--known`.
+pub fn rank(known: Option<&Path>, whole: &RunSummary, voice: &mut Voice) {
+    known::suggest(known, whole, voice);
+    report::ranking(whole, voice);
+}
+
 fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let seed = match args.seed {
         Some(seed) => Some(seed),
         None => variable_seed(host.seed_variable.as_deref())?,
     };
-    let scenarios = if args.exec {
+    let mut scenarios = if args.exec {
         load_programs(args, host)?
     } else {
         load(args, voice)?
     };
+    let known = known::load(args.known.as_deref(), if args.exec { &scenarios } else { &[] })?;
+    let has_known = known.values().any(|accepted| !accepted.is_empty());
+    if has_known {
+        // A known finding would end its trial before a new one could show.
+        for loaded in &mut scenarios {
+            loaded.scenario.limits.after_violation = None;
+        }
+    }
     let is_real_time = args.exec && scenarios.iter().any(|loaded| loaded.scenario.time == Some(Time::Real));
     let options = Options {
         seed: seed.map_or(0, |seed| seed.0),
@@ -118,6 +136,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
             Clients::Simulated(host.simulator)
         },
         allows_snapshots: !args.no_snapshots,
+        known: &known,
         // A trial in real time mostly waits.
         threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
         stop: interruption(),
@@ -145,13 +164,14 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         Some(committed) => regressions::replay_all(committed, &backend, &store, voice)?,
         None => Vec::new(),
     };
-    let mut findings = Findings::new(&scenarios, &store, &folder);
+    let mut findings = Findings::new(&scenarios, &known, &store, &folder);
     let has_regression = findings.recheck_earlier(&mut corpus, &backend, voice)?;
     let mut hunt = Hunt::new(
         scenarios.iter().map(|loaded| &loaded.scenario).collect(),
         corpus,
         options,
     );
+    hunt.ends_trials_early = args.fail_fast && !has_known;
     let mut exit = Exit::AsExpected;
     let started = Stopwatch::start();
     if !(has_regression && args.fail_fast) {
@@ -191,7 +211,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
             report::coverage(&corpus, voice);
         }
     }
-    report::tried(&whole, voice);
+    report::tried(&whole, &corpus, voice);
     report::checked(&whole, voice);
     report::warnings(&whole, voice);
     for difference in &whole.not_deterministic {
@@ -203,10 +223,12 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         whole.scenarios.push(regression.summary);
     }
     let failures = Failures::of(&whole.scenarios);
-    let text = failures.text(|name, seed| findings.kept(name, seed));
+    let text = failures
+        .text_with(|scenario, failure| findings.kept(&scenario.row.scenario, scenario.key_of(failure), failure.seed));
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
     }
+    rank(args.known.as_deref(), &whole, voice);
     // `trial merge` takes a shard with a summary for a finished one.
     let has_summary = !is_unfinished || args.shard.is_none();
     let publish = Publish::new(&args.publish, has_summary.then_some(&*folder), args.profile, host);
@@ -340,7 +362,7 @@ impl Error {
     fn report(self, voice: &mut Voice) -> Exit {
         let (text, exit) = match &self {
             Error::Plan(error) => (error.render(voice.terminal), error.exit()),
-            Error::Load(_) => (format!("error: {self}"), Exit::Usage),
+            Error::Load(_) | Error::Known(_) => (format!("error: {self}"), Exit::Usage),
             Error::Save(_) | Error::Keep(_) | Error::Publish(_) => (format!("error: {self}"), Exit::Internal),
         };
         voice.report(text);

@@ -9,6 +9,8 @@ use reports::run::{FailureSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
 use sim_engine::load::files::{self, Found};
 use sim_engine::runner::Wanted;
+use sim_engine::runner::outcome::Accepted;
+use sim_engine::sweep::accepting::Accepting;
 use sim_engine::sweep::executor::Executor as _;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::Store;
@@ -84,6 +86,13 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
     // Findings replay in virtual time, even if the hunt runs in real time.
     let mut executor = VirtualTime::new()?;
     executor.interrupted = Arc::clone(&backend.stop);
+    // Other findings of its trial may be accepted, but a regression test never accepts its own.
+    let mut accepted = Accepted::from_iter(backend.known.values().flat_map(Accepted::clone));
+    accepted.retain(|identity, _| failure.finding != Some(identity.to_string()));
+    let executor = Accepting {
+        inner: Box::new(executor),
+        known: &[(scenario.name.clone(), accepted)].into(),
+    };
 
     let mut finished = executor.finished(&scenario, failure.seed, Wanted::files());
     let nearby = Nearby::is_needed(failure, &finished.outcome).then(|| {
@@ -93,7 +102,7 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
     });
     let (comparison, exit) = recorded::compare(failure, &finished.outcome, nearby.as_ref());
     voice.say(format!("{}: {comparison}", terminal(&finding.name)));
-    if finished.outcome.judgement.signature.as_ref() != Some(&failure.signature)
+    if !finished.outcome.reproduces(failure)
         && let Some(nearby) = &nearby
         && let Some(seed) = nearby.reproduced.first().or(nearby.failed_differently.first())
     {

@@ -1,8 +1,11 @@
 //! What a hunt prints besides its findings.
 
 use reports::escape::terminal;
+use reports::findings::FindingRow;
 use reports::numbers::{counted, thousands};
 use reports::run::{RunSummary, ScenarioSummary};
+use reports::summary::SummaryRow;
+use sim_history::verdict::Check;
 use sim_scenario::scenario::Scenario;
 
 use crate::search::Corpus;
@@ -69,7 +72,7 @@ pub fn coverage(corpus: &Corpus, voice: &mut Voice) {
 }
 
 /// How much was tried. Beside findings, a line stands for each table of derived faults.
-pub fn tried(whole: &RunSummary, voice: &mut Voice) {
+pub fn tried(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
     let has_findings = whole.scenarios.iter().any(|scenario| !scenario.failures.is_empty());
     for ScenarioSummary { row, .. } in &whole.scenarios {
         let name = terminal(&row.scenario);
@@ -79,8 +82,57 @@ pub fn tried(whole: &RunSummary, voice: &mut Voice) {
             None => {}
         }
     }
+    let rows = whole.scenarios.iter().map(|scenario| &scenario.row);
+    // Trial's own scenarios lose records on purpose.
+    let is_self_test = |row: &SummaryRow| corpus.scenarios.get(&row.scenario).is_some_and(|one| one.is_self_test);
+    let losses = Vec::from_iter(rows.clone().filter(|row| !is_self_test(row)).flat_map(excused_losses));
     if !has_findings {
-        let trials = whole.scenarios.iter().map(|scenario| scenario.row.trials).sum();
-        voice.say(format!("\nnothing found in {}", counted(trials, "trial")));
+        let trials = counted(rows.clone().map(|row| row.trials).sum(), "trial");
+        let has_known = rows.flat_map(|row| &row.findings).any(|finding| finding.trials > 0);
+        let result = if has_known { "nothing new" } else { "nothing found" };
+        let caveat = if losses.is_empty() {
+            ""
+        } else {
+            ", but records were lost"
+        };
+        voice.say(format!("\n{result} in {trials}{caveat}"));
     }
+    for loss in losses {
+        voice.say(terminal(&loss));
+    }
+}
+
+/// A warning for each kind of loss that has failed no trial, because a setting allows it.
+fn excused_losses(row: &SummaryRow) -> impl Iterator<Item = String> {
+    row.allowed.iter().filter_map(|allowed| {
+        let check = Check::from_name(&allowed.check)?;
+        let (noun, fate) = match check {
+            Check::LostWrite => ("acknowledged record", "lost"),
+            Check::MissingOutput => ("accepted input", "without an output"),
+            Check::SkippedProcessing | Check::DeliveriesExhausted => ("record", "never processed"),
+            _ => return None,
+        };
+        // A setting's loss is a finding already if the scenario forbids it.
+        let is_finding = |one: &FindingRow| one.trials > 0 && one.finding.identity.check == check.name();
+        if check == Check::LostWrite && row.findings.iter().any(is_finding) {
+            return None;
+        }
+        let reasons = Vec::from_iter(allowed.reasons.iter().map(String::as_str)).join("; ");
+        Some(format!(
+            "warning: {}: {} {fate} ({reasons}); that fails a trial only with `forbid = [\"{}\"]`",
+            row.scenario,
+            counted(allowed.count, noun),
+            check.name()
+        ))
+    })
+}
+
+/// The table of the findings about real programs.
+pub fn ranking(whole: &RunSummary, voice: &mut Voice) {
+    let Some(findings) = whole.findings() else { return };
+    voice.say(format!("\n{}", findings.table().lines().join("\n")));
+    for note in findings.notes() {
+        voice.say(terminal(&note));
+    }
+    voice.say(format!("\nfindings: {}", findings.headline()));
 }

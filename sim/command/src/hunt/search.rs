@@ -246,6 +246,7 @@ impl Collector<'_, '_, '_> {
             finished = known.warm.unwrap_or(known.cold);
         }
         let scenario = suspect.as_ref().map_or(case, |suspect| &suspect.scenario);
+        self.hunt.name_faults(planned, &mut finished.outcome);
         let Finished { outcome, wall, .. } = &finished;
         self.trials += 1;
         self.hunt.absorb(planned, scenario, outcome, *wall);
@@ -274,13 +275,14 @@ impl Collector<'_, '_, '_> {
                 scenario, cold, warm, ..
             }) if is_new => {
                 let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);
-                self.findings.keep(&scenario, cold, has_repeated)?;
+                self.findings
+                    .keep_confirmed(&scenario, cold, has_repeated, &self.hunt.corpus)?;
             }
             Some(Suspect {
                 warm: Some(warm),
                 seeds: Some(seeds),
                 ..
-            }) if signature(outcome).is_none() => self.findings.keep_unconfirmed(case, &warm, seeds)?,
+            }) => self.findings.keep_unconfirmed(case, &warm, seeds)?,
             _ => {}
         }
         Ok(())

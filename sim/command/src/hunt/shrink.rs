@@ -1,11 +1,11 @@
-//! What follows a search: the first finding of each signature is run a second time, and shrunk.
+//! What follows a search: each finding is run a second time, and shrunk.
 
 use core::ops::ControlFlow;
 use core::time::Duration;
 
 use reports::escape::terminal;
 use sim_engine::diagnose::{Shrinking, files};
-use sim_engine::runner::Wanted;
+use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::keep::KeepError;
 use sim_engine::sweep::pool::in_order;
 use sim_engine::sweep::story;
@@ -48,7 +48,7 @@ impl Findings<'_> {
             match parse(name, name, &finding.scenario).map(|parsed| parsed.scenario) {
                 Err(error) => warn(name, &error.render(false), voice),
                 Ok(scenario) if backend.is_real_time() => count_reruns(backend, &scenario, signature, finding),
-                Ok(_) if finding.shrunk.is_some() && self.kept(name, finding.seed).is_some() => {}
+                Ok(_) if finding.shrunk.is_some() && self.kept(name, signature, finding.seed).is_some() => {}
                 Ok(scenario) => {
                     self.repeat(backend, &scenario, signature, finding)?;
                     if let Some(time) = time.filter(|_| finding.shrunk.is_none() && !backend.is_stopped()) {
@@ -72,15 +72,25 @@ impl Findings<'_> {
     ) -> Result<(), KeepError> {
         let key = (scenario.name.clone(), signature.to_owned());
         let seed = finding.seed;
-        let first = match self.trials.get_mut(&key) {
-            None if backend.runs_programs() && backend.is_stopped() => return Ok(()),
-            None => return self.keep(scenario, backend.cold().finished(scenario, seed, Wanted::files()), true),
-            Some(first) if first.has_repeated || backend.is_stopped() => return Ok(()),
-            Some(first) => first,
+        let first = self.trials.get_mut(&key);
+        if first.as_ref().is_some_and(|first| first.has_repeated) || backend.runs_programs() && backend.is_stopped() {
+            return Ok(());
+        }
+        let wanted = if first.is_some() {
+            Wanted::default()
+        } else {
+            Wanted::files()
         };
-        let second = backend.cold().outcome(scenario, seed, Wanted::default());
-        first.has_repeated = second.digest == first.outcome.digest;
-        if first.has_repeated {
+        let second = backend.cold().finished(scenario, seed, wanted);
+        let recorded = scenario.failure.as_ref().map_or("", |failure| &failure.digest);
+        let digest = first
+            .as_ref()
+            .map_or(recorded.to_owned(), |first| format!("{:016x}", first.outcome.digest));
+        if !backend.runs_programs() || digest == format!("{:016x}", second.outcome.digest) {
+            match first {
+                Some(first) => first.has_repeated = true,
+                None => self.keep(scenario, second, true)?,
+            }
             return Ok(());
         }
         // Further runs tell a cache that the first has filled from something that escapes the seed.
@@ -88,19 +98,17 @@ impl Findings<'_> {
         let difference = match checked.difference() {
             _ if backend.is_stopped() => return Ok(()),
             Some(difference) => difference.to_owned(),
-            None if search::signature(&checked.outcome) == Some(signature) => {
+            None if has_failure(&checked.outcome, signature) => {
                 *finding = Finding::new(scenario, &checked.outcome, signature);
                 self.trials.remove(&key);
                 return self.keep(scenario, checked, true);
             }
             None => format!(
-                "{}, seed {seed} is not deterministic: digest {:016x} ({}), then {:016x} ({}); only its recording \
+                "{}, seed {seed} is not deterministic: digest {digest}, then {:016x} ({}); only its recording \
                  repeats it",
                 terminal(&scenario.name),
-                first.outcome.digest,
-                first.outcome.judgement.word,
-                second.digest,
-                second.judgement.word,
+                second.outcome.digest,
+                second.outcome.judgement.word,
             ),
         };
         self.differences.insert(key, difference);
@@ -148,6 +156,10 @@ impl Findings<'_> {
     }
 }
 
+fn has_failure(outcome: &Outcome, key: &str) -> bool {
+    search::keys(outcome).iter().any(|other| other == key)
+}
+
 fn warn(scenario: &str, reason: &str, voice: &mut Voice) {
     voice.report(format!(
         "warning: a finding in {} is not shrunk: {reason}",
@@ -162,7 +174,7 @@ fn count_reruns(backend: &Backend<'_>, scenario: &Scenario, signature: &str, fin
     let run = |offset: &u64| executor.outcome(scenario, finding.seed + offset, Wanted::default());
     let mut count = 0;
     in_order(backend.threads, 1..=REAL_TIME_RERUNS, run, |_, outcome| {
-        count += u64::from(search::signature(&outcome) == Some(signature));
+        count += u64::from(has_failure(&outcome, signature));
         ControlFlow::Continue(())
     });
     if !backend.is_stopped() {

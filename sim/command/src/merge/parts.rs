@@ -3,9 +3,8 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use reports::escape::relative_path;
 use reports::record;
-use reports::run::{FailureSummary, RunError, RunSummary};
+use reports::run::{FailureSummary, RunError, RunSummary, ScenarioSummary};
 use sim_engine::sweep::summary::conclude;
 
 /// The shards of a run that have finished.
@@ -64,15 +63,14 @@ impl Parts {
         })
     }
 
-    /// The folder in which a shard kept the first trial of a failure, if one did.
-    pub fn kept(&self, scenario: &str, failure: &FailureSummary) -> Option<PathBuf> {
-        let trial = trial_path(scenario, failure.seed);
-        // A shard's folder may still have the trials of an earlier run.
-        let has_failure = |folder: &PathBuf| {
-            let record = record::load(&folder.join("record.json"));
-            record.is_ok_and(|record| record.signature.as_ref() == Some(&failure.signature))
-        };
-        self.folders.iter().map(|folder| folder.join(&trial)).find(has_failure)
+    /// The folder of the shard that kept the first trial of a failure, if one did.
+    pub fn keeper(&self, scenario: &ScenarioSummary, failure: &FailureSummary) -> Option<&PathBuf> {
+        // A shard's folder may still have the trials of an earlier run. In real time, findings share their trial.
+        self.folders.iter().find(|folder| {
+            let record = record::load(&folder.join(scenario.trial_path(failure, folder)).join("record.json"));
+            let signature = record.ok().and_then(|record| record.signature);
+            signature.is_some_and(|signature| signature == failure.signature || scenario.finding_of(failure).is_some())
+        })
     }
 }
 
@@ -90,9 +88,4 @@ impl PartsError {
             PartsError::OtherRun(..) => "give only the shards of one run, and their number as `--shards`",
         }
     }
-}
-
-/// Where a trial is kept, relative to the folder of its run.
-pub fn trial_path(scenario: &str, seed: u64) -> PathBuf {
-    relative_path(scenario).join(seed.to_string())
 }

@@ -76,6 +76,8 @@ pub fn explicit(scenario: &Scenario, seed: u64) -> Scenario {
 struct Symptom {
     word: Word,
     signature: String,
+    /// The identity of the finding, if one of several is meant. The signature does not matter then.
+    finding: Option<String>,
 }
 
 impl Symptom {
@@ -83,19 +85,28 @@ impl Symptom {
         let word = outcome.judgement.word;
         let signature = outcome.judgement.signature.clone();
         let signature = signature.ok_or(DiagnoseError::NoFailure(word))?;
-        Ok(Symptom { word, signature })
+        let finding = outcome.failure(&signature).finding;
+        Ok(Symptom {
+            word,
+            signature,
+            finding,
+        })
     }
 
-    fn is_shown_by(&self, Outcome { judgement, .. }: &Outcome) -> bool {
-        judgement.word == self.word && judgement.signature.as_ref() == Some(&self.signature)
+    fn is_shown_by(&self, outcome: &Outcome) -> bool {
+        let judgement = &outcome.judgement;
+        match &self.finding {
+            Some(title) => outcome.identities.find(title).is_some(),
+            None => judgement.word == self.word && judgement.signature.as_ref() == Some(&self.signature),
+        }
     }
 
     fn findings<'a>(&self, outcome: &'a Outcome) -> impl Iterator<Item = &'a Finding> {
-        outcome
-            .findings
-            .kept()
+        let identified = self.finding.as_ref().and_then(|title| outcome.identities.find(title));
+        let candidates = identified.map_or(outcome.findings.kept(), |one| one.finding.as_slice());
+        candidates
             .iter()
-            .filter(|finding| finding.signature() == self.signature)
+            .filter(move |finding| identified.is_some() || finding.signature() == self.signature)
     }
 
     /// When the trial first showed it, or else when it ended.

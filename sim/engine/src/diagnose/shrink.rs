@@ -77,6 +77,7 @@ pub fn shrink_outcome(
     let mut judge = Judge {
         trials,
         name: &scenario.name,
+        recorded: symptom.finding.as_ref().and(scenario.failure.as_ref()),
         symptom,
         most_events: original.events.saturating_mul(2) + 20_000,
         scope: Scope::Everything,
@@ -119,7 +120,11 @@ pub fn shrink_outcome(
         is_kept: kept.contains(&located.id),
         part: located.part,
     });
-    let signature = search.judge.symptom.signature;
+    let signature = outcome
+        .judgement
+        .signature
+        .clone()
+        .unwrap_or(search.judge.symptom.signature);
     let text = file(&document, &outcome, &signature, (&scenario.name, seed));
     let read = document::read(&scenario.name, &text, trials.programs);
     let read = read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?;
@@ -144,6 +149,8 @@ pub fn shrink_outcome(
 fn file(document: &Document, outcome: &Outcome, signature: &str, (name, original_seed): (&str, u64)) -> String {
     let Failure {
         seed,
+        finding,
+        fault,
         digest,
         version,
         programs,
@@ -160,11 +167,13 @@ fn file(document: &Document, outcome: &Outcome, signature: &str, (name, original
             .map(|(name, digest)| format!("{} = \"{digest}\"", quoted(name))),
     );
     let images = (!images.is_empty()).then(|| format!("images = {{ {} }}\n", images.join(", ")));
+    let line = |(key, value): (&str, Option<String>)| Some(format!("{key} = {}\n", quoted(&value?)));
+    let finding = String::from_iter([("finding", finding), ("fault", fault)].into_iter().filter_map(line));
     let teaches = quoted(&format!("Shrunk from {name}, seed {original_seed}."));
     // A range cannot end after the largest seed.
     let seeds = seed.checked_add(1).map(|end| format!("seeds = \"{seed}..{end}\"\n"));
     format!(
-        "teaches = {teaches}\n{}{}\n[failure]\nseed = {seed}\nsignature = {}\ndigest = \"{digest}\"\n\
+        "teaches = {teaches}\n{}{}\n[failure]\nseed = {seed}\nsignature = {}\n{finding}digest = \"{digest}\"\n\
          version = \"{version}\"\n{}{}",
         seeds.unwrap_or_default(),
         document.text(),
@@ -185,6 +194,8 @@ struct Judge<'a> {
     trials: Trials<'a>,
     name: &'a str,
     symptom: Symptom,
+    /// The original's `[failure]`, if that says which finding is meant.
+    recorded: Option<&'a Failure>,
     /// A candidate is cut off here: removing a key may bring back a default that costs much more.
     most_events: u64,
     scope: Scope,

@@ -273,7 +273,7 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), ScenarioError> {
     for entry in entries {
         let entry = entry.map_err(|error| unreadable(folder, &error))?;
         let kind = entry.file_type().map_err(|error| unreadable(&entry.path(), &error))?;
-        if !entry.file_name().to_string_lossy().starts_with('.') {
+        if !entry.file_name().to_string_lossy().starts_with('.') && entry.file_name() != super::known::FILE {
             found.push((entry.path(), kind));
         }
     }

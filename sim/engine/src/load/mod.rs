@@ -2,6 +2,7 @@
 
 pub mod files;
 mod include;
+pub mod known;
 mod samples;
 mod schemas;
 pub mod shipped;

@@ -32,7 +32,7 @@ pub fn everything() -> [PathBuf; 2] {
 }
 
 /// What follows `shipped:`, if the path begins with it.
-pub(super) fn filter(path: &Path) -> Option<&str> {
+pub fn filter(path: &Path) -> Option<&str> {
     path.to_str()?.strip_prefix(PREFIX)
 }
 

@@ -86,6 +86,8 @@ pub struct Client {
     pub share_groups: BTreeSet<String>,
     /// How many records it has accepted or rejected, by the API that carried the acknowledgements.
     pub acknowledged: BTreeMap<ApiKey, u64>,
+    /// The software names that it has stated, and the `client.id` in each of its member ids.
+    pub software: BTreeSet<String>,
     /// Its transactional ids.
     pub transactional_ids: BTreeSet<String>,
     /// The topics that it has asked about or subscribed to.
@@ -359,6 +361,13 @@ impl Observation {
                     CoordinatorType::Transaction => client.transactional_ids.insert(body.group.to_string()),
                     CoordinatorType::Share => false,
                 };
+            }
+            Request::ApiVersions(body) => _ = client.software.insert(body.client_software_name.to_string()),
+            Request::SyncGroup(body) => {
+                let member = body.member.to_string();
+                client
+                    .software
+                    .extend(member.rsplit_once('-').map(|(name, _)| name.to_owned()));
             }
             Request::JoinGroup(body) => {
                 client.session_timeout = client.session_timeout.max(Some(body.session_timeout));

@@ -1,4 +1,4 @@
-//! Names what a trial's pipelines and invariants have compared.
+//! Names what a trial's pipelines and invariants have compared. The identities of findings have these names too.
 
 use reports::checked::{Checked, Counts, Route, Subject};
 use sim_check::{Judged, names};
@@ -8,12 +8,7 @@ use crate::scenario::{Listed, Match, Pipeline, Scenario};
 pub(super) fn checked(scenario: &Scenario, judged: &Judged) -> Checked {
     let mut checked = Checked::default();
     for (index, (pipeline, counts)) in scenario.pipelines.iter().zip(&judged.compared).enumerate() {
-        let input = match &pipeline.source {
-            Some(Listed::Requests { name, .. }) => format!("{name} requests"),
-            Some(Listed::Database(query)) => names::place(query),
-            Some(_) => "accepted ids".to_owned(),
-            None => pipeline.input.clone(),
-        };
+        let input = input_name(pipeline);
         let sink = names::sink(&scenario.pipelines, index);
         let mut route = Route::default();
         route.from.clone_from(&input);
@@ -49,6 +44,15 @@ pub(super) fn checked(scenario: &Scenario, judged: &Judged) -> Checked {
         checked.add(Subject::Invariant { name }, counts);
     }
     checked
+}
+
+pub(super) fn input_name(pipeline: &Pipeline) -> String {
+    match &pipeline.source {
+        Some(Listed::Requests { name, .. }) => format!("{name} requests"),
+        Some(Listed::Database(query)) => names::place(query),
+        Some(_) => "accepted ids".to_owned(),
+        None => pipeline.input.clone(),
+    }
 }
 
 /// Where a pipeline's results are looked for.

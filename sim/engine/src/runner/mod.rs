@@ -35,6 +35,7 @@ mod figures;
 #[doc(hidden)]
 pub mod fresh;
 mod from_wire;
+mod identify;
 pub mod outcome;
 pub(crate) mod own_checks;
 mod record;
@@ -232,7 +233,13 @@ fn conclude(
     (report, observers): (Report, FanOut),
     mut observation: Option<Box<Observation>>,
 ) -> Outcome {
-    let mut judged = observers.checks.finish(Finish {
+    let first_fault = report
+        .faults
+        .iter()
+        .filter(|fault| fault.fired)
+        .map(|fault| fault.from)
+        .min();
+    let mut judged = observers.checks.with_first_fault(first_fault).finish(Finish {
         settled: report.end == End::Settled,
         cut_off: match &report.end {
             End::Limit(limit) => Some(limit.clone()),
@@ -267,7 +274,8 @@ fn conclude(
         .map_or_else(Vec::new, |series| measure(scenario, series, length));
     let open_measure = measures.iter().find(|measured| measured.is_met.is_none());
     let open_measure = open_measure.map(|measured| format!("a measure could not be judged: {}", measured.evidence));
-    let verdict = Verdict::of(&judged.findings, undecided.or(open_measure));
+    let undecided = undecided.or(open_measure);
+    let verdict = Verdict::of(&judged.findings, undecided.clone());
 
     let mut warnings = warnings(scenario, &plan, &report, &judged, &observers.causes, names);
     warnings.extend(untimed.iter().map(|topic| Warning::NotChecked(topic.to_string())));
@@ -311,7 +319,15 @@ fn conclude(
         programs: None,
         fired: report.faults.iter().map(|fault| fault.fired).collect(),
         observation,
+        identities: Default::default(),
     };
+    if guests == Guests::RealClients {
+        outcome.identities.undecided = undecided;
+        identify::identify(&mut outcome, scenario, &judged.distinct, &report);
+        let focused = outcome.identities.focused().and_then(|one| one.finding.as_ref());
+        let distinct = judged.distinct.into_iter().find(|one| Some(&one.finding) == focused);
+        judged.sequences.splice(..0, distinct.and_then(|one| one.sequence));
+    }
     if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
         figures::add_figures(&mut outcome, series, &scenario.measures);
     }

@@ -17,11 +17,14 @@ use crate::panics::Panic;
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Findings, Ruling};
 
+mod identities;
 mod judgement;
 mod signature;
 mod unenforced;
 mod warning;
 
+#[doc(hidden)]
+pub use identities::{Accepted, Identities, Occurrence, identified};
 pub use judgement::{Judgement, Verdict};
 pub use signature::Signature;
 #[doc(hidden)]
@@ -90,6 +93,9 @@ pub struct Outcome {
     /// What its real clients did.
     #[doc(hidden)]
     pub observation: Option<Box<Observation>>,
+    /// The distinct findings about its real clients.
+    #[doc(hidden)]
+    pub identities: Identities,
 }
 
 /// The files that a trial's real programs executed and read.
@@ -133,7 +139,7 @@ impl Outcome {
     }
 
     /// The first finding of each check and kind of ruling, with the count of that kind. Violations come first, and the
-    /// earliest first among them.
+    /// earliest first among them. A finding that was chosen for the verdict precedes them all, and stands for its kind.
     pub(crate) fn first_findings(&self) -> Vec<(&Finding, u64)> {
         let kind = |finding: &Finding| match finding.ruling {
             Ruling::Violation => 0,
@@ -144,6 +150,10 @@ impl Outcome {
         first.sort_by_key(|finding| (kind(finding), finding.check, finding.at.time));
         first.dedup_by_key(|finding| (kind(finding), finding.check));
         first.sort_by_key(|finding| (kind(finding), judgement::earliness(finding)));
+        if let Some(focused) = self.identities.focused().and_then(|one| one.finding.as_ref()) {
+            first.retain(|finding| (kind(finding), finding.check) != (kind(focused), focused.check));
+            first.insert(0, focused);
+        }
         let count = |finding: &Finding| match finding.ruling {
             Ruling::Violation => self.findings.violations(finding.check),
             Ruling::Allowed(_) => self.findings.allowed(finding.check),
@@ -179,9 +189,12 @@ impl Outcome {
     /// The `[failure]` table of a file that repeats this trial.
     #[doc(hidden)]
     pub fn failure(&self, signature: &str) -> Failure {
+        let focused = self.identities.focused().map(|one| &one.about);
         Failure {
             seed: self.seed,
             signature: signature.to_owned(),
+            finding: focused.map(|about| about.identity.to_string()),
+            fault: focused.and_then(|about| about.fault.clone()),
             digest: format!("{:016x}", self.digest),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             programs: self.programs.as_ref().map(|files| files.digest.clone()),
@@ -263,6 +276,7 @@ impl Outcome {
             programs: None,
             fired: Vec::new(),
             observation: None,
+            identities: Identities::default(),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::{fs, io};
 
+use reports::findings::{FindingRow, Identified, Status};
 use reports::whole;
 use serde::{Deserialize, Serialize};
 use sim_scenario::scenario::Scenario;
@@ -12,6 +13,7 @@ use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::write::to_toml;
 
 use super::coverage::{Coverage, Moment};
+use super::derived::blame::rarity;
 use super::envelope::Envelope;
 use super::schedule::Searched;
 use crate::runner::Outcome;
@@ -46,8 +48,11 @@ pub struct Hunted {
     pub is_self_test: bool,
     /// Its trials.
     pub tally: Tally,
-    /// The first failure of each signature.
+    /// The first failure of each [key](super::keys).
     pub findings: BTreeMap<String, Finding>,
+    /// With real programs, how often each finding was seen, accepted or not.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seen: Vec<FindingRow>,
     /// The findings of other hunts, builds, quirks or texts of the scenario. They are never dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
@@ -83,6 +88,9 @@ pub struct Finding {
     pub scenario: String,
     /// The text of a smaller one that fails with the same signature.
     pub shrunk: Option<String>,
+    /// What it is, if it is about real programs. Older corpora do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub about: Option<Identified>,
 }
 
 /// A trial that is worth mutating. Its scenario lists every fault, and leaves nothing to the seed.
@@ -201,10 +209,58 @@ impl Corpus {
     }
 }
 
+impl Earlier {
+    /// Its [key](super::keys).
+    pub fn key(&self) -> String {
+        let about = self.finding.about.as_ref();
+        about.map_or_else(|| self.signature.clone(), |about| about.identity.to_string())
+    }
+}
+
 impl Hunted {
+    /// Counts the findings of a trial, and keeps the first of each.
+    pub(super) fn add_findings(&mut self, scenario: &Scenario, outcome: &Outcome) {
+        for key in super::keys(outcome) {
+            self.findings
+                .entry(key)
+                .or_insert_with_key(|key| Finding::new(scenario, outcome, key));
+        }
+        for (index, occurrence) in outcome.identities.all.iter().enumerate() {
+            let about = &occurrence.about;
+            let key = about.identity.to_string();
+            self.count(about);
+            // A later hunt does not try this fault again, so it needs the trial once the finding is no longer accepted.
+            if about.known.is_some()
+                && self
+                    .earlier
+                    .iter()
+                    .all(|earlier| earlier.key() != key || earlier.source != self.source)
+            {
+                let mut unaccepted = outcome.clone();
+                unaccepted.identities.all[index].about.known = None;
+                self.retire(key.clone(), Finding::new(scenario, &unaccepted, &key));
+            }
+        }
+    }
+
+    /// Counts a trial that had this finding.
+    pub fn count(&mut self, about: &Identified) {
+        let mut row = FindingRow::default();
+        row.finding = about.clone();
+        row.status = if about.known.is_some() {
+            Status::Known
+        } else {
+            Status::New
+        };
+        row.trials = 1;
+        row.rarity = rarity(about.fault.as_deref());
+        row.add_to(&mut self.seen);
+    }
+
     /// Prepares it for another hunt: drops the tally, and moves the findings to the earlier ones.
     pub fn retire_results(&mut self) {
         self.tally = Tally::default();
+        self.seen.clear();
         self.retire_findings();
         if let Some(searched) = &mut self.derived {
             searched.schedule = None;
@@ -214,14 +270,18 @@ impl Hunted {
 
     /// Moves the findings to the earlier ones.
     pub fn retire_findings(&mut self) {
-        for (signature, finding) in core::mem::take(&mut self.findings) {
-            self.remember(Earlier {
-                signature,
-                source: self.source.clone(),
-                finding,
-                is_dormant: false,
-            });
+        for (key, finding) in core::mem::take(&mut self.findings) {
+            self.retire(key, finding);
         }
+    }
+
+    fn retire(&mut self, key: String, finding: Finding) {
+        self.remember(Earlier {
+            signature: finding.about.as_ref().map_or(key, |about| about.signature.clone()),
+            source: self.source.clone(),
+            finding,
+            is_dormant: false,
+        });
     }
 
     fn remember(&mut self, earlier: Earlier) {
@@ -241,6 +301,9 @@ impl Hunted {
             }
         }
         self.tally.merge(other.tally);
+        for row in other.seen {
+            row.add_to(&mut self.seen);
+        }
         for (signature, finding) in other.findings {
             // A merged summary names the lowest seed too.
             if self
@@ -256,8 +319,12 @@ impl Hunted {
 }
 
 impl Finding {
-    /// The finding of a failed trial, not yet shrunk.
-    pub fn new(scenario: &Scenario, outcome: &Outcome, signature: &str) -> Finding {
+    /// The finding of a failed trial that has this [key](super::keys), not yet shrunk.
+    pub fn new(scenario: &Scenario, outcome: &Outcome, key: &str) -> Finding {
+        let about = outcome.identities.find(key).map(|one| one.about.clone());
+        let signature = about.as_ref().map_or(key, |about| &about.signature);
+        let mut outcome = outcome.clone();
+        outcome.focus(scenario, key);
         let seed = outcome.seed;
         let scenario = Scenario {
             seeds: seed..seed.saturating_add(1),
@@ -266,9 +333,10 @@ impl Finding {
         };
         Finding {
             seed,
-            evidence: story::evidence(outcome),
+            evidence: story::evidence(&outcome),
             scenario: to_toml(&scenario),
             shrunk: None,
+            about,
         }
     }
 

@@ -31,7 +31,7 @@ use sim_world::world;
 use crate::runner::Outcome;
 use crate::sweep::story;
 use crate::sweep::tally::Tally;
-use corpus::{Case, Finding};
+use corpus::Case;
 use coverage::Moment;
 use derived::{Derived, Search};
 use envelope::Envelope;
@@ -67,6 +67,8 @@ pub struct Options {
 pub struct Hunt<'a> {
     sources: Vec<Source<'a>>,
     options: Options,
+    /// Whether a derived trial ends soon after a violation. That saves time, but hides its other findings.
+    pub ends_trials_early: bool,
     /// What it has learned and found.
     pub corpus: Corpus,
 }
@@ -115,6 +117,7 @@ impl<'a> Hunt<'a> {
         Hunt {
             sources: scenarios.into_iter().map(source).collect(),
             options,
+            ends_trials_early: false,
             corpus,
         }
     }
@@ -173,10 +176,15 @@ impl<'a> Hunt<'a> {
             .as_ref()?;
         let (number, stream) = searched.upcoming(ahead);
         let mut random = self.random(0, stream);
+        let seed = random.below(SEEDS);
+        let mut derived = search.trial(number, &mut random);
+        if !self.ends_trials_early {
+            derived.scenario.limits.after_violation = self.sources[source].scenario.limits.after_violation;
+        }
         Some(Planned {
             source,
-            seed: random.below(SEEDS),
-            origin: Origin::Derived(Box::new(search.trial(number, &mut random))),
+            seed,
+            origin: Origin::Derived(Box::new(derived)),
         })
     }
 
@@ -216,6 +224,18 @@ impl<'a> Hunt<'a> {
         Some((scenario, seed, case.envelope))
     }
 
+    /// Names the faults of a trial's findings by their derived kinds.
+    pub fn name_faults(&self, planned: &Planned, outcome: &mut Outcome) {
+        let Some((search, derived)) = self.sources[planned.source].search.as_ref().zip(planned.derived()) else {
+            return;
+        };
+        for occurrence in &mut outcome.identities.all {
+            if let Some(kind) = search.kind_of(derived, occurrence.fault) {
+                occurrence.about.fault = Some(kind.to_owned());
+            }
+        }
+    }
+
     /// Adds a trial to the corpus. `scenario` is what ran, and `outcome` has [`Outcome::reached`].
     pub fn absorb(&mut self, planned: &Planned, scenario: &Scenario, outcome: &Outcome, wall: Duration) {
         let source = &mut self.sources[planned.source];
@@ -239,14 +259,28 @@ impl<'a> Hunt<'a> {
             derived.count_in(&mut searched.table, outcome);
             searched.advance();
         }
-        // The mutations of a failed case would mostly fail in the same way.
-        if let Some(signature) = signature(outcome) {
-            let finding = hunted.findings.entry(signature.to_owned());
-            finding.or_insert_with(|| Finding::new(scenario, outcome, signature));
-        } else if !new.is_empty() && planned.derived().is_none() {
+        hunted.add_findings(scenario, outcome);
+        // The mutations of a failed case would mostly fail in the same way, even if that is accepted.
+        let has_failed = signature(outcome).is_some() || !outcome.identities.all.is_empty();
+        if !has_failed && !new.is_empty() && planned.derived().is_none() {
             hunted.cases.push(planned.to_case(scenario, outcome, new));
         }
     }
+}
+
+/// What a hunt files each failure of a trial under: the identities of the unaccepted findings, or else the signature.
+/// The first is that of the verdict.
+pub fn keys(outcome: &Outcome) -> Vec<String> {
+    let identities = &outcome.identities;
+    let Some(headline) = identities.headline() else {
+        return Vec::from_iter(signature(outcome).map(str::to_owned));
+    };
+    let others = identities.unaccepted().filter(|one| one.about != headline.about);
+    [headline]
+        .into_iter()
+        .chain(others)
+        .map(|one| one.about.identity.to_string())
+        .collect()
 }
 
 /// The signature of a trial's failure, if it failed.

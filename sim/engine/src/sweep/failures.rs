@@ -1,4 +1,4 @@
-//! Lists what failed, grouped by signature.
+//! Lists what failed, grouped by signature, or by identity for the findings of a hunt of real programs.
 
 use core::cmp::Reverse;
 use core::fmt::Write as _;
@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use reports::escape::terminal;
+use reports::findings::Ranking;
 pub use reports::numbers::counted;
 use reports::run::{FailureSummary, ScenarioSummary};
 
@@ -24,19 +25,19 @@ struct Signature<'a> {
     count: u64,
     scenarios: u64,
     /// The first scenario that failed this way, and how.
-    scenario: &'a str,
+    scenario: &'a ScenarioSummary,
     first: &'a FailureSummary,
 }
 
 impl<'a> Failures<'a> {
     pub fn of(scenarios: &'a [ScenarioSummary]) -> Failures<'a> {
         let mut all: BTreeMap<&str, Signature<'a>> = BTreeMap::new();
-        for ScenarioSummary { row, failures, .. } in scenarios {
-            for failure in failures {
-                let group = all.entry(&failure.signature).or_insert(Signature {
+        for scenario in scenarios {
+            for failure in &scenario.failures {
+                let group = all.entry(scenario.key_of(failure)).or_insert(Signature {
                     count: 0,
                     scenarios: 0,
-                    scenario: &row.scenario,
+                    scenario,
                     first: failure,
                 });
                 group.count += failure.count;
@@ -44,7 +45,16 @@ impl<'a> Failures<'a> {
             }
         }
         let mut signatures: Vec<_> = all.into_values().collect();
-        signatures.sort_by_key(|group| (rank(group.first), Reverse(group.count)));
+        let ranking = Ranking::of(scenarios.iter().flat_map(|scenario| &scenario.row.findings));
+        signatures.sort_by_cached_key(|group| {
+            let (verdict, check) = rank(group.first);
+            (
+                verdict,
+                ranking.position(group.first.title()),
+                check,
+                Reverse(group.count),
+            )
+        });
         Failures { scenarios, signatures }
     }
 
@@ -55,21 +65,27 @@ impl<'a> Failures<'a> {
 
     /// The first failure of each signature, and its scenario.
     pub fn each_first(&self) -> impl Iterator<Item = (&'a str, &'a FailureSummary)> {
-        self.signatures.iter().map(|group| (group.scenario, group.first))
+        self.signatures
+            .iter()
+            .map(|group| (&*group.scenario.row.scenario, group.first))
     }
 
     /// Each signature with its count, first seed, evidence and `folder`, then the expected anomalies that are missing.
     /// The caller ends with the command that replays [`Failures::first`], so a single signature does not repeat it.
     /// Empty without failures.
     pub fn text(&self, folder: impl Fn(&str, u64) -> Option<PathBuf>) -> String {
+        self.text_with(|scenario, failure| folder(&scenario.row.scenario, failure.seed))
+    }
+
+    /// The same where failures may share a seed, but not a folder.
+    pub fn text_with(&self, folder: impl Fn(&ScenarioSummary, &FailureSummary) -> Option<PathBuf>) -> String {
+        let has_findings = self.scenarios.iter().any(|scenario| !scenario.row.findings.is_empty());
+        let noun = if has_findings { "new finding" } else { "signature" };
         let total = self.scenarios.iter().map(|scenario| scenario.row.trials).sum();
         let trials = counted(total, "trial");
         let mut lines = Vec::new();
         if !self.signatures.is_empty() {
-            lines.push(format!(
-                "{} in {trials}",
-                counted(self.signatures.len() as u64, "signature")
-            ));
+            lines.push(format!("{} in {trials}", counted(self.signatures.len() as u64, noun)));
         }
         for group in &self.signatures {
             let Signature { scenario, first, .. } = group;
@@ -82,12 +98,12 @@ impl<'a> Failures<'a> {
                 String::new(),
                 first.title().to_owned(),
                 format!(
-                    "  {count} of {trials} ({share} %){spread}, first in {scenario}, seed {}",
-                    first.seed
+                    "  {count} of {trials} ({share} %){spread}, first in {}, seed {}",
+                    scenario.row.scenario, first.seed
                 ),
             ]);
             lines.extend(first.evidence.lines().map(|line| format!("  {line}")));
-            lines.extend(folder(scenario, first.seed).map(|folder| format!("  {}", folder.display())));
+            lines.extend(folder(scenario, first).map(|folder| format!("  {}", folder.display())));
             if self.signatures.len() > 1 {
                 lines.push(format!("  {}", first.replay));
             }

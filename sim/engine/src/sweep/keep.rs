@@ -280,7 +280,7 @@ pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots
 }
 
 /// The same, with the recording and the programs' output if the trial has any.
-pub(crate) fn keep_finished_in(
+pub fn keep_finished_in(
     folder: &Path,
     scenario: &Scenario,
     finished: &Finished,

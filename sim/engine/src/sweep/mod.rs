@@ -4,6 +4,7 @@
 //! and has `keep` write their files. `summary` turns a tally into a row of the report, `failures` lists what failed,
 //! and `story` describes a single trial.
 
+pub mod accepting;
 pub mod capacity;
 pub mod engine;
 pub mod executor;

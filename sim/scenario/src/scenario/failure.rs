@@ -15,6 +15,11 @@ section! {
         key("seed", Whole(0, u64::MAX), Required, "the seed that fails; `trial replay` uses it by default");
     signature: String,
         key("signature", String, Required, "the failure's signature");
+    finding: Option<String>,
+        key("finding", String, Words("the earliest"),
+            "which finding of a trial with real programs is meant: its check, pipeline, program and failed step");
+    fault: Option<String>,
+        key("fault", String, Words("none"), "the kind of fault under which a hunt found it");
     digest: String,
         key("digest", String, Required, "the digest of that trial");
     version: String,

@@ -222,7 +222,7 @@ fn a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file(place: &Pl
         "{printed}"
     );
     let said = signal(child, Signal::INT).ended(1);
-    said.prints("may not be minimal").prints("1 signature in 1 trial");
+    said.prints("may not be minimal").prints("1 new finding in 1 trial");
     let file = said.last_line().split(' ').nth(2).unwrap();
     assert_eq!(place.text(file).matches("[[faults]]").count(), 1);
     replay(place, &said).ended(1).prints("the same signature and digest");

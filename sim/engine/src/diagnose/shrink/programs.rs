@@ -157,11 +157,12 @@ impl Search<'_> {
 
     fn confirmed(&self, document: &Document, seed: u64) -> Option<Finished> {
         let judge = &self.judge;
-        let scenario = document.read(judge.name, judge.trials.programs).ok()?;
+        let mut scenario = document.read(judge.name, judge.trials.programs).ok()?;
         let control = judge.control.and_then(|control| control.apply(&scenario));
         if control.is_some_and(|control| judge.fails(&control, seed).is_some()) {
             return None;
         }
+        scenario.failure = judge.recorded.cloned();
         let run = |offset| {
             judge
                 .trials

@@ -70,12 +70,22 @@ impl Judgement {
     /// Judges a trial of `scenario`, whose measures have the values `measured`.
     #[must_use]
     pub fn of(scenario: &Scenario, findings: &Findings, verdict: &Verdict, measured: &[Measured]) -> Judgement {
+        Judgement::without(scenario, findings, verdict, measured, |_| false)
+    }
+
+    /// The same, but accepted findings fail nothing.
+    pub(super) fn without(
+        scenario: &Scenario,
+        findings: &Findings,
+        verdict: &Verdict,
+        measured: &[Measured],
+        is_accepted: fn(&Finding) -> bool,
+    ) -> Judgement {
         let expected: &[String] = match &scenario.expect {
             Expectation::Pass => &[],
             Expectation::Finds(names) => names,
         };
         let is_expected = |check: Check| expected.iter().any(|name| name == check.id());
-        let is_forbidden = |check: Check| scenario.forbid.iter().any(|name| name == check.id());
         let is_found = |check: Check| findings.found(check) > 0;
         let found = Check::ALL.iter().copied();
         let found = found.filter(|check| is_expected(*check) && is_found(*check));
@@ -87,19 +97,9 @@ impl Judgement {
             let meant = findings.kept().iter().filter(|finding| is_meant(finding));
             meant.min_by_key(|finding| earliness(finding))
         };
-        let fails = earliest(&|finding| match finding.ruling {
-            Ruling::Violation => !is_expected(finding.check),
-            Ruling::Allowed(_) => is_forbidden(finding.check),
-            Ruling::Unknown(_) => false,
-        });
-        if let Some(finding) = fails {
-            let mut judgement = Judgement::by(Word::Violation, finding, found);
-            if scenario.admits_real_clients() && may_be_on_purpose(finding.check) && !is_forbidden(finding.check) {
-                let name = finding.check.name();
-                judgement.evidence +=
-                    &format!("; if this is on purpose, use `--allow {name}` or `allow = [\"{name}\"]`");
-            }
-            return judgement;
+        if let Some(finding) = earliest(&|finding| Judgement::is_failed_by(scenario, finding) && !is_accepted(finding))
+        {
+            return Judgement::violation(scenario, finding, found);
         }
         // What was seen before a limit ended the trial was seen; what was not seen might still have come.
         let is_whole = !matches!(verdict, Verdict::Inconclusive { .. });
@@ -127,6 +127,26 @@ impl Judgement {
         let is_allowed = Check::ALL.iter().any(|check| findings.allowed(*check) > 0);
         let word = if is_allowed { Word::Allowed } else { Word::Pass };
         Judgement::new(word, None, String::new(), found)
+    }
+
+    /// Whether a finding fails a trial of `scenario`.
+    pub(crate) fn is_failed_by(scenario: &Scenario, finding: &Finding) -> bool {
+        let is_among = |names: &[String]| names.iter().any(|name| name == finding.check.id());
+        match finding.ruling {
+            Ruling::Violation => !matches!(&scenario.expect, Expectation::Finds(names) if is_among(names)),
+            Ruling::Allowed(_) => is_among(&scenario.forbid),
+            Ruling::Unknown(_) => false,
+        }
+    }
+
+    pub(super) fn violation(scenario: &Scenario, finding: &Finding, found: Vec<&'static str>) -> Judgement {
+        let mut judgement = Judgement::by(Word::Violation, finding, found);
+        let is_forbidden = scenario.forbid.iter().any(|name| name == finding.check.id());
+        if scenario.admits_real_clients() && may_be_on_purpose(finding.check) && !is_forbidden {
+            let name = finding.check.name();
+            judgement.evidence += &format!("; if this is on purpose, use `--allow {name}` or `allow = [\"{name}\"]`");
+        }
+        judgement
     }
 
     fn inconclusive(reason: &str, found: Vec<&'static str>) -> Judgement {
@@ -186,18 +206,13 @@ impl Judgement {
     }
 }
 
-/// Whether Kafka lets a client do what this check finds, as a test fixture or a filter may.
+/// Whether Kafka lets a client do what this check finds, as a test fixture may. Allowing missing or repeated outputs
+/// would hide every later bug of a pipeline, so that is never advised.
 fn may_be_on_purpose(check: Check) -> bool {
     use Check as C;
     matches!(
         check,
-        C::UndeliveredCommit
-            | C::StaleOwnerCommit
-            | C::OverlappingOwners
-            | C::StalledConsumer
-            | C::MissingOutput
-            | C::DuplicateOutput
-            | C::AbortedRead
+        C::UndeliveredCommit | C::StaleOwnerCommit | C::OverlappingOwners | C::StalledConsumer | C::AbortedRead
     )
 }
 

@@ -9,6 +9,7 @@
 //! ordinary scenarios of those.
 
 mod attempt;
+pub(super) mod blame;
 mod catalog;
 mod kinds;
 mod layout;

@@ -1,0 +1,92 @@
+//! Names a pipeline by its ends, so that adding or moving others changes nothing.
+
+use sim_check::names::sink_name;
+
+use crate::runner::checked::input_name;
+use crate::scenario::{Filter, Pipeline};
+
+/// Parts of the names of stores in which a service notes what it has done or has yet to do.
+const BOOKKEEPING: [&str; 8] = [
+    "processedevent",
+    "processedmessage",
+    "processedid",
+    "consumedmessage",
+    "dedup",
+    "idempoten",
+    "inbox",
+    "outbox",
+];
+
+/// `orders -> invoices`. Only pipelines with the same ends and group are numbered.
+pub(super) fn name(all: &[Pipeline], index: usize) -> String {
+    let name = ends(&all[index]);
+    let is_twin = |other: &&Pipeline| ends(other) == name && other.group == all[index].group;
+    match all[..index].iter().filter(is_twin).count() {
+        0 => name,
+        twins => format!("{name} ({})", twins + 1),
+    }
+}
+
+fn ends(pipeline: &Pipeline) -> String {
+    let selection = |filter: &Option<Filter>| match filter {
+        Some(filter) if !filter.keep.is_empty() => format!(" as {}", alternatives(filter.keep.clone())),
+        _ => String::new(),
+    };
+    let mut places = pipeline.outputs.clone();
+    places.extend(pipeline.sink.as_ref().map(|sink| sink_name(sink, None)));
+    let from = input_name(pipeline) + &selection(&pipeline.only_inputs);
+    let to = alternatives(places) + &selection(&pipeline.only_outputs);
+    format!("{from} -> {to}")
+}
+
+fn alternatives(mut names: Vec<String>) -> String {
+    names.sort();
+    names.join(" or ")
+}
+
+/// Whether the sink is named like bookkeeping, and the same input has another result. It only affects the ranking.
+pub(super) fn is_bookkeeping(all: &[Pipeline], index: usize) -> bool {
+    let is_named_so = |pipeline: &Pipeline| {
+        pipeline.sink.as_ref().is_some_and(|sink| {
+            let name = sink_name(sink, None).to_lowercase().replace(['_', '-', ':'], "");
+            // The column may be an idempotency key of any table.
+            let store = name.rsplit_once('.').map_or(&*name, |(table, _)| table);
+            BOOKKEEPING.iter().any(|part| store.contains(part))
+        })
+    };
+    let is_result = |other: &Pipeline| input_name(other) == input_name(&all[index]) && !is_named_so(other);
+    is_named_so(&all[index]) && all.iter().any(is_result)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::load::files::text_for_real_clients;
+
+    fn pipelines(sinks: &[&str]) -> Vec<Pipeline> {
+        let mut text = "topics = [{ name = 'orders' }]\ncommand = { run = 'true' }\n".to_owned();
+        for sink in sinks {
+            text += &format!("[[pipelines]]\ninput = 'orders'\nmatch = 'key'\nsink = '{sink}'\n");
+        }
+        text_for_real_clients("test", &text).unwrap().scenario.pipelines
+    }
+
+    #[test]
+    fn a_name_does_not_depend_on_other_pipelines() {
+        let all = pipelines(&["sql SELECT id FROM paid", "cat rows", "cat mails"]);
+        assert_eq!(name(&all, 0), "orders -> paid.id");
+        assert_eq!(name(&all, 1), name(&all[1..2], 0));
+        assert_ne!(name(&all, 1), name(&all, 2));
+    }
+
+    #[test]
+    fn processed_ids_are_bookkeeping_only_beside_another_result() {
+        let all = pipelines(&[
+            "sql SELECT id FROM processed_events",
+            "sql SELECT idempotency_key FROM paid",
+        ]);
+        assert!(is_bookkeeping(&all, 0));
+        assert!(!is_bookkeeping(&all, 1));
+        assert!(!is_bookkeeping(&all[..1], 0));
+    }
+}

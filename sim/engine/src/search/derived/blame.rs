@@ -1,0 +1,23 @@
+//! Which kind of derived fault led to a finding.
+
+use super::kinds::Kind;
+use super::{Derived, Search};
+
+impl Search {
+    /// The kind of the attempt that a trial's `fault` belongs to. Without a fault, that of an attempt which only changes
+    /// the input.
+    pub(in crate::search) fn kind_of(&self, derived: &Derived, fault: Option<usize>) -> Option<&'static str> {
+        let mut attempts = derived.groups.iter().flatten();
+        let attempt = match fault {
+            Some(fault) => attempts.find(|attempt| derived.owners.get(fault) == Some(attempt)),
+            None => attempts.find(|attempt| self.attempts[**attempt].faults.is_empty()),
+        };
+        Some(self.attempts[*attempt?].kind.name())
+    }
+}
+
+/// No fault ranks first, then the derived kinds from everyday to rare, and then scripted and drawn faults.
+pub(in crate::search) fn rarity(fault: Option<&str>) -> u32 {
+    let Some(name) = fault else { return 0 };
+    1 + Kind::ALL.iter().take_while(|kind| kind.name() != name).count() as u32
+}
