@@ -63,6 +63,7 @@ pub mod slow_disk;
 pub mod slow_program;
 pub mod stall;
 pub mod stall_appends;
+pub mod stall_fetches;
 pub mod stop;
 pub mod stop_in_sync;
 pub mod stuck_disk;

@@ -263,6 +263,11 @@ pub trait Filter {
         Fate::Sent
     }
 
+    /// Whether the requests that it holds are released when one of this API follows on their connection.
+    fn yields_to(&self, _api: ApiKey) -> bool {
+        false
+    }
+
     /// The status with which the HTTP request that begins with these bytes is answered, instead of by its server.
     fn rejects(&self, _bytes: &PassingBytes<'_>) -> Option<u16> {
         None

@@ -46,6 +46,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::reset_offsets::ENTRY,
     &super::elect_leaders::ENTRY,
     &super::http_error::ENTRY,
+    &super::stall_fetches::ENTRY,
 ];
 
 /// The keys that say what a fault does.

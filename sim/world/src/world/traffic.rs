@@ -297,7 +297,11 @@ impl World<'_> {
         if state.condition != Condition::Open {
             return;
         }
-        let is_held = state.held[direction as usize];
+        let mut is_held = state.held[direction as usize];
+        if is_held && let Some(stream) = self.faults.filters.take_yielding(&message) {
+            self.release(stream);
+            is_held = false;
+        }
         if matches!(&message.body, Body::Request(request) if !request.is_answered()) {
             self.write_to_socket(connection, message.id, message.size);
         }

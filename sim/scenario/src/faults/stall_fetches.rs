@@ -1,0 +1,92 @@
+//! `stall_fetches`: a client gets no records, while its other requests are answered.
+
+use core::time::Duration;
+
+use broker_core::protocol::ApiKey;
+
+use super::kind_keys::kind;
+use super::lasting::Filtering;
+use super::{
+    Applied, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, target,
+};
+use crate::toml_file::keys::Type;
+
+/// See [`StallFetches`].
+pub const ENTRY: Entry = Entry {
+    key: kind(
+        "stall_fetches",
+        Type::Target,
+        "holds each Fetch request of a client until the fault ends, or until another kind of request waits behind it. \
+         This draws out a restore of state or a catch-up, which otherwise takes no time",
+    ),
+    allows: "no anomaly by itself: the client reads its records later",
+    examples: &["\"client billing/1\""],
+    read: |value| target::read(value).map(|target| StallFetches(target).into()),
+    drawn: &[],
+};
+
+/// Unlike a `hold`, it does not block the lookups that precede a restore on the same connections.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct StallFetches(pub Target);
+
+impl StallFetches {
+    /// Stalls the fetches of these clients.
+    #[must_use]
+    pub fn new(clients: Target) -> StallFetches {
+        StallFetches(clients)
+    }
+}
+
+impl FaultKind for StallFetches {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn target(&self) -> Option<&Target> {
+        Some(&self.0)
+    }
+
+    fn is_on_network(&self) -> bool {
+        true
+    }
+
+    fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
+        format!("stall the fetches of {}", name(&self.0))
+    }
+
+    fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
+        let servers = self
+            .0
+            .each()
+            .iter()
+            .filter(|target| !matches!(target, Target::Client(_)));
+        let hint = "name a client, or use `hold` for the fetches of a follower";
+        let objection = |server| Objection::new("stall_fetches", format!("`{server}` is not a client"), hint);
+        servers.map(objection).collect()
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        let clients = world.resolve(&self.0);
+        world.filter(Box::new(Stalling { clients }));
+        Applied::Lasting(Box::new(Filtering))
+    }
+}
+
+struct Stalling {
+    clients: Vec<Node>,
+}
+
+impl Filter for Stalling {
+    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
+        if !message.is_held && message.api == ApiKey::Fetch && self.clients.contains(&message.from) {
+            Fate::Held
+        } else {
+            Fate::Sent
+        }
+    }
+
+    fn yields_to(&self, api: ApiKey) -> bool {
+        api != ApiKey::Fetch
+    }
+}
