@@ -8,7 +8,7 @@ use sim_scenario::faults::restart::Restart;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::{PlannedFault, Target};
 
-use super::kinds::{Area, Kind, Weight};
+use super::kinds::{Area, Frequency, Kind, Weight};
 use super::odd::Odd;
 use super::prices::Prices;
 use super::seconds;
@@ -61,6 +61,8 @@ pub(super) enum Importance {
     Secondary = 4,
     /// Steps that move records, rows and offsets.
     Primary = 8,
+    /// The program was seen to have what the kind is made for.
+    Essential = 24,
 }
 
 /// A load, by its index in the scenario.
@@ -205,9 +207,14 @@ impl Attempt {
         self
     }
 
-    /// How likely it is to find something, relative to the others.
+    /// How likely it is to find something that production would meet, relative to the others.
     pub fn chance(&self) -> f64 {
-        f64::from(self.kind.weight() as u32 * self.importance as u32)
+        let relevance = match self.kind.frequency() {
+            Frequency::Routine => 2.0,
+            Frequency::Common => 1.0,
+            Frequency::Seldom => 0.4,
+        };
+        relevance * f64::from(self.kind.weight() as u32 * self.importance as u32)
     }
 
     /// Its chance, for what it costs.

@@ -22,7 +22,7 @@ pub(super) enum Frequency {
     Routine,
     /// In an ordinary incident.
     Common,
-    /// Many deployments never do. These kinds end the first pass.
+    /// Many deployments never do. These kinds come late in the first pass.
     Seldom,
 }
 
@@ -107,11 +107,11 @@ macro_rules! kinds {
 kinds! {
     RollingDeploy          "rolling-deploy"           Service     Stop         Occasional  Routine;
     InstanceCrashes        "instance-crashes"         Service     Kill         Occasional  Routine;
+    LeaderCrashes          "leader-crashes"           Cluster     Kill         Occasional  Routine;
+    CoordinatorCrashes     "coordinator-crashes"      Cluster     Kill         Occasional  Routine;
     ConnectionsReset       "connections-reset"        Service     Lose         Frequent    Routine;
     BrokerStops            "broker-stops"             Cluster     Stop         Occasional  Routine;
     RollingRestart         "rolling-restart"          Cluster     Stop         Occasional  Routine;
-    LeaderCrashes          "leader-crashes"           Cluster     Kill         Occasional  Routine;
-    CoordinatorCrashes     "coordinator-crashes"      Cluster     Kill         Occasional  Routine;
 
     StopAtStep             "stop-at-step"             Service     Stop         Occasional  Common;
     StopInBatch            "stop-in-batch"            Service     Stop         Frequent    Common;
@@ -149,6 +149,7 @@ kinds! {
     OddRecords             "odd-records"              Input       Other        Requested   Common;
     FlakyNetwork           "flaky-network"            Service     Lose         Frequent    Common;
     SlowNetwork            "slow-network"             Service     Delay        Occasional  Common;
+    BrokerFrozen           "broker-frozen"            Cluster     Pause        Occasional  Common;
     MessageLost            "message-lost"             Service     Lose         Occasional  Common;
     MessageLate            "message-late"             Service     Delay        Occasional  Common;
     OutputTimesOut         "output-times-out"         Service     Lose         Classic     Common;
@@ -163,13 +164,15 @@ kinds! {
     KillWhenOvertaken      "kill-when-overtaken"      Service     LoseAndKill  Classic     Common;
     RebalanceWhileBlocked  "rebalance-while-blocked"  Service     Other        Frequent    Common;
     RebalanceWhilePaused   "rebalance-while-paused"   Service     Other        Frequent    Common;
-    FailoverWhilePaused    "failover-while-paused"    Cluster     Other        Occasional  Common;
+    FailoverWhilePaused    "failover-while-paused"    Cluster     Other        Frequent    Common;
     RebalanceInRestore     "rebalance-in-restore"     Service     Other        Frequent    Common;
     KillInRestore          "kill-in-restore"          Service     Kill         Occasional  Common;
     ResetInRebalance       "reset-in-rebalance"       Service     Lose         Frequent    Common;
     FailoverInRebalance    "failover-in-rebalance"    Cluster     Other        Frequent    Common;
     KillInRebalance        "kill-in-rebalance"        Service     Kill         Occasional  Common;
     RebalanceInFailover    "rebalance-in-failover"    Cluster     Other        Frequent    Common;
+    FailoverInReplication  "failover-in-replication"  Cluster     Other        Frequent    Common;
+    CommitAfterTakeover    "commit-after-takeover"    Service     Pause        Frequent    Common;
     BacklogInOutage        "backlog-in-outage"        Dependency  Other        Frequent    Common;
 
     Zombie                 "zombie"                   Service     Pause        Frequent    Common;
@@ -189,7 +192,6 @@ kinds! {
     DiskError              "disk-error"               Service     Lose         Occasional  Seldom;
     DiskStuck              "disk-stuck"               Service     Pause        Occasional  Seldom;
     DiskSlow               "disk-slow"                Service     Delay        Rare        Seldom;
-    BrokerFrozen           "broker-frozen"            Cluster     Pause        Rare        Seldom;
     BrokerReplaced         "broker-replaced"          Cluster     Other        Rare        Seldom;
     QuotaExceeded          "quota-exceeded"           Cluster     Delay        Rare        Seldom;
     ZoneFails              "zone-fails"               Cluster     Kill         Occasional  Seldom;
@@ -220,6 +222,8 @@ impl Kind {
                 | Kind::FailoverInRebalance
                 | Kind::KillInRebalance
                 | Kind::RebalanceInFailover
+                | Kind::FailoverInReplication
+                | Kind::CommitAfterTakeover
         )
     }
 }

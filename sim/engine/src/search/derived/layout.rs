@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use broker_core::random::Random;
+use sim_history::verdict::Check;
 use sim_scenario::faults::PlannedFault;
 use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::trigger::Counted;
@@ -94,6 +95,12 @@ impl Search {
         };
         resize(scenario, duration, self.subjects.patience() + SETTLE + catch_up);
         scenario.limits.after_violation.get_or_insert(AFTER_VIOLATION);
+        // A file from before these checks would let a hunt pass with only a warning.
+        for check in [Check::LateFailure, Check::StuckCommit].map(|check| check.id().to_owned()) {
+            if !scenario.allow.contains(&check) && !scenario.forbid.contains(&check) {
+                scenario.forbid.push(check);
+            }
+        }
         duration
     }
 }

@@ -1,8 +1,8 @@
 //! The order of a search's attempts.
 //!
-//! The first pass has every kind of fault, however long, so that a short hunt misses none. It opens with the faults that
-//! break the obvious code, in turn with those that every deployment meets, and ends with the rare ones. The rest follows
-//! by its promise. The seed orders all but the opening trials, so that hunts with different seeds try different faults.
+//! The first pass has every kind of fault, however long, so that a short hunt misses none. It opens with the faults
+//! that break the obvious code, in turn with those that every deployment meets. The rest follows by its promise.
+//! The seed orders all but the opening trials, so that hunts with different seeds try different faults.
 //! A hunt that continues others begins with what they have tried least.
 
 use core::time::Duration;
@@ -79,10 +79,7 @@ impl Order {
         let placed = [trials.concat(), repeated.concat()].concat();
         let taken = Vec::from_iter(all().filter(|index| !is_due(index) || placed.contains(index)));
         let rest_of_pass = first_pass(attempts, &taken, &luck(FIRST_PASS_SPREAD));
-        let is_rare = |index: &&usize| attempts[**index].kind.frequency() == Frequency::Seldom;
-        let (rare, common): (Vec<usize>, Vec<usize>) = rest_of_pass.iter().partition(is_rare);
-        trials.extend(packed_by_yield(attempts, &common, room));
-        trials.extend(packed_by_yield(attempts, &rare, room));
+        trials.extend(packed_by_yield(attempts, &rest_of_pass, room));
         let first_pass = trials.len() + repeated.len();
 
         let later_luck = luck(LATER_SPREAD);

@@ -273,19 +273,25 @@ fn first_trial_of(search: &Search, kind: Kind) -> usize {
 }
 
 #[test]
-fn everyday_faults_and_a_combination_come_early_and_rare_ones_last() {
+fn everyday_faults_and_a_combination_come_before_rare_faults() {
     for search in (0..3).map(seeded) {
-        let mut last_common = 0;
         for kind in kinds(&search) {
             let number = first_trial_of(&search, kind);
             match kind.frequency() {
                 Frequency::Routine => assert!(number < 4, "{kind:?} in {number}"),
-                Frequency::Common => last_common = last_common.max(number),
-                Frequency::Seldom => assert!(number > last_common, "{kind:?} in {number}"),
+                Frequency::Common => {}
+                Frequency::Seldom => assert!(number >= order::OPENING.len(), "{kind:?} in {number}"),
             }
         }
         assert!(trials(&search).take(5).any(|derived| derived.recoveries > 0));
     }
+}
+
+#[test]
+fn late_failures_are_forbidden_unless_the_file_allows_them() {
+    let base = scenario(&format!("allow = ['stuck-commit']{SCENARIO}"));
+    let search = Search::new(&base, &observation(), &Options::default()).unwrap();
+    assert_eq!(trials(&search).next().unwrap().scenario.forbid, ["late-failure"]);
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl Catalog<'_> {
             }
             match self.scenario.topics.iter().find(|topic| topic.name == *name) {
                 Some(topic) => {
-                    self.add_below_min_isr(topic, &partitions);
+                    self.add_write_faults(topic, &partitions);
                     self.add_new_partition(topic);
                 }
                 None => self.omit(&format!("changes to {name}"), "it is not one of the `[[topics]]`"),
@@ -152,7 +152,7 @@ impl Catalog<'_> {
         }
     }
 
-    fn add_below_min_isr(&mut self, topic: &Topic, partitions: &BTreeSet<i32>) {
+    fn add_write_faults(&mut self, topic: &Topic, partitions: &BTreeSet<i32>) {
         let name = &topic.name;
         let mut writes = self.subjects.all.iter().flat_map(|subject| &subject.client.writes);
         if !writes.any(|(written, _)| written == name) {
@@ -163,6 +163,9 @@ impl Catalog<'_> {
             return self.omit(&target, "it has one replica");
         }
         for &partition in partitions {
+            if topic.replication_factor > 2 {
+                self.add_failover_in_replication(name, partition);
+            }
             for length in [seconds(5), BEYOND_REQUEST, BEYOND_DELIVERY, LONGEST] {
                 // With one more broker down, a small cluster would lose its controller, and the ISR could not shrink.
                 let faults = vec![

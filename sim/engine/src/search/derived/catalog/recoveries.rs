@@ -3,13 +3,16 @@
 use core::time::Duration;
 
 use broker_core::protocol::ApiKey;
-use sim_scenario::faults::Target;
+use sim_scenario::faults::hold::Hold;
 use sim_scenario::faults::kill::Kill;
+use sim_scenario::faults::pause::Pause;
+use sim_scenario::faults::stall_fetches::StallFetches;
 use sim_scenario::faults::stop::Stop;
+use sim_scenario::faults::{Ends, Messages, Target};
 
 use super::points::{Point, Role};
 use super::{BEYOND_RETRIES, BRIEF, Catalog, NOW, SECOND, lasting};
-use crate::search::derived::attempt::Attempt;
+use crate::search::derived::attempt::{Attempt, Importance};
 use crate::search::derived::kinds::Kind;
 use crate::search::derived::seconds;
 use crate::search::derived::subjects::Subject;
@@ -30,8 +33,11 @@ impl Catalog<'_> {
             self.add_faults_in_rebalance(subject, api);
         }
         for point in points {
-            if !point.is_response && point.period.is_some() && matches!(point.role, Role::Output | Role::Call) {
-                self.add_faults_while_paused(subject, point);
+            match (point.role, point.period) {
+                _ if point.is_response => {}
+                (Role::Output | Role::Call, Some(_)) => self.add_faults_while_paused(subject, point),
+                (Role::Commit, Some(period)) => self.add_late_commit(subject, point, period),
+                _ => {}
             }
         }
     }
@@ -48,11 +54,21 @@ impl Catalog<'_> {
         let killed = Attempt::new(Kind::KillInRestore, &target, vec![restart.clone(), kill]);
         self.add(killed.waiting(away).recovering(subject.session + subject.startup));
 
-        // A restore of a trial's few records takes no time unless a fetch is held.
-        let held = fetch.held(away, subject.startup + BEYOND_RETRIES);
-        let leave = fetch.then(SECOND, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
+        let held = lasting(away, away + BEYOND_RETRIES, StallFetches::new(subject.target()));
+        let leave = fetch.then(BRIEF, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
         let rebalanced = Attempt::new(Kind::RebalanceInRestore, &target, vec![restart, held, leave]);
-        self.add(rebalanced.doubling(&subject.name).waiting(away));
+        // A program has state to restore if it keeps files, or reads what it writes, as with a changelog.
+        let is_stateless = subject.client.reads.is_disjoint(&subject.client.writes) && subject.client.state.is_none();
+        let importance = if is_stateless {
+            Importance::Secondary
+        } else {
+            Importance::Essential
+        };
+        let rebalanced = Attempt {
+            importance,
+            ..rebalanced
+        };
+        self.add(rebalanced.doubling(&subject.name).waiting(PAUSE));
     }
 
     fn add_faults_in_rebalance(&mut self, subject: &Subject, api: ApiKey) {
@@ -104,9 +120,48 @@ impl Catalog<'_> {
         };
         let leave = lasting(PAUSE, subject.handover(), Stop(subject.sibling()));
         self.add(attempt(Kind::RebalanceWhilePaused, leave).doubling(&subject.name));
-        if let Some((topic, partition)) = subject.client.reads.first() {
-            let stop = lasting(PAUSE, SECOND, Stop(Target::LeaderOf(topic.clone(), *partition)));
-            self.add(attempt(Kind::FailoverWhilePaused, stop));
+        let coordinators = subject.client.groups.iter().cloned().map(Target::CoordinatorOf);
+        let input = subject.client.reads.first().cloned();
+        for broker in coordinators.chain(input.map(|(topic, partition)| Target::LeaderOf(topic, partition))) {
+            let stop = lasting(PAUSE, BRIEF, Stop(broker.clone()));
+            self.add(attempt(Kind::FailoverWhilePaused, stop).variant(broker.to_string()));
         }
+    }
+
+    /// A member freezes with its commit on the way, which arrives when another has taken its partitions.
+    fn add_late_commit(&mut self, subject: &Subject, commit: &Point, period: Duration) {
+        let length = seconds(period.as_secs()) + subject.takeover() + subject.handover();
+        let pause = commit.then(NOW, lasting(NOW, length + BRIEF, Pause(subject.target())));
+        let attempt = Attempt::new(
+            Kind::CommitAfterTakeover,
+            &commit.name,
+            vec![commit.held(NOW, length), pause],
+        );
+        self.add(
+            attempt
+                .at_most(commit.importance)
+                .doubling(&subject.name)
+                .recovering(subject.handover()),
+        );
+    }
+
+    /// A leader hands over while sends wait for a slow follower. It fails them, although its successor has them.
+    pub(super) fn add_failover_in_replication(&mut self, topic: &str, partition: i32) {
+        let leader = Target::LeaderOf(topic.to_owned(), partition);
+        let fetches = Messages {
+            ends: Ends {
+                from: Target::AnotherFollowerOf(topic.to_owned(), partition),
+                to: leader.clone(),
+            },
+            api: ApiKey::Fetch,
+            response: false,
+        };
+        let wait = PAUSE * 2;
+        let faults = vec![
+            lasting(NOW, wait + SECOND, Hold(fetches)),
+            lasting(wait, BRIEF, Stop(leader.clone())),
+        ];
+        let attempt = Attempt::new(Kind::FailoverInReplication, &format!("the leaders of {topic}"), faults);
+        self.add(attempt.variant(leader.to_string()).recovering(self.failover()));
     }
 }
