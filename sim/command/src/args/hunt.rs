@@ -45,7 +45,7 @@ pub struct HuntArgs {
     /// Derive no faults of these kinds, which are named as for `--only-faults`
     #[arg(long, requires = "exec", value_name = "KINDS", value_delimiter = ',', value_parser = fault_kinds)]
     pub skip_faults: Vec<FaultKinds>,
-    /// Search for this long, such as `10m`
+    /// Search for this long, such as `10m`. With `--exec`, that includes shrinking, unless `--shrink-for` is given
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub time: Option<Duration>,
     /// Run this many trials. Unlike with `--for`, the same seed and corpus give the same hunt, whatever `--jobs` is

@@ -41,9 +41,13 @@ use super::wall::{self};
 use super::{Host, summary};
 use crate::search::corpus::{CorpusError, FILE, Hunted};
 use crate::search::{Corpus, Hunt, Options};
+use budget::Budget;
 use findings::Findings;
-use observe::{Observed, observe};
+use observe::{FirstPass, Observed, observe};
 use search::Search;
+
+/// A hunt with time for fewer runs without faults than this starts its programs cold.
+const FEW_RUNS: u32 = 5;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -51,6 +55,10 @@ enum Error {
     Plan(#[from] PlanError),
     #[error("{0}\n  hint: give a folder that `trial hunt` or `trial merge` of this version has written")]
     Load(CorpusError),
+    #[error(
+        "none of the selected kinds of fault applies to {0}\n  hint: a hunt without `--only-faults` and `--skip-faults` lists those that do"
+    )]
+    NoneSelected(String),
     #[error(transparent)]
     Known(#[from] KnownError),
     #[error(transparent)]
@@ -99,6 +107,7 @@ pub fn rank(known: Option<&Path>, whole: &RunSummary, voice: &mut Voice) {
 }
 
 fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
+    let launched = Stopwatch::start();
     let seed = match args.seed {
         Some(seed) => Some(seed),
         None => variable_seed(host.seed_variable.as_deref())?,
@@ -173,13 +182,14 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     );
     hunt.ends_trials_early = args.fail_fast && !has_known;
     let mut exit = Exit::AsExpected;
-    let started = Stopwatch::start();
+    let budget = Budget::new(args, if args.exec { launched } else { Stopwatch::start() });
     if !(has_regression && args.fail_fast) {
-        let fails_without_faults = args.exec && derive(&mut hunt, &scenarios, &mut backend, args, options.seed, voice);
+        let fails_without_faults =
+            args.exec && derive(&mut hunt, &scenarios, &mut backend, args, options.seed, &budget, voice)?;
         let search = Search {
             args,
             backend: &backend,
-            started,
+            budget: &budget,
             ends_at_failure: args.fail_fast || fails_without_faults,
         };
         if let Some(error) = search.run(&mut hunt, &mut findings, voice)? {
@@ -189,9 +199,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let is_unfinished = backend.is_stopped() || exit != Exit::AsExpected;
     let mut corpus = hunt.corpus;
     corpus.save(&folder)?;
-    let default_time = budget::for_shrinking(args.time.filter(|_| args.exec), started.elapsed());
-    let shrink_time = args.shrink_for.unwrap_or(default_time);
-    findings.shrink(&mut corpus, &backend, (!args.no_shrink).then_some(shrink_time), voice)?;
+    findings.shrink(&mut corpus, &backend, &budget, voice)?;
 
     let mut whole = findings.summary(&corpus, args.shard);
     if is_unfinished {
@@ -246,10 +254,12 @@ fn derive(
     backend: &mut Backend<'_>,
     args: &HuntArgs,
     seed: u64,
+    budget: &Budget,
     voice: &mut Voice,
-) -> bool {
+) -> Result<bool, Error> {
     let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
     let mut failed = 0;
+    let mut first_pass = FirstPass::default();
     for (index, Loaded { scenario, .. }) in scenarios.iter().enumerate() {
         let name = terminal(&scenario.name);
         let mut observed = observe(scenario, &*backend.warm(), args, seed, voice);
@@ -269,7 +279,14 @@ fn derive(
                 voice.remark(format!("{name}: it fails without faults: {}", terminal(&headline)));
                 failed += 1;
             }
-            Observed::Search(search, programs, unused) => {
+            Observed::NoneSelected => return Err(Error::NoneSelected(name)),
+            Observed::Search {
+                search,
+                programs,
+                unused,
+                wall,
+            } => {
+                first_pass.add(&search, wall);
                 if let Clients::VirtualTime(executor) = &mut backend.clients
                     && !unused.is_empty()
                 {
@@ -280,7 +297,15 @@ fn derive(
         }
         voice.flush();
     }
-    failed == scenarios.len()
+    first_pass.announce(backend.threads as u32 * u32::from(shards), budget, voice);
+    // A failure of a warm trial needs a cold one too, for which there would be no time.
+    if budget
+        .for_search()
+        .is_some_and(|time| time < first_pass.longest_run * FEW_RUNS)
+    {
+        backend.allows_snapshots = false;
+    }
+    Ok(failed == scenarios.len())
 }
 
 /// The selected scenarios, by name.
@@ -362,7 +387,7 @@ impl Error {
     fn report(self, voice: &mut Voice) -> Exit {
         let (text, exit) = match &self {
             Error::Plan(error) => (error.render(voice.terminal), error.exit()),
-            Error::Load(_) | Error::Known(_) => (format!("error: {self}"), Exit::Usage),
+            Error::Load(_) | Error::Known(_) | Error::NoneSelected(_) => (format!("error: {self}"), Exit::Usage),
             Error::Save(_) | Error::Keep(_) | Error::Publish(_) => (format!("error: {self}"), Exit::Internal),
         };
         voice.report(text);

@@ -1,5 +1,6 @@
 //! The runs without faults from which `trial hunt --exec` derives its search.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::escape::terminal;
@@ -7,9 +8,13 @@ use reports::numbers::counted;
 use sim_engine::observers::observation::{Client, Observation};
 use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::Executor;
+use sim_engine::sweep::wall::Stopwatch;
+use sim_history::units::show_duration;
 use sim_history::verdict::Word;
+use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::Scenario;
 
+use super::budget::{Budget, suggestion};
 use crate::args::hunt::HuntArgs;
 use crate::search::derived::{
     Odd, Options, Search, single_instance_reasons, unused_databases, with_restarts, with_second_instances,
@@ -22,8 +27,54 @@ pub enum Observed {
     Nothing,
     /// It fails as it is, so faults would show nothing more.
     Failure(String),
-    /// The search, the fingerprint of the programs, and the databases that they have not used.
-    Search(Box<Search>, Option<String>, BTreeSet<String>),
+    /// The flags have ruled out every fault that applies to it.
+    NoneSelected,
+    Search {
+        search: Box<Search>,
+        /// The fingerprint of the programs.
+        programs: Option<String>,
+        /// The databases that they have not used.
+        unused: BTreeSet<String>,
+        /// How long a run without faults takes.
+        wall: Duration,
+    },
+}
+
+/// What it takes to try every kind of fault once, in all scenarios.
+#[derive(Default)]
+pub struct FirstPass {
+    trials: usize,
+    /// On one core.
+    time: Duration,
+    pub longest_run: Duration,
+}
+
+impl FirstPass {
+    pub fn add(&mut self, search: &Search, wall: Duration) {
+        let (trials, runs) = search.first_pass();
+        self.trials += trials;
+        self.time += scaled(wall, runs);
+        self.longest_run = self.longest_run.max(wall);
+    }
+
+    /// `jobs` counts the trials that run at once in all shards.
+    pub fn announce(&self, jobs: u32, budget: &Budget, voice: &mut Voice) {
+        if self.trials == 0 {
+            return;
+        }
+        let estimate = suggestion(self.time / jobs.min(self.trials as u32) + self.longest_run * 2);
+        let time = show_duration(estimate);
+        let trials = counted(self.trials as u64, "trial");
+        let mut text = format!("the first pass tries each kind of fault in {trials}, and will take about {time}");
+        if budget
+            .for_search()
+            .is_some_and(|left| left + self.longest_run * 2 < estimate)
+        {
+            text += &format!("\n  hint: this hunt will end before that; `--for {time}` covers it");
+        }
+        voice.remark(text);
+        voice.flush();
+    }
 }
 
 pub fn observe(
@@ -47,8 +98,12 @@ pub fn observe(
         if args.odd_inputs.is_some() {
             remark("it has faults of its own, so `--odd-inputs` has no effect; give its producers `odd`".to_owned());
         }
+        if !args.skipped_kinds().is_empty() {
+            remark("it has faults of its own, so `--only-faults` and `--skip-faults` have no effect".to_owned());
+        }
         return Observed::Nothing;
     }
+    let stopwatch = Stopwatch::start();
     let outcome = executor.outcome(
         &base,
         seed,
@@ -61,6 +116,13 @@ pub fn observe(
     let (Some(observation), true) = (&outcome.observation, is_usable) else {
         return Observed::Failure(outcome.judgement.headline());
     };
+    let first_run = stopwatch.elapsed();
+    let single_instance = try_second_instances(&base, observation, executor);
+    // The first run also fills caches and takes snapshots.
+    let wall = match single_instance {
+        Some(_) => first_run.min(stopwatch.elapsed() - first_run),
+        None => first_run,
+    };
     let options = Options {
         seed: hunt_seed,
         odd: match args.odd_inputs.as_deref() {
@@ -69,7 +131,7 @@ pub fn observe(
         },
         longest: args.time.filter(|_| !executor.is_deterministic()).map(|time| time / 2),
         skipped: args.skipped_kinds(),
-        single_instance: try_second_instances(&base, observation, executor),
+        single_instance: single_instance.unwrap_or_default(),
     };
     match Search::new(&base, observation, &options) {
         Some(search) => {
@@ -83,8 +145,14 @@ pub fn observe(
                     "no program called {name}, so it gets no faults, and trials may do without it"
                 ));
             }
-            Observed::Search(Box::new(search), outcome.programs.map(|files| files.project), unused)
+            Observed::Search {
+                search: Box::new(search),
+                programs: outcome.programs.map(|files| files.project),
+                unused,
+                wall,
+            }
         }
+        None if !options.skipped.is_empty() => Observed::NoneSelected,
         None => {
             remark("no fault can be derived from what its programs do, so only the seeds differ".to_owned());
             Observed::Nothing
@@ -92,8 +160,13 @@ pub fn observe(
     }
 }
 
-/// Gives each consumer group's only member a second instance. Returns those that cannot have one, with the reasons.
-fn try_second_instances(base: &Scenario, alone: &Observation, executor: &dyn Executor) -> BTreeMap<String, String> {
+/// Gives each consumer group's only member a second instance. Returns those that cannot have one, with the reasons,
+/// or `None` if there was nothing to try.
+fn try_second_instances(
+    base: &Scenario,
+    alone: &Observation,
+    executor: &dyn Executor,
+) -> Option<BTreeMap<String, String>> {
     let is_member = |client: &Client| !client.groups.is_empty() && !client.reads.is_empty();
     let singles = base
         .programs
@@ -102,7 +175,7 @@ fn try_second_instances(base: &Scenario, alone: &Observation, executor: &dyn Exe
         .map(|group| group.name.as_str());
     let members = Vec::from_iter(singles.filter(|name| alone.clients.get(&format!("{name}/1")).is_some_and(is_member)));
     if members.is_empty() {
-        return BTreeMap::new();
+        return None;
     }
     let doubled = with_restarts(with_second_instances(base.clone(), |name| members.contains(&name)));
     let outcome = executor.outcome(&doubled, base.seeds.start, Wanted::default());
@@ -116,5 +189,5 @@ fn try_second_instances(base: &Scenario, alone: &Observation, executor: &dyn Exe
                 .map(|name| ((*name).to_owned(), outcome.judgement.headline().to_string())),
         );
     }
-    reasons
+    Some(reasons)
 }

@@ -14,9 +14,10 @@ use sim_engine::sweep::wall::Stopwatch;
 use sim_history::verdict::Word;
 use sim_scenario::scenario::Scenario;
 
+use super::Error;
+use super::budget::Budget;
 use super::confirm::{Reruns, Suspect, Suspects};
 use super::findings::Findings;
-use super::{Error, budget};
 use crate::args::hunt::HuntArgs;
 use crate::backend::Backend;
 use crate::line::TrialLine;
@@ -50,8 +51,7 @@ pub struct Line<'a> {
 pub struct Search<'a> {
     pub args: &'a HuntArgs,
     pub backend: &'a Backend<'a>,
-    /// `--for` counts from here.
-    pub started: Stopwatch,
+    pub budget: &'a Budget,
     pub ends_at_failure: bool,
 }
 
@@ -61,6 +61,7 @@ struct Collector<'a, 'h, 'f> {
     findings: &'a mut Findings<'f>,
     voice: &'a mut Voice,
     progress: &'a Mutex<Progress>,
+    budget: &'a Budget,
     trials: u64,
     saved: Stopwatch,
     has_ended: bool,
@@ -85,6 +86,7 @@ impl Search<'_> {
             findings,
             voice,
             progress: &progress,
+            budget: self.budget,
             trials: 0,
             saved: Stopwatch::start(),
             has_ended: false,
@@ -102,7 +104,7 @@ impl Search<'_> {
     }
 
     fn has_time(&self) -> bool {
-        self.args.time.is_none_or(|time| self.started.elapsed() < time)
+        self.budget.for_search() != Some(Duration::ZERO)
     }
 
     /// Whether the trial with this number may begin. However short the time, the first may.
@@ -137,14 +139,16 @@ impl Search<'_> {
         let suspects = Suspects::new(reruns, collector.findings.known());
         let first = collector.trials;
         let is_virtual_time = backend.runs_programs() && !backend.is_real_time();
-        let deadline = self.args.time.filter(|_| is_virtual_time).map(budget::with_grace);
         // A cold trial of real programs is not run again for its files.
         let records = backend.runs_programs() && !backend.is_warm();
         let around = |job: &Job, execute: Execute<'_>| {
             let watched = watchdog.watch(cases[job.scenario], job.seed, false);
             // The first trial always ends, so that a series of short hunts gets past a long one.
-            if let Some(deadline) = deadline.filter(|_| first > 0 || job.scenario > 0) {
-                watched.abandon_after(deadline.saturating_sub(self.started.elapsed()));
+            if is_virtual_time
+                && (first > 0 || job.scenario > 0)
+                && let Some(time) = self.budget.for_search()
+            {
+                watched.abandon_after(time);
             }
             let wanted = Wanted {
                 record: records,
@@ -268,6 +272,7 @@ impl Collector<'_, '_, '_> {
             self.saved = Stopwatch::start();
         }
         if is_new {
+            self.budget.note_finding();
             progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.voice))?;
         }
         match suspect {

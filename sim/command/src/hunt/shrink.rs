@@ -4,6 +4,7 @@ use core::ops::ControlFlow;
 use core::time::Duration;
 
 use reports::escape::terminal;
+use reports::numbers::counted;
 use sim_engine::diagnose::{Shrinking, files};
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::keep::KeepError;
@@ -15,6 +16,7 @@ use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 
 use super::Error;
+use super::budget::Budget;
 use super::findings::{Findings, Kept, write};
 use crate::backend::Backend;
 use crate::search::corpus::Finding;
@@ -27,37 +29,56 @@ const REAL_TIME_RERUNS: u64 = 4;
 const RERUN_LINE: &str = "\nin real time, it came back in ";
 
 impl Findings<'_> {
-    /// Each finding gets an equal share of what is left of the `budget`. Without one, none is shrunk.
+    /// Each finding gets an equal share of what is left for shrinking, while the `budget` lasts.
     pub fn shrink(
         &mut self,
         corpus: &mut Corpus,
         backend: &Backend<'_>,
-        budget: Option<Duration>,
+        budget: &Budget,
         voice: &mut Voice,
     ) -> Result<(), Error> {
         let mut first: Vec<(String, String)> = self.known().collect();
         first.dedup_by(|(_, one), (_, other)| one == other);
         let stopwatch = Stopwatch::start();
+        let total = budget.for_shrinking();
+        let mut unshrunk = 0;
         for (index, (name, signature)) in first.iter().enumerate() {
             let finding = corpus
                 .scenarios
                 .get_mut(name)
                 .and_then(|hunted| hunted.findings.get_mut(signature));
             let finding = finding.expect("it was written from the corpus");
-            let time = budget.map(|budget| budget.saturating_sub(stopwatch.elapsed()) / (first.len() - index) as u32);
+            let time = total.map(|total| total.saturating_sub(stopwatch.elapsed()) / (first.len() - index) as u32);
             match parse(name, name, &finding.scenario).map(|parsed| parsed.scenario) {
                 Err(error) => warn(name, &error.render(false), voice),
                 Ok(scenario) if backend.is_real_time() => count_reruns(backend, &scenario, signature, finding),
                 Ok(_) if finding.shrunk.is_some() && self.kept(name, signature, finding.seed).is_some() => {}
+                Ok(_) if budget.left() == Some(Duration::ZERO) => unshrunk += u64::from(finding.shrunk.is_none()),
                 Ok(scenario) => {
+                    let rerun = Stopwatch::start();
                     self.repeat(backend, &scenario, signature, finding)?;
-                    if let Some(time) = time.filter(|_| finding.shrunk.is_none() && !backend.is_stopped()) {
-                        self.shrink_one(backend, &scenario, (signature, finding), time, voice)?;
+                    // Shrinking ends with a trial that is still running, and with the confirmation of its result.
+                    let spare = budget
+                        .left()
+                        .unwrap_or(Duration::MAX)
+                        .saturating_sub(rerun.elapsed() * 2);
+                    match time {
+                        _ if finding.shrunk.is_some() || backend.is_stopped() => {}
+                        Some(time) if !spare.is_zero() => {
+                            self.shrink_one(backend, &scenario, (signature, finding), time.min(spare), voice)?;
+                        }
+                        _ => unshrunk += 1,
                     }
                 }
             }
             write(self.folder, name, signature, finding)?;
             corpus.save(self.folder)?;
+        }
+        if unshrunk > 0 && total.is_some() {
+            let findings = counted(unshrunk, "finding");
+            voice.remark(format!(
+                "`--for` left no time to shrink {findings}; use `trial shrink FILE --exec`, or `--shrink-for`"
+            ));
         }
         Ok(())
     }
