@@ -267,7 +267,26 @@ impl<'a> Findings<'a> {
                 replay: String::new(),
             });
         }
+        if summary.failures.is_empty() && !hunted.seen.is_empty() {
+            summary.failures.extend(untested(summary));
+        }
     }
+}
+
+/// A known crash or stall excuses the work that it leaves undone, but a hunt that compared nothing has not passed.
+fn untested(summary: &ScenarioSummary) -> Option<FailureSummary> {
+    let checked = summary.row.details.checked.as_ref()?;
+    let most = checked.comparisons().iter().map(|one| one.counts.total).max()?;
+    (most == 0).then(|| FailureSummary {
+        signature: Signature::Inconclusive("known findings left nothing to check".to_owned()).to_string(),
+        title: None,
+        verdict: Some(Word::Inconclusive),
+        check: None,
+        count: summary.row.trials,
+        seed: 0,
+        evidence: checked.to_string(),
+        replay: command("run", Path::new(&summary.file), " --exec", &[]),
+    })
 }
 
 fn keyed_failures(summary: &mut ScenarioSummary) -> impl Iterator<Item = (String, &mut FailureSummary)> {

@@ -79,7 +79,10 @@ impl<'a> Failures<'a> {
 
     /// The same where failures may share a seed, but not a folder.
     pub fn text_with(&self, folder: impl Fn(&ScenarioSummary, &FailureSummary) -> Option<PathBuf>) -> String {
-        let has_findings = self.scenarios.iter().any(|scenario| !scenario.row.findings.is_empty());
+        let has_findings = self
+            .signatures
+            .iter()
+            .all(|group| group.scenario.finding_of(group.first).is_some());
         let noun = if has_findings { "new finding" } else { "signature" };
         let total = self.scenarios.iter().map(|scenario| scenario.row.trials).sum();
         let trials = counted(total, "trial");

@@ -81,8 +81,8 @@ fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>)
         .pipeline
         .map(|index| pipelines::name(&scenario.pipelines, index));
     identity.program = distinct.program.as_ref().map(|name| service(scenario, name).to_owned());
-    // An exception or a broken rule of the protocol is the same bug with and without a fault.
-    let is_self_explanatory = matches!(distinct.step, Some(FailedStep::Exit(_)))
+    // These are the same bug with and without a fault, so shrinking may remove the last one.
+    let is_self_explanatory = finding.check == Check::CommandFailed
         || distinct.step.is_none() && distinct.pipeline.is_none() && finding.check != Check::Own;
     if !distinct.follows_fault && !is_self_explanatory {
         identity.step += ", without a fault";

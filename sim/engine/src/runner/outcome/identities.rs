@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use reports::findings::{Harm, Identified, Identity};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::judgement::misses;
 use super::{Judgement, Outcome, Signature, Verdict};
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Word};
@@ -99,8 +100,17 @@ impl Outcome {
         let mut identity = Identity::default();
         identity.check = self.judgement.word.to_string();
         identity.step = match self.judgement.failure() {
-            Some(Signature::Inconclusive(reason)) => reason.clone(),
-            Some(signature) if signature.word() == Word::Missed => signature.to_string(),
+            Some(Signature::Inconclusive(reason)) => without_numbers(reason),
+            Some(signature) if signature.word() == Word::Missed => {
+                // The signature names only the first, which would hide the others once it is accepted.
+                let all = misses(
+                    scenario,
+                    &self.findings,
+                    &self.measures,
+                    self.identities.undecided.is_none(),
+                );
+                Vec::from_iter(all.iter().map(|miss| miss.signature.to_string())).join(", ")
+            }
             _ => return,
         };
         let mut about = identified(identity);
@@ -136,4 +146,14 @@ impl Outcome {
             None => self.judgement.signature.as_ref() == Some(&failure.signature),
         }
     }
+}
+
+/// Derived trials differ in their limits and instances, which a reason may name.
+fn without_numbers(reason: &str) -> String {
+    let words = reason.split(' ').map(|word| match word.rsplit_once('/') {
+        _ if word.starts_with(|letter: char| letter.is_ascii_digit()) => "N",
+        Some((program, number)) if number.parse::<u32>().is_ok() => program,
+        _ => word,
+    });
+    Vec::from_iter(words).join(" ")
 }

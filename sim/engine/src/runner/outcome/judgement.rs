@@ -103,16 +103,7 @@ impl Judgement {
         }
         // What was seen before a limit ended the trial was seen; what was not seen might still have come.
         let is_whole = !matches!(verdict, Verdict::Inconclusive { .. });
-        let mut misses = out_of_bounds(scenario, findings, is_whole);
-        misses.extend(
-            measured
-                .iter()
-                .filter(|measured| measured.is_met == Some(false))
-                .map(|missed| Miss {
-                    signature: Signature::Measure(missed.what.clone()),
-                    evidence: missed.evidence.clone(),
-                }),
-        );
+        let misses = misses(scenario, findings, measured, is_whole);
         if let Some(first) = misses.first() {
             let evidence: Vec<&str> = misses.iter().map(|miss| &*miss.evidence).collect();
             return Judgement::new(Word::Missed, Some(first.signature.clone()), evidence.join("; "), found);
@@ -217,11 +208,22 @@ fn may_be_on_purpose(check: Check) -> bool {
 }
 
 /// Something that the scenario wants, and that the trial did not give.
-struct Miss {
+pub(super) struct Miss {
     /// Equal for misses of one kind.
-    signature: Signature,
+    pub signature: Signature,
     /// What was wanted, and what came, in a phrase.
     evidence: String,
+}
+
+pub(super) fn misses(scenario: &Scenario, findings: &Findings, measured: &[Measured], is_whole: bool) -> Vec<Miss> {
+    let mut misses = out_of_bounds(scenario, findings, is_whole);
+    for missed in measured.iter().filter(|measured| measured.is_met == Some(false)) {
+        misses.push(Miss {
+            signature: Signature::Measure(missed.what.clone()),
+            evidence: missed.evidence.clone(),
+        });
+    }
+    misses
 }
 
 /// The checks that found too much, or too little; the latter only of a trial that is whole.
