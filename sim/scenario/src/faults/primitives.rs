@@ -263,8 +263,8 @@ pub trait Filter {
         Fate::Sent
     }
 
-    /// Whether the requests that it holds are released when one of this API follows on their connection.
-    fn yields_to(&self, _api: ApiKey) -> bool {
+    /// Whether a request that it holds is released when another follows on its connection.
+    fn yields(&self) -> bool {
         false
     }
 

@@ -16,7 +16,7 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stall_fetches",
         Type::Target,
-        "holds each Fetch request of a client until the fault ends, or until another kind of request waits behind it. \
+        "holds each Fetch request of a client until the fault ends, or until another request waits behind it. \
          This draws out a restore of state or a catch-up, which otherwise takes no time",
     ),
     allows: "no anomaly by itself: the client reads its records later",
@@ -86,7 +86,7 @@ impl Filter for Stalling {
         }
     }
 
-    fn yields_to(&self, api: ApiKey) -> bool {
-        api != ApiKey::Fetch
+    fn yields(&self) -> bool {
+        true
     }
 }

@@ -120,22 +120,16 @@ impl Filters {
         stream.expect("a fault holds the stream")
     }
 
-    /// Gives back the held requests of a connection, if their fault does not make `next` wait behind them.
+    /// Gives back the held requests of a connection, if their fault lets no other wait behind them.
     #[cold]
-    pub(super) fn take_yielding(&mut self, next: &Message) -> Option<Stream> {
-        let api = match &next.body {
-            Body::Request(request) => request.api_key(),
-            Body::Segment(segment) => segment.api?,
-            Body::Response(_) => return None,
-        };
-        let is_ahead =
-            |stream: &Stream| stream.connection == next.route.connection && stream.direction == next.route.direction;
-        let index = self.streams.iter().position(is_ahead)?;
+    pub(super) fn take_yielding(&mut self, connection: Connection) -> Option<Stream> {
+        let has_requests = |stream: &Stream| stream.connection == connection && stream.direction == Direction::ToServer;
+        let index = self.streams.iter().position(has_requests)?;
         let (_, filter) = self
             .filters
             .iter()
             .find(|(fault, _)| *fault == self.streams[index].fault)?;
-        filter.yields_to(api).then(|| self.streams.remove(index))
+        filter.yields().then(|| self.streams.remove(index))
     }
 
     /// Ends the filters of a fault, and gives back what it held.

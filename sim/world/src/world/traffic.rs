@@ -298,7 +298,10 @@ impl World<'_> {
             return;
         }
         let mut is_held = state.held[direction as usize];
-        if is_held && let Some(stream) = self.faults.filters.take_yielding(&message) {
+        if is_held
+            && direction == Direction::ToServer
+            && let Some(stream) = self.faults.filters.take_yielding(connection)
+        {
             self.release(stream);
             is_held = false;
         }

@@ -118,7 +118,9 @@ impl World<'_> {
         let ((node, number), mut closes) = (of.link, of.is_closing && of.session.is_flushed());
         let client = of.client;
         let (link, mut reason) = (ConnectionId::Outbound(number), None);
-        let state = &mut self.network.connections[self.nodes[node].opened[number as usize - 1] as usize];
+        let has_waiting = !of.session.is_flushed();
+        let opened = self.nodes[node].opened[number as usize - 1];
+        let state = &mut self.network.connections[opened as usize];
         if !state.is_accepted {
             state.client_id = of.session.client_id().cloned();
         }
@@ -142,6 +144,10 @@ impl World<'_> {
                 Action::Finished(response) => self.emit(Emission::Finished { connection, response }),
                 Action::Close(why) => (closes, reason) = (true, Some(why.to_string())),
             }
+        }
+        // A session keeps later requests to itself, so they never meet the fault that holds the first.
+        if has_waiting && let Some(stream) = self.faults.filters.take_yielding(opened) {
+            self.release(stream);
         }
         if closes {
             self.close_connection(node, link);

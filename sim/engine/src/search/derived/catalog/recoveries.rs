@@ -54,21 +54,35 @@ impl Catalog<'_> {
         let killed = Attempt::new(Kind::KillInRestore, &target, vec![restart.clone(), kill]);
         self.add(killed.waiting(away).recovering(subject.session + subject.startup));
 
-        let held = lasting(away, away + BEYOND_RETRIES, StallFetches::new(subject.target()));
-        let leave = fetch.then(BRIEF, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
-        let rebalanced = Attempt::new(Kind::RebalanceInRestore, &target, vec![restart, held, leave]);
         // A program has state to restore if it keeps files, or reads what it writes, as with a changelog.
-        let is_stateless = subject.client.reads.is_disjoint(&subject.client.writes) && subject.client.state.is_none();
-        let importance = if is_stateless {
-            Importance::Secondary
-        } else {
+        let has_state = subject.client.state.is_some() || !subject.client.reads.is_disjoint(&subject.client.writes);
+        let importance = if has_state {
             Importance::Essential
+        } else {
+            Importance::Secondary
         };
-        let rebalanced = Attempt {
-            importance,
-            ..rebalanced
-        };
-        self.add(rebalanced.doubling(&subject.name).waiting(PAUSE));
+        let stall = lasting(
+            away,
+            subject.startup + BEYOND_RETRIES,
+            StallFetches::new(subject.target()),
+        );
+        // The join is the better try, since no later rebalance cures what it has broken.
+        let join = lasting(away - BRIEF, BRIEF * 2 + PAUSE, Stop(subject.sibling()));
+        let leave = fetch.then(BRIEF, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
+        for (cause, second, importance) in [
+            ("a member joins", join, importance),
+            ("a member leaves", leave, Importance::Minor),
+        ] {
+            let attempt = Attempt {
+                importance,
+                ..Attempt::new(
+                    Kind::RebalanceInRestore,
+                    &target,
+                    vec![restart.clone(), stall.clone(), second],
+                )
+            };
+            self.add(attempt.variant(cause).doubling(&subject.name).waiting(PAUSE));
+        }
     }
 
     fn add_faults_in_rebalance(&mut self, subject: &Subject, api: ApiKey) {
