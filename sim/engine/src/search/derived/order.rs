@@ -16,13 +16,14 @@ use super::packing::{Room, SHORT_TRIAL, packed, packed_by_yield};
 use super::seconds;
 
 /// The opening is the same for every seed. Its trials come from these parts, as far as each has any.
-pub(super) const OPENING: [Part; 7] = [
+pub(super) const OPENING: [Part; 8] = [
     Part::Classic,
     Part::Routine,
     Part::Classic,
     Part::Routine,
     Part::Recovery,
     Part::Classic,
+    Part::Gaps,
     Part::Classic,
 ];
 /// Routine faults share a trial of this length whatever they cost, so that even a hunt of a few trials has them all.
@@ -41,6 +42,7 @@ pub(super) enum Part {
     Classic,
     Routine,
     Recovery,
+    Gaps,
 }
 
 /// The trials whose attempts come one after another.
@@ -136,6 +138,7 @@ fn opening(attempts: &[Attempt], room: Room) -> Vec<Vec<usize>> {
         Part::Classic => classic.next(),
         Part::Routine => routine.next(),
         Part::Recovery => recovery.next(),
+        Part::Gaps => packed(attempts, &select(|kind| kind == Kind::OffsetGaps), room).pop(),
     };
     OPENING.into_iter().filter_map(next).collect()
 }

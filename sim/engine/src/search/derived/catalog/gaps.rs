@@ -52,8 +52,10 @@ impl Catalog<'_> {
         if let Some(reason) = obstacle {
             return self.omit(&format!("transactions of the producers {}", group.name), reason);
         }
-        // A reader that has asked for aborted records is right to process them.
-        let sees_aborts = readers.iter().any(|reader| reader.client.reads_uncommitted);
+        // A reader that has asked for aborted records is right to process them. Share groups get them by default.
+        let sees_aborts = readers
+            .iter()
+            .any(|reader| reader.client.reads_uncommitted || !reader.client.share_groups.is_empty());
         let abort_rate = if sees_aborts { 0.0 } else { ABORT_RATE };
         let live = Attempt::new(Kind::OffsetGaps, target, Vec::new()).variant("transactions");
         let backlog = while_away(target, readers, ABSENCE).variant("a backlog of transactions");
