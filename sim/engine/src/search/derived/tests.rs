@@ -288,10 +288,16 @@ fn everyday_faults_and_a_combination_come_before_rare_faults() {
 }
 
 #[test]
-fn late_failures_are_forbidden_unless_the_file_allows_them() {
-    let base = scenario(&format!("allow = ['stuck-commit']{SCENARIO}"));
-    let search = Search::new(&base, &observation(), &Options::default()).unwrap();
-    assert_eq!(trials(&search).next().unwrap().scenario.forbid, ["late-failure"]);
+fn late_failures_are_forbidden_unless_the_file_names_them() {
+    for line in [
+        "allow = ['stuck-commit']",
+        "expect = ['stuck-commit']",
+        "at_most.stuck-commit = 1",
+    ] {
+        let base = scenario(&format!("{line}{SCENARIO}"));
+        let search = Search::new(&base, &observation(), &Options::default()).unwrap();
+        assert_eq!(trials(&search).next().unwrap().scenario.forbid, ["late-failure"]);
+    }
 }
 
 #[test]
