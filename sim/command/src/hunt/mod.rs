@@ -55,10 +55,8 @@ enum Error {
     Plan(#[from] PlanError),
     #[error("{0}\n  hint: give a folder that `trial hunt` or `trial merge` of this version has written")]
     Load(CorpusError),
-    #[error(
-        "none of the selected kinds of fault applies to {0}\n  hint: a hunt without `--only-faults` and `--skip-faults` lists those that do"
-    )]
-    NoneSelected(String),
+    #[error("there is no fault to try\n  hint: a hunt without `--only-faults` and `--skip-faults` lists the kinds")]
+    NoneSelected,
     #[error(transparent)]
     Known(#[from] KnownError),
     #[error(transparent)]
@@ -259,6 +257,7 @@ fn derive(
 ) -> Result<bool, Error> {
     let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
     let mut failed = 0;
+    let mut unselected = 0;
     let mut first_pass = FirstPass::default();
     for (index, Loaded { scenario, .. }) in scenarios.iter().enumerate() {
         let name = terminal(&scenario.name);
@@ -279,7 +278,10 @@ fn derive(
                 voice.remark(format!("{name}: it fails without faults: {}", terminal(&headline)));
                 failed += 1;
             }
-            Observed::NoneSelected => return Err(Error::NoneSelected(name)),
+            Observed::NoneSelected => {
+                voice.report(format!("warning: {name} has no fault of the selected kinds"));
+                unselected += 1;
+            }
             Observed::Search {
                 search,
                 programs,
@@ -296,6 +298,9 @@ fn derive(
             }
         }
         voice.flush();
+    }
+    if unselected == scenarios.len() {
+        return Err(Error::NoneSelected);
     }
     first_pass.announce(backend.threads as u32 * u32::from(shards), budget, voice);
     // A failure of a warm trial needs a cold one too, for which there would be no time.
@@ -387,7 +392,7 @@ impl Error {
     fn report(self, voice: &mut Voice) -> Exit {
         let (text, exit) = match &self {
             Error::Plan(error) => (error.render(voice.terminal), error.exit()),
-            Error::Load(_) | Error::Known(_) | Error::NoneSelected(_) => (format!("error: {self}"), Exit::Usage),
+            Error::Load(_) | Error::Known(_) | Error::NoneSelected => (format!("error: {self}"), Exit::Usage),
             Error::Save(_) | Error::Keep(_) | Error::Publish(_) => (format!("error: {self}"), Exit::Internal),
         };
         voice.report(text);

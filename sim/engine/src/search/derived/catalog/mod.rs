@@ -84,6 +84,9 @@ pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) 
     catalog.add_operator_faults();
     catalog.add_offset_gaps();
     catalog.add_odd_records();
+    if !options.skipped.is_empty() {
+        catalog.omit("the nemesis", "it might draw a kind that was not selected");
+    }
     let refused = catalog.refused.iter().map(|(reason, attempts)| match &attempts[..] {
         [attempt] => format!("{}, because {reason}", attempt.name()),
         _ => format!("{}, because {reason}", counted(attempts.len() as u64, "fault")),
@@ -110,7 +113,8 @@ impl Catalog<'_> {
 
     /// Why an attempt cannot be made, or would fail a correct service.
     fn refusal(&self, attempt: &Attempt) -> Option<String> {
-        if self.options.skipped.contains(attempt.kind.name()) {
+        // Odd records have a flag of their own.
+        if self.options.skipped.contains(attempt.kind.name()) && attempt.odd.is_none() {
             return Some("of `--only-faults` or `--skip-faults`".to_owned());
         }
         let mut restarted = attempt
