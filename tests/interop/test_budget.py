@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 import venv
@@ -31,7 +32,7 @@ while True:
 """
 
 
-def hunt(folder: Path, mode: str) -> str:
+def hunt(folder: Path, mode: str, *flags: str, code: int = 0) -> str:
     (folder / "service.py").write_text(SERVICE)
     (folder / "copy.toml").write_text(
         f"""duration = "10s"
@@ -45,8 +46,8 @@ def hunt(folder: Path, mode: str) -> str:
         ]"""
     )
     command = [TRIAL, "hunt", "copy.toml", "--exec", "--trials=2", "--jobs=1", "--no-shrink", "--no-plots"]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
+    done = subprocess.run([*command, *flags], cwd=folder, capture_output=True, text=True)
+    assert done.returncode == code, done.stdout + done.stderr
     return done.stdout + done.stderr
 
 
@@ -63,6 +64,23 @@ def test_a_database_that_only_a_recovery_uses_is_started_for_it(tmp_path: Path) 
 
 def test_a_slow_service_gets_the_time_to_catch_up(tmp_path: Path) -> None:
     assert "nothing found in 2 trials" in hunt(tmp_path, "slow")
+
+
+def test_a_short_hunt_suggests_the_budget_of_its_first_pass(tmp_path: Path) -> None:
+    printed = hunt(tmp_path, "plain", "--for=1ms")
+    assert re.search(r"will take about (\w+)\n  hint: this hunt will end before that; `--for \1` covers it", printed)
+    assert "nothing found in 1 trial\n" in printed
+
+
+def test_flags_select_the_kinds_of_fault(tmp_path: Path) -> None:
+    # The topic has one partition, so the second instance of a rolling deploy never fetches.
+    ready = "--set=programs.copy.ready={ request = 'Fetch' }"
+    printed = hunt(tmp_path, "plain", "--only-faults=rolling-*", "--skip-faults=cluster", ready, "--json")
+    trials = [json.loads(line) for line in printed.splitlines() if line.startswith("{")]
+    names = {name for trial in trials for group in trial["derived"] for name in group.split(" + ")}
+    assert names == {"rolling-deploy at copy: its instances"}
+    assert "there is no fault to try" in hunt(tmp_path, "plain", "--only-faults=call-rejected", code=64)
+    assert "the kinds are rolling-deploy" in hunt(tmp_path, "plain", "--skip-faults=rolling", code=64)
 
 
 def test_an_environment_is_compiled_once_before_its_first_trial(tmp_path: Path) -> None:

@@ -23,10 +23,12 @@ pub struct Budget {
 }
 
 impl Budget {
-    pub fn new(args: &HuntArgs, started: Stopwatch) -> Budget {
+    /// Starts after the `replays` of earlier findings. However many those are, they leave half of the time.
+    pub fn new(args: &HuntArgs, replays: Duration) -> Budget {
+        let charged = if args.exec { replays } else { Duration::ZERO };
         Budget {
-            total: args.time,
-            started,
+            total: args.time.map(|time| time - charged.min(time / 2)),
+            started: Stopwatch::start(),
             is_inclusive: args.exec && args.shrink_for.is_none(),
             shrinks: !args.no_shrink,
             shrink_for: args.shrink_for,

@@ -66,6 +66,13 @@ impl<'a> Suspects<'a> {
         }
     }
 
+    /// A failure of the trial at `place` that no earlier one has had.
+    pub fn first_new(&self, place: usize, scenario: &Scenario, trial: &Finished) -> Option<(String, String)> {
+        let state = self.lock();
+        let mut failures = keys(&trial.outcome).into_iter().map(|key| (scenario.name.clone(), key));
+        failures.find(|failure| state.known_from.get(failure).is_none_or(|from| *from > place))
+    }
+
     /// Takes the trial at `place` in the round, and returns what counts for it. `prolonged` is to be run instead of a
     /// trial that had too little time.
     pub fn examine(
@@ -75,19 +82,14 @@ impl<'a> Suspects<'a> {
         prolonged: Option<Scenario>,
         finished: Finished,
     ) -> io::Result<Finished> {
-        let first_new = |trial: &Finished| {
-            let state = self.lock();
-            let mut failures = keys(&trial.outcome).into_iter().map(|key| (scenario.name.clone(), key));
-            failures.find(|failure| state.known_from.get(failure).is_none_or(|from| *from > place))
-        };
-        let Some(failure) = first_new(&finished) else {
+        let Some(failure) = self.first_new(place, scenario, &finished) else {
             return Ok(finished);
         };
         let turn = Arc::clone(self.lock().turns.entry(failure).or_default());
         let _turn = prolonged
             .is_none()
             .then(|| turn.lock().unwrap_or_else(PoisonError::into_inner));
-        if first_new(&finished).is_none() {
+        if self.first_new(place, scenario, &finished).is_none() {
             return Ok(finished);
         }
         (self.reruns.on_suspect)();

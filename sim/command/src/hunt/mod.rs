@@ -180,7 +180,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     );
     hunt.ends_trials_early = args.fail_fast && !has_known;
     let mut exit = Exit::AsExpected;
-    let budget = Budget::new(args, if args.exec { launched } else { Stopwatch::start() });
+    let budget = Budget::new(args, launched.elapsed());
     if !(has_regression && args.fail_fast) {
         let fails_without_faults =
             args.exec && derive(&mut hunt, &scenarios, &mut backend, args, options.seed, &budget, voice)?;

@@ -162,8 +162,12 @@ impl Search<'_> {
             })?;
             let is_cut_off = watched.gauge.reason().is_some();
             drop(watched);
-            // A violation that it has shown by then is worth a whole cold trial. A warm one gets it in `examine`.
-            let is_suspect = backend.runs_programs() && finished.outcome.judgement.word == Word::Violation;
+            // A new violation is worth a whole cold trial. A warm one gets it in `examine`.
+            let is_suspect = backend.runs_programs()
+                && finished.outcome.judgement.word == Word::Violation
+                && suspects
+                    .first_new(job.scenario, cases[job.scenario], &finished)
+                    .is_some();
             let is_abandoned = is_cut_off && !is_suspect;
             if is_cut_off && is_suspect && !backend.is_warm() && !backend.is_stopped() && !self.backend.is_stopped() {
                 finished = execute(wanted)?;
