@@ -184,6 +184,10 @@ fn a_commit_is_stuck_only_beyond_the_usual_counts_and_intervals() {
     };
     check("settle = '90s'", &[stuck], Word::Violation, "stuck-commit");
     check("settle = '55s'", &[stuck], Word::Inconclusive, "work to commit");
+    let mut neighbour = routing!(..0 => ["audit"], _ => []);
+    neighbour.group = "mailer";
+    neighbour.sleeps = 60;
+    check("settle = '90s'", &[stuck, neighbour], Word::Violation, "stuck-commit");
     let by_count = Service {
         commits: |offset| offset % 60 == 59,
         ..CORRECT

@@ -40,8 +40,8 @@ pub(crate) struct Programs {
     evictions: Evictions,
     quiet: Quiet,
     late_failures: LateFailures,
-    /// Those that had had the time to commit when the programs were asked to stop.
-    idle_owners: Option<BTreeSet<NodeId>>,
+    /// As they were when the programs were asked to stop.
+    overdue_commits: Option<stuck_commits::Overdue>,
     has_stalled: bool,
     /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
     lag: Duration,
@@ -92,7 +92,7 @@ impl Rule for Programs {
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
             What::Environment(Environment::Stopping) => {
                 self.stalls.stopping(scene, model);
-                self.idle_owners = Some(stuck_commits::idle_owners(scene, model, &self.quiet, &self.stalls));
+                self.overdue_commits = Some(stuck_commits::overdue(scene, model, &self.quiet, &self.stalls));
             }
             What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, scene.node),
             _ => {}
@@ -174,10 +174,10 @@ impl Programs {
         if !self.lag.is_zero() || proofs.iter().any(|check| scene.findings.violations(*check) > 0) {
             return;
         }
-        let idle = self
-            .idle_owners
-            .get_or_insert_with(|| stuck_commits::idle_owners(scene, model, &self.quiet, &self.stalls));
-        stuck_commits::report(scene, model, idle);
+        let overdue = self
+            .overdue_commits
+            .get_or_insert_with(|| stuck_commits::overdue(scene, model, &self.quiet, &self.stalls));
+        stuck_commits::report(scene, model, overdue);
         core::mem::take(&mut self.late_failures).report(scene, &self.stalls);
     }
 

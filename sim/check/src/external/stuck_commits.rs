@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use broker_core::config::IsolationLevel;
-use broker_core::types::{NodeId, Offset};
+use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::quiet::Quiet;
 use super::stalls::{Stalls, last_progress};
@@ -23,23 +23,45 @@ const RECORDS: i64 = 10;
 /// A program may look at its commit timer only when a record arrives, so the records must span a usual interval.
 const SPAN: Duration = Duration::from_secs(5);
 
-/// The owners of partitions that have had nothing to do but commit for longer than any usual interval.
-pub(super) fn idle_owners(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> BTreeSet<NodeId> {
-    let idle = scene.at.time.since(last_progress(model).unwrap_or_default().time);
-    let mut owners = BTreeSet::from_iter(model.external.claims.all().map(|claim| claim.node));
-    owners.retain(|&node| {
-        model.contract.is_service(node)
+/// The partitions whose owners have had nothing to do but commit them, for longer than any usual interval.
+pub(super) type Overdue = BTreeSet<(GroupId, TopicPartition)>;
+
+pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> Overdue {
+    let external = &model.external;
+    let progress = last_progress(model).unwrap_or_default();
+    let mut overdue = Overdue::new();
+    for claim in external.claims.all().filter(|claim| claim.uncommitted(model).is_some()) {
+        let node = claim.node;
+        let key = (claim.group.clone(), claim.partition);
+        // Unless its writes are visible, only its commits of other partitions show that a program is still at work.
+        let mut calls = external.handling.calls.all().iter();
+        let write = calls.rfind(|call| call.client == node && (call.is_of_producer() || call.is_to_dependency()));
+        let deliveries = external.handling.deliveries.get(&claim.partition);
+        let delivered = deliveries.and_then(|all| all.last()).map(|delivery| delivery.at);
+        let worked = match write {
+            Some(write) if Some(write.sent) > delivered => write.sent.min(progress),
+            _ => progress,
+        };
+        let busy = external
+            .reads
+            .committed
+            .get(&key)
+            .map_or(worked, |(_, at)| worked.max(*at));
+        if model.contract.is_service(node)
             && scene.nodes.is_up(node)
-            && idle >= INTERVAL.max(stalls.budget(model, node))
+            && scene.at.time.since(busy.time) >= INTERVAL.max(stalls.budget(model, node))
             && quiet.length(scene, model, node) >= INTERVAL
-    });
-    owners
+        {
+            overdue.insert(key);
+        }
+    }
+    overdue
 }
 
-/// Reports the partitions that the `idle` owners have not committed at their shutdown either.
-pub(super) fn report(scene: &mut Scene<'_>, model: &Model, idle: &BTreeSet<NodeId>) {
+/// Reports those that were not committed at the shutdown either.
+pub(super) fn report(scene: &mut Scene<'_>, model: &Model, overdue: &Overdue) {
     for claim in model.active_and_paused_claims().0 {
-        if idle.contains(&claim.node)
+        if overdue.contains(&(claim.group.clone(), claim.partition))
             && claim.is_committing(model)
             && !claim.is_self_fed(model)
             && let Some(evidence) = evidence(scene, model, claim)
