@@ -39,7 +39,7 @@ ready = {{ request = "Fetch" }}
     ("habits", "sink", "code", "message"),
     [
         ("purges", ROWS, 1, "orders.id lost the rows of"),
-        ("purges", "sqlite3 db 'SELECT id FROM orders AS outbox'", 0, "it may be a cache or an outbox"),
+        ("purges", "sqlite3 db 'SELECT id FROM orders AS outbox'", 0, "it may be a cache"),
         ("", f"test -e stopped || {ROWS}", 0, "its command may need a running program"),
         ("", f"test ! -e stopped && {ROWS}", 0, "which exited with code 1"),
     ],

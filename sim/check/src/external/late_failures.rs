@@ -1,7 +1,7 @@
 //! A program crashes or stands still long after the last fault, although it catches up in the end: late-failure.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::ApiKey;
 use broker_core::types::NodeId;
@@ -92,7 +92,7 @@ impl LateFailures {
     }
 
     /// They are dated at the end of the trial, so that a loss which follows from one decides the signature.
-    pub fn report(self, scene: &mut Scene<'_>, stalls: &Stalls) {
+    pub fn report(self, scene: &mut Scene<'_>, stalls: &Stalls, skipped: &BTreeSet<NodeId>) {
         let mut findings = BTreeMap::new();
         for (node, (length, evidence)) in self.standstills {
             // By now the program may have shown that it is always that slow.
@@ -105,6 +105,7 @@ impl LateFailures {
                 .into_iter()
                 .map(|(node, evidence)| (node, (CRASH, evidence))),
         );
+        findings.retain(|node, _| !skipped.contains(node));
         for (shape, evidence) in findings.into_values() {
             scene.rule(
                 Check::LateFailure,

@@ -42,6 +42,8 @@ pub(crate) struct Programs {
     late_failures: LateFailures,
     /// As they were when the programs were asked to stop.
     overdue_commits: Option<stuck_commits::Overdue>,
+    /// The instances with a violation, which says more than a suspicion about them.
+    failing: BTreeSet<NodeId>,
     has_stalled: bool,
     /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
     lag: Duration,
@@ -120,10 +122,19 @@ impl Rule for Programs {
         for race in &self.races {
             race.judge(scene, model);
         }
-        let (nodes, contract) = (scene.nodes, &model.contract);
-        let Some(healed) = model.external.healed.filter(|_| end.cut_off.is_none()) else {
-            return;
-        };
+        if let Some(healed) = model.external.healed
+            && end.cut_off.is_none()
+        {
+            self.judge_remaining_work(scene, model, healed);
+            self.report_suspicions(scene, model);
+        }
+    }
+}
+
+impl Programs {
+    fn judge_remaining_work(&mut self, scene: &mut Scene<'_>, model: &Model, healed: At) {
+        let nodes = scene.nodes;
+        let contract = &model.contract;
         let is_service = |node| nodes.is_up(node) || contract.real_clients.contains(&node) && contract.is_service(node);
         if let Some(mut evidence) = self.crash_loops.unresolved(model) {
             evidence.text += "; that happened twice, and the record was never committed";
@@ -163,22 +174,19 @@ impl Rule for Programs {
                 "a group still had work to commit: {text}; if it delays retries or commits on purpose, raise `settle`"
             ));
         }
-        self.report_suspicions(scene, model);
     }
-}
 
-impl Programs {
     fn report_suspicions(&mut self, scene: &mut Scene<'_>, model: &Model) {
-        // Each of these is the proven form of the same defect.
-        let proofs = [Check::StalledConsumer, Check::CrashLoop, Check::SlowPoll];
-        if !self.lag.is_zero() || proofs.iter().any(|check| scene.findings.violations(*check) > 0) {
+        if !self.lag.is_zero() {
             return;
         }
         let overdue = self
             .overdue_commits
             .get_or_insert_with(|| stuck_commits::overdue(scene, model, &self.quiet, &self.stalls));
+        let failing = BTreeSet::from_iter(self.failing.iter().flat_map(|node| model.peers_of(*node)));
+        overdue.retain(|(group, _)| model.external.claims.users(group).all(|node| !failing.contains(&node)));
         stuck_commits::report(scene, model, overdue);
-        core::mem::take(&mut self.late_failures).report(scene, &self.stalls);
+        core::mem::take(&mut self.late_failures).report(scene, &self.stalls, &failing);
     }
 
     /// A task that is not done, with what has held its client up.
@@ -286,6 +294,7 @@ impl Programs {
     }
 
     fn blame(&mut self, scene: &mut Scene<'_>, check: Check, shape: &str, evidence: Evidence) {
+        self.failing.extend(evidence.nodes());
         match self.host_lag() {
             Some(lag) => self.undecided = Some(format!("{lag}; that may be why {}", evidence.text)),
             None => scene.violation(check, shape, &Notes::default(), || evidence),

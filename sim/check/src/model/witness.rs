@@ -449,6 +449,11 @@ impl Evidence {
         self
     }
 
+    /// The instances that it concerns, if it names any.
+    pub fn nodes(&self) -> &[NodeId] {
+        self.subject.as_ref().map_or(&[], |subject| &subject.nodes)
+    }
+
     /// What the sequence of its finding is made from, if it has a subject.
     pub fn take_draft(&mut self, check: Check, at: At) -> Option<Draft> {
         let subject = *self.subject.take()?;

@@ -243,7 +243,7 @@ impl Pipelined {
         }
     }
 
-    /// Notes what a reading lacks, and takes the inputs that are new in it. The earlier rows stay.
+    /// Notes what a reading lacks, and takes the rows that are new in it. The earlier rows stay.
     fn sink_shrank(&mut self, since: At, at: At, rows: BTreeMap<Id, Vec<usize>>) {
         self.ignored_readings
             .push((at, "lacked rows of an earlier one".to_owned()));
@@ -254,6 +254,7 @@ impl Pipelined {
             .max()
             .copied()
             .unwrap_or_default();
+        let merges = self.merges();
         let mut shortfall = Shortfall {
             at,
             since,
@@ -262,13 +263,17 @@ impl Pipelined {
         };
         for (id, records) in self.by_id.iter_mut().filter(|(_, records)| records.has_input()) {
             shortfall.is_empty &= !rows.contains_key(id);
-            match rows.get(id) {
-                None if !records.rows.is_empty() => shortfall.ids.push(id.clone()),
-                Some(numbers) if records.rows.is_empty() && self.spec.aggregate.is_none() => {
-                    records.rows = numbers.iter().map(|number| last_row + number).collect();
-                    self.last_change = Some(at);
-                }
-                _ => {}
+            let numbers = rows.get(id).map_or(&[][..], Vec::as_slice);
+            // A duplicate may go, and a later input may delete the row.
+            let owed = if merges { 1 } else { records.inputs.len().max(1) };
+            if numbers.len() < records.rows.len().min(owed)
+                && records.inputs.iter().skip(1).all(|input| input.at < since)
+            {
+                shortfall.ids.push(id.clone());
+            } else if numbers.len() > records.rows.len() && self.spec.aggregate.is_none() {
+                let new = &numbers[records.rows.len()..];
+                records.rows.extend(new.iter().map(|number| last_row + number));
+                self.last_change = Some(at);
             }
         }
         // An empty reading may only mean that a server has stopped, so it must not hide an earlier loss.

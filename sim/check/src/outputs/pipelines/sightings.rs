@@ -22,6 +22,8 @@ pub(super) struct Place {
     pub holder: Holder,
     pub name: String,
     pub status: Option<String>,
+    /// The entry says when it will be tried again.
+    pub awaits_retry: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,6 +97,7 @@ impl Search<'_> {
                     holder,
                     name: model.topics[topic].name.clone(),
                     status: unsuccessful_status(&fields),
+                    awaits_retry: awaits_retry(&fields),
                 };
                 self.add(ids, &place, Some(send.invoked));
             }
@@ -122,6 +125,7 @@ impl Search<'_> {
                         holder: Holder::Table(*server),
                         name: table.address.name.replace(['"', '`'], ""),
                         status: unsuccessful_status(&fields),
+                        awaits_retry: awaits_retry(&fields),
                     };
                     self.add(ids, &place, None);
                 }
@@ -137,6 +141,7 @@ impl Search<'_> {
                     holder: Holder::Sink,
                     name,
                     status: None,
+                    awaits_retry: false,
                 };
                 self.add(stored.map(|(id, _)| id.clone()).collect(), &place, None);
             }
@@ -183,6 +188,12 @@ fn fields(document: &Value) -> Vec<(String, Id)> {
         all.extend(nested.into_iter().map(|(path, text)| (format!("{name}.{path}"), text)));
     }
     all
+}
+
+fn awaits_retry(fields: &[(String, Id)]) -> bool {
+    fields
+        .iter()
+        .any(|(name, _)| names::has_word(name, "retry attempt try") && names::has_word(name, "next after"))
 }
 
 fn unsuccessful_status(fields: &[(String, Id)]) -> Option<String> {

@@ -76,7 +76,7 @@ impl Outputs {
 
 /// Why a reading may lack rows although the service has lost none.
 fn doubt(spec: &scenario::Pipeline, is_empty_after_stop: bool) -> Option<&'static str> {
-    const TRANSIENT: &str = "it may be a cache or an outbox";
+    const TRANSIENT: &str = "it may be a cache, a queue or an outbox";
     let query = match spec.sink.as_ref()? {
         Listed::Command(command) | Listed::InProgram { command, .. } => {
             let line = command.argv().join(" ");
@@ -92,15 +92,44 @@ fn doubt(spec: &scenario::Pipeline, is_empty_after_stop: bool) -> Option<&'stati
         },
         Listed::Requests { .. } | Listed::Stub(_) => String::new(),
     };
+    // Folders say nothing about a sink, and these two idioms leave out no row with an id.
+    let words = Vec::from_iter(query.split_whitespace().filter_map(|word| word.rsplit('/').next()));
+    let query = words.join(" ").replace("tail -n +", "");
+    let skips_only_nulls = query.to_lowercase().contains("is not null") && !names::has_word(&query, "and");
+    let selects = names::has_word(&query, "limit head tail") || names::has_word(&query, "where") && !skips_only_nulls;
     if spec.guarantee == Guarantee::AtMostOnce {
         Some("the pipeline is at-most-once")
     } else if spec.aggregate.is_some() {
         Some("an aggregate may drop a key")
-    } else if names::is_auxiliary(&query) || names::has_word(&query, "redis") {
+    } else if names::is_auxiliary(&query) || names::has_word(&query, "redis queue pending") {
         Some(TRANSIENT)
-    } else if spec.only_outputs.is_some() || names::has_word(&query, "where limit head tail") {
+    } else if spec.only_outputs.is_some() || selects {
         Some("it selects only some rows")
     } else {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::Command;
+
+    #[test]
+    fn only_a_sink_that_may_omit_rows_is_doubted() {
+        for (command, is_doubted) in [
+            ("tail -n 20 rows.csv", true),
+            ("tail -n +2 rows.csv", false),
+            ("cat data/cache.txt", true),
+            ("cat .cache/rows.txt", false),
+            ("sqlite3 db 'SELECT id FROM orders WHERE unpaid'", true),
+            ("sqlite3 db 'SELECT id FROM orders WHERE id IS NOT NULL'", false),
+        ] {
+            let spec = scenario::Pipeline {
+                sink: Some(Listed::Command(Command::Shell(command.to_owned()))),
+                ..scenario::Pipeline::blank()
+            };
+            assert_eq!(doubt(&spec, false).is_some(), is_doubted, "{command}");
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::{NodeId, TopicId};
 
 use super::sightings::{self, Holder, Place, Sightings};
-use super::{Outputs, Pipeline, distinct, sole_input};
+use super::{Fate, Outputs, Pipeline, distinct, sole_input};
 use crate::model::Model;
 use crate::model::external::ids::Id;
 use crate::model::external::{Records, Traced};
@@ -81,12 +81,20 @@ impl Survey<'_> {
             .iter()
             .filter(|(place, _)| is_reread(self.service, place) && names::is_detour(&place.name));
         let last_retry = retries.filter_map(|(_, at)| *at).max();
+        let was_published = others.iter().any(|(_, at)| at.is_some()) || pipeline.spec.source.is_none();
+        let outputs = self.service.outputs(records);
+        let has_lost_output = outputs.iter().any(|(_, fate)| matches!(fate, Fate::Lost(_)));
         let mut endings = Vec::new();
         let mut stranded = BTreeMap::new();
         for (place, at) in others {
             let objection = match self.objection(place) {
                 None if at.is_none() && was_refused_before => Some("which may be from before this hop"),
                 None if at.is_some() && *at < last_retry => Some("from before its last retry"),
+                None if has_lost_output => Some("although its output was acknowledged"),
+                None if !was_published && names::has_word(&self.describe(place), "failed error") => {
+                    Some("although it was accepted")
+                }
+                None if self.may_be_foreign(place, records) => Some("which another program may have written"),
                 objection => objection,
             };
             match objection {
@@ -106,6 +114,35 @@ impl Survey<'_> {
             Some(place) if is_covered => Some(Whereabouts::Declined(self.describe(place))),
             _ => (!stranded.is_empty()).then_some(Whereabouts::Stranded(stranded)),
         }
+    }
+
+    /// Whether a table's server has other clients, and the service wrote nothing to it while it worked on an input.
+    fn may_be_foreign(&self, place: &Place, records: &Records) -> bool {
+        const READS: &str = "select begin commit rollback find get hget hgetall exists ping";
+        let (Holder::Table(server), Some(&input)) = (place.holder, records.inputs.first()) else {
+            return false;
+        };
+        let model = self.service.model;
+        let handling = &model.external.handling;
+        let mut others = model
+            .contract
+            .instances
+            .keys()
+            .filter(|node| !self.deciders.contains(node));
+        let is_shared = others.any(|node| model.dependencies_of(&[*node].into()).contains(&server));
+        let has_written = self.service.deliveries(input).any(|delivery| {
+            let end = handling.stopping.unwrap_or(delivery.at);
+            let work = handling.work_on(self.service.partition(input), input.offset, delivery, end);
+            handling
+                .calls
+                .between(work.start.time, work.end.time)
+                .iter()
+                .any(|call| {
+                    (call.client, call.server) == (delivery.node, server)
+                        && !names::has_word(&Wording(model).operation(call), READS)
+                })
+        });
+        is_shared && !has_written
     }
 
     /// Why an input that is in a place has not ended there.
@@ -153,9 +190,10 @@ fn is_dead_letter_topic(place: &Place) -> bool {
     matches!(place.holder, Holder::Topic(..)) && names::is_dead_letter_queue(&place.name)
 }
 
-/// Whether a place is named for retries, or is a topic that its writer reads.
+/// Whether a place is for retries, or is a topic that its writer reads.
 fn is_reread(service: &Pipeline<'_>, place: &Place) -> bool {
-    names::is_detour(&place.name)
+    place.awaits_retry
+        || names::is_detour(&place.name)
         || matches!(place.holder, Holder::Topic(topic, writer) if topics_read(service, &service.model.peers_of(writer)).contains(&topic))
 }
 
