@@ -1,7 +1,8 @@
 //! The parts of a headline: what went wrong in which sink, and the few events that led to it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::types::Offset;
 use reports::numbers::counted;
 
 use super::path::{Event, Kind};
@@ -109,53 +110,48 @@ impl<'a> Case<'a> {
                     .count(),
             )
         };
-        let mut fates = Vec::new();
+        let mut received: BTreeMap<_, Vec<(Offset, At, bool)>> = BTreeMap::new();
         for records in self.all_records() {
             if let [input] = &records.inputs[..]
                 && !input.is_discarded
                 && let Some(delivery) = self.last_delivery(input)
             {
+                let (partition, offset) = self.position(input);
                 let is_handled = !records.sent.is_empty() || !records.rows.is_empty();
                 // The result of a redelivered record may be the work of an earlier process.
-                if !is_handled || self.deliveries(self.position(input)).nth(1).is_none() {
-                    fates.push((
-                        process_of(delivery),
-                        input.partition,
-                        input.offset,
-                        delivery,
+                if !is_handled || self.deliveries((partition, offset)).nth(1).is_none() {
+                    received.entry((process_of(delivery), partition)).or_default().push((
+                        offset,
+                        delivery.at,
                         is_handled,
                     ));
                 }
             }
         }
-        fates.sort_by_key(|&(process, partition, offset, ..)| (process, partition, offset));
+        let (own_partition, own_offset) = self.scope.subject.records[0];
         let mut affected = BTreeSet::new();
         let mut is_among_them = false;
-        for run in fates.chunk_by(|one, next| (one.0, one.1) == (next.0, next.1)) {
-            let Some(lost @ 1..) = run.iter().position(|(.., is_handled)| *is_handled) else {
+        for (&(process @ (node, _), partition), records) in &mut received {
+            records.sort();
+            let (_, first, is_handled) = records[0];
+            let mut deliveries = handling.deliveries[&partition].iter();
+            if is_handled || deliveries.any(|other| other.at < first && process_of(other) == process) {
                 continue;
-            };
-            let (process, partition, first_offset, first, _) = run[0];
-            let (_, _, next_offset, next, _) = run[lost];
-            let partition = self.model.partitions[partition].id;
-            let is_first = handling.deliveries[&partition]
-                .iter()
-                .all(|other| other.at >= first.at || process_of(other) != process);
-            let mut calls = handling
-                .calls
-                .between(first.at.time, next.at.time.max(first.at.time + UNBOUNDED))
-                .iter();
+            }
+            let next = records.iter().find(|(.., is_handled)| *is_handled);
+            let until = next
+                .map_or(first.time, |(_, at, _)| at.time)
+                .max(first.time + UNBOUNDED);
+            let mut calls = handling.calls.between(first.time, until).iter();
             // If its first write failed, that says more.
-            let write =
-                calls.find(|call| call.client == first.node && (call.is_to_dependency() || call.is_of_producer()));
-            if is_first && write.is_none_or(|call| !call.has_failed()) {
+            let write = calls.find(|call| call.client == node && (call.is_to_dependency() || call.is_of_producer()));
+            if write.is_none_or(|call| !call.has_failed()) {
                 affected.insert(process);
-                let (own_partition, own_offset) = self.scope.subject.records[0];
                 is_among_them |= (process, partition) == (process_of(own), own_partition)
-                    && (first_offset..next_offset).contains(&own_offset);
+                    && next.is_some_and(|(offset, ..)| own_offset < *offset);
             }
         }
-        let starts = BTreeSet::from_iter(fates.iter().map(|(process, ..)| process)).len();
+        let starts = BTreeSet::from_iter(received.keys().map(|(process, _)| process)).len();
         let when = match affected.len() {
             _ if starts == 1 => "its start".to_owned(),
             count if count == starts => "each start".to_owned(),
