@@ -164,7 +164,7 @@ fn a_load_that_leaves_the_main_path_gets_a_warning() {
     );
     check(
         "",
-        &[routing!(..65 => ["invoices"], _ => ["declined"])],
+        &[routing!(..50 => ["invoices"], _ => ["declined"])],
         Word::Pass,
         "left the main path: the last inputs",
     );

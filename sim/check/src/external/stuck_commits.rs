@@ -35,7 +35,9 @@ pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &
         let key = (claim.group.clone(), claim.partition);
         // Unless its writes are visible, only its commits of other partitions show that a program is still at work.
         let mut calls = external.handling.calls.all().iter();
-        let write = calls.rfind(|call| call.client == node && (call.is_of_producer() || call.is_to_dependency()));
+        let write = calls.rfind(|call| {
+            model.groups.workers.is_one_program(call.client, node) && (call.is_of_producer() || call.is_to_dependency())
+        });
         let deliveries = external.handling.deliveries.get(&claim.partition);
         let delivered = deliveries.and_then(|all| all.last()).map(|delivery| delivery.at);
         let worked = match write {
