@@ -100,9 +100,9 @@ impl<'a> Suspects<'a> {
                 warm: Some(finished),
                 seeds: None,
             },
-            None if self.reruns.is_search_warm => self
-                .reruns
-                .confirm(scenario, finished, &|cold| first_new(cold).is_some())?,
+            None if self.reruns.is_search_warm => self.reruns.confirm(scenario, finished, &|cold| {
+                self.first_new(place, scenario, cold).is_some()
+            })?,
             None => Suspect {
                 scenario: scenario.clone(),
                 cold: finished,
