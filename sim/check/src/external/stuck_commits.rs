@@ -39,7 +39,9 @@ pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &
             model.groups.workers.is_one_program(call.client, node) && (call.is_of_producer() || call.is_to_dependency())
         });
         let deliveries = external.handling.deliveries.get(&claim.partition);
-        let delivered = deliveries.and_then(|all| all.last()).map(|delivery| delivery.at);
+        let delivered = deliveries
+            .and_then(|all| all.iter().rfind(|delivery| delivery.node == node))
+            .map(|delivery| delivery.at);
         let worked = match write {
             Some(write) if Some(write.sent) > delivered => write.sent.min(progress),
             _ => progress,
