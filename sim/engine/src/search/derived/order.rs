@@ -19,9 +19,9 @@ use super::seconds;
 pub(super) const OPENING: [Part; 8] = [
     Part::Classic,
     Part::Routine,
+    Part::Recovery,
     Part::Classic,
     Part::Routine,
-    Part::Recovery,
     Part::Classic,
     Part::Gaps,
     Part::Classic,

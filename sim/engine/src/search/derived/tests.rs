@@ -278,12 +278,12 @@ fn everyday_faults_and_a_combination_come_before_rare_faults() {
         for kind in kinds(&search) {
             let number = first_trial_of(&search, kind);
             match kind.frequency() {
-                Frequency::Routine => assert!(number < 4, "{kind:?} in {number}"),
+                Frequency::Routine => assert!(number < 5, "{kind:?} in {number}"),
                 Frequency::Common => {}
                 Frequency::Seldom => assert!(number >= order::OPENING.len(), "{kind:?} in {number}"),
             }
         }
-        assert!(trials(&search).take(5).any(|derived| derived.recoveries > 0));
+        assert!(trials(&search).take(3).any(|derived| derived.recoveries > 0));
     }
 }
 
