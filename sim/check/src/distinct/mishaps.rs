@@ -47,7 +47,6 @@ impl Deviation {
             node: Some(node),
             step,
             time,
-            is_circumstantial: false,
         }
     }
 
@@ -56,13 +55,7 @@ impl Deviation {
             node,
             step: FailedStep::Unseen,
             time,
-            is_circumstantial: true,
         }
-    }
-
-    pub fn circumstantial(mut self) -> Deviation {
-        self.is_circumstantial = true;
-        self
     }
 }
 
@@ -129,7 +122,7 @@ impl<'a> Mishaps<'a> {
                 .is_none_or(|exit| exit.time > *period.start());
             let mut failures = self.failures_during(node, &(last.sent.time..=last.sent.time));
             let has_failed = failures.any(|call| call.sent == last.sent) && !self.is_cut_short(last);
-            (has_failed && is_same_process).then(|| self.of_call(last).circumstantial())
+            (has_failed && is_same_process).then(|| self.of_call(last))
         })
     }
 
@@ -173,19 +166,19 @@ impl<'a> Mishaps<'a> {
             let is_meant = partition.is_none_or(|partition| change.partitions.contains(&partition));
             change.node == node && !change.is_gain && is_meant && period.contains(&change.at.time)
         })?;
-        Some(Deviation::new(node, FailedStep::Rebalance, change.at.time).circumstantial())
+        Some(Deviation::new(node, FailedStep::Rebalance, change.at.time))
     }
 
     pub fn thread_stall(&self, node: NodeId, time: SimTime) -> Option<Deviation> {
         let (at, _) = *self.model.external.handling.stalls_at(node, time).first()?;
-        Some(Deviation::new(node, FailedStep::ThreadStall, at.time).circumstantial())
+        Some(Deviation::new(node, FailedStep::ThreadStall, at.time))
     }
 
     /// The first write to a file of the instance, or of a server that it calls, that was refused or undone from `time` on.
     pub fn file_write(&self, node: NodeId, time: SimTime) -> Option<Deviation> {
         let mut all = self.model.external.disks.damage.iter();
         let damage = all.find(|one| one.until.time >= time && (one.node == node || self.calls_to(node, one.node)))?;
-        Some(Deviation::new(node, FailedStep::FileWrite, damage.at.time).circumstantial())
+        Some(Deviation::new(node, FailedStep::FileWrite, damage.at.time))
     }
 
     /// Why a record had more than one of these deliveries.
@@ -237,7 +230,7 @@ impl<'a> Mishaps<'a> {
                 Some((age, disturbance.began.time, step_of(disturbance)?))
             });
         let (_, began, step) = candidates.min()?;
-        Some(Deviation::new(node, step, began).circumstantial())
+        Some(Deviation::new(node, step, began))
     }
 
     fn calls_to(&self, client: NodeId, server: NodeId) -> bool {
@@ -266,9 +259,23 @@ impl<'a> Mishaps<'a> {
     }
 
     fn of_call(&self, call: &Call) -> Deviation {
-        let step = self.call_step(call.client, call.server, self.operation(call));
+        let step = self.call_step(call.client, call.server, self.failed_operation(call));
         // A fault that the request triggers begins when that arrives.
         Deviation::new(call.client, step, call.ended.time.max(call.sent.time + LAST_MOMENT))
+    }
+
+    /// A COMMIT that fails undoes the statement before it, and one `catch` usually covers both. It is a step of its own
+    /// only for a program that repeats the COMMIT alone.
+    fn failed_operation(&self, call: &Call) -> Option<&'a str> {
+        const COMMIT: &str = "COMMIT";
+        let operation = self.operation(call)?;
+        let calls = &self.calls[&call.client][&call.server];
+        let (earlier, later) = calls.split_at(calls.partition_point(|other| other.sent <= call.sent));
+        if operation != COMMIT || later.iter().find_map(|next| self.operation(next)) == Some(COMMIT) {
+            return Some(operation);
+        }
+        let mut statements = earlier.iter().filter_map(|other| self.operation(other));
+        statements.rfind(|statement| *statement != COMMIT)
     }
 
     /// A connection that cannot be used fails the first request that needs it.

@@ -76,7 +76,6 @@ pub(crate) fn list(
             None => subject.and_then(|subject| suspects(model, subject).pop()).or(key.node),
         };
         let time = deviation.as_ref().map_or(sighting.finding.at.time, |one| one.time);
-        let is_circumstantial = deviation.as_ref().is_some_and(|one| one.is_circumstantial);
         let mut distinct = Distinct {
             finding: sighting.finding.clone(),
             sequence: None,
@@ -86,11 +85,12 @@ pub(crate) fn list(
             time,
             follows_fault: sightings.follows_fault(time),
         };
-        // A program that fails without any fault also fails while one happens to be active.
+        // A program that fails without any fault goes on doing so after one.
         let explains = |earlier: &Distinct| {
             earlier.has_place_of(&distinct) && earlier.step == Some(FailedStep::Unseen) && !earlier.follows_fault
         };
-        if is_circumstantial && list.iter().any(explains) || list.iter().any(|earlier| earlier.is_like(&distinct)) {
+        let is_unexplained = distinct.step == Some(FailedStep::Unseen);
+        if is_unexplained && list.iter().any(explains) || list.iter().any(|earlier| earlier.is_like(&distinct)) {
             continue;
         }
         let mut alone = Findings::default();
@@ -122,12 +122,13 @@ fn trace(model: &Model, mishaps: &Mishaps<'_>, check: Check, subject: &Subject) 
     let unseen = Deviation::unseen(nodes.first().copied(), *period.end());
     let first_mishap = || {
         let own = nodes.iter().filter_map(|node| mishaps.first(*node, &period));
-        own.min_by_key(|deviation| (deviation.is_circumstantial, deviation.time))
+        // These reach every instance, and so say the least.
+        let is_common = |step: &FailedStep| matches!(step, FailedStep::Consume | FailedStep::Rebalance);
+        own.min_by_key(|deviation| (is_common(&deviation.step), deviation.time))
     };
     let seen = match check {
         Check::CrashLoop | Check::CommandFailed | Check::LateFailure if !subject.is_stall => Some(Deviation {
             step: FailedStep::Exit(exception(&subject.last_lines)),
-            is_circumstantial: false,
             ..unseen.clone()
         }),
         Check::WrongAggregate | Check::OutputOrder => {

@@ -62,8 +62,6 @@ pub(crate) struct Deviation {
     pub node: Option<NodeId>,
     pub step: FailedStep,
     pub time: SimTime,
-    /// Only the time connects the step with the record.
-    pub is_circumstantial: bool,
 }
 
 /// What the findings of one cause share, as far as that is known when they are reported.
@@ -74,8 +72,8 @@ pub(crate) struct Key {
     shape: String,
     pub pipeline: Option<usize>,
     pub node: Option<NodeId>,
-    /// With whether it is circumstantial, and whether it follows a fault.
-    step: Option<(FailedStep, bool, bool)>,
+    /// With whether it follows a fault.
+    step: Option<(FailedStep, bool)>,
 }
 
 pub(crate) struct Sighting {
@@ -123,7 +121,7 @@ impl Sightings {
             shape: shape.to_owned(),
             pipeline: self.pipeline,
             node: deviation.map_or(Some(node), |deviation| deviation.node),
-            step: deviation.map(|one| (one.step.clone(), one.is_circumstantial, self.follows_fault(one.time))),
+            step: deviation.map(|one| (one.step.clone(), self.follows_fault(one.time))),
         };
         let is_wanted = match self.all.get(&key) {
             None => true,

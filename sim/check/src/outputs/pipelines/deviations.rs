@@ -143,7 +143,6 @@ impl<'a> Tracer<'a> {
             node: members.next().or(self.writers.first().copied()),
             step: FailedStep::NotReceived,
             time: passed.time,
-            is_circumstantial: false,
         }
     }
 
@@ -259,17 +258,11 @@ impl<'a> Tracer<'a> {
             &|work| mishaps.broken_connection(work.node, &self.until_exit(work)),
             &|work| has_store.then(|| mishaps.file_write(work.node, *work.period.start()))?,
             &|work| self.exit(work.node, &work.period),
-            &|work| {
-                Some(
-                    has_topic
-                        .then(|| mishaps.failed_send(work.node, &work.period))??
-                        .circumstantial(),
-                )
-            },
+            &|work| has_topic.then(|| mishaps.failed_send(work.node, &work.period))?,
             &|work| mishaps.thread_stall(work.node, *work.period.start()),
             &|work| {
                 let backlog = Deviation::new(work.node, FailedStep::Backlog, *work.period.start());
-                work.is_in_backlog.then(|| backlog.circumstantial())
+                work.is_in_backlog.then_some(backlog)
             },
             &|work| {
                 mishaps.revocation(
@@ -301,10 +294,8 @@ impl<'a> Tracer<'a> {
     /// The exit that cut some work short.
     fn exit(&self, node: NodeId, period: &Period) -> Option<Deviation> {
         let exit = self.mishaps.exit(node, *period.start())?;
-        if period.contains(&exit.time) || self.mishaps.was_waiting_at_exit(node, period) {
-            return Some(exit);
-        }
-        (exit.time.since(*period.end()) < STRAGGLING).then(|| exit.circumstantial())
+        let is_near = exit.time.since(*period.end()) < STRAGGLING;
+        (is_near || self.mishaps.was_waiting_at_exit(node, period)).then_some(exit)
     }
 
     fn until_exit(&self, work: &Work) -> Period {
