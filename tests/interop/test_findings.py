@@ -161,7 +161,7 @@ def test_a_hunt_that_known_findings_leave_nothing_to_check_does_not_pass(project
     [step] = project.findings("first")
     project.accept(printed, step)
     project.write("", FAULTS[:1], 'settle = "12s"', other_program=idle)
-    assert "known findings left nothing to check" in project.hunt(2, "second")
+    assert "known findings left an output unchecked" in project.hunt(2, "second")
     assert project.findings("second") == {step: "known"}
 
 

@@ -273,12 +273,12 @@ impl<'a> Findings<'a> {
     }
 }
 
-/// A known crash or stall excuses the work that it leaves undone, but a hunt that compared nothing has not passed.
+/// A known crash or stall excuses the work that it leaves undone, but a hunt that never judged some pipeline has not passed.
 fn untested(summary: &ScenarioSummary) -> Option<FailureSummary> {
     let checked = summary.row.details.checked.as_ref()?;
-    let most = checked.comparisons().iter().map(|one| one.counts.total).max()?;
-    (most == 0).then(|| FailureSummary {
-        signature: Signature::Inconclusive("known findings left nothing to check".to_owned()).to_string(),
+    let least = checked.comparisons().iter().map(|one| one.counts.total).min()?;
+    (least == 0).then(|| FailureSummary {
+        signature: Signature::Inconclusive("known findings left an output unchecked".to_owned()).to_string(),
         title: None,
         verdict: Some(Word::Inconclusive),
         check: None,

@@ -9,7 +9,7 @@ use reports::run::{FailureSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
 use sim_engine::load::files::{self, Found};
 use sim_engine::runner::Wanted;
-use sim_engine::runner::outcome::Accepted;
+use sim_engine::runner::outcome::{Accepted, Signature};
 use sim_engine::sweep::accepting::Accepting;
 use sim_engine::sweep::executor::Executor as _;
 use sim_engine::sweep::identity;
@@ -17,7 +17,7 @@ use sim_engine::sweep::keep::Store;
 use sim_engine::sweep::story;
 use sim_engine::sweep::summary::{Notes, summarize};
 use sim_engine::sweep::tally::Tally;
-use sim_history::verdict::Word;
+use sim_history::verdict::{Check, Word};
 use sim_programs::virtual_time::VirtualTime;
 use sim_scenario::toml_file::error::ScenarioError;
 
@@ -88,7 +88,14 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
     executor.interrupted = Arc::clone(&backend.stop);
     // Other findings of its trial may be accepted, but a regression test never accepts its own.
     let mut accepted = Accepted::from_iter(backend.known.values().flat_map(Accepted::clone));
-    accepted.retain(|identity, _| failure.finding != Some(identity.to_string()));
+    let recorded = Signature::from(failure.signature.clone());
+    accepted.retain(|identity, _| match &failure.finding {
+        Some(title) => identity.to_string() != *title,
+        None => identity.check != recorded.check().map_or(recorded.word().as_str(), Check::name),
+    });
+    if !accepted.is_empty() {
+        scenario.limits.after_violation = None;
+    }
     let executor = Accepting {
         inner: Box::new(executor),
         known: &[(scenario.name.clone(), accepted)].into(),

@@ -95,10 +95,16 @@ pub fn tried(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
         let trials = counted(rows.clone().map(|row| row.trials).sum(), "trial");
         let has_known = rows.flat_map(|row| &row.findings).any(|finding| finding.trials > 0);
         let result = if has_known { "nothing new" } else { "nothing found" };
-        let caveat = if losses.is_empty() {
-            ""
-        } else {
+        let caveat = if !losses.is_empty() {
             ", but records were lost"
+        } else if whole
+            .scenarios
+            .iter()
+            .any(|scenario| !scenario.row.coverage.pipelines.is_empty())
+        {
+            ", but mind the warnings about pipelines"
+        } else {
+            ""
         };
         voice.say(format!("\n{result} in {trials}{caveat}"));
     }

@@ -323,6 +323,7 @@ fn conclude(
     };
     if guests == Guests::RealClients {
         outcome.identities.undecided = undecided;
+        outcome.identities.is_cut_off = matches!(report.end, End::Limit(_));
         identify::identify(&mut outcome, scenario, &judged.distinct, &report);
         let focused = outcome.identities.focused().and_then(|one| one.finding.as_ref());
         let distinct = judged.distinct.into_iter().find(|one| Some(&one.finding) == focused);

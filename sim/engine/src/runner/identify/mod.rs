@@ -83,7 +83,9 @@ fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>)
     identity.program = distinct.program.as_ref().map(|name| service(scenario, name).to_owned());
     // These are the same bug with and without a fault, so shrinking may remove the last one.
     let is_self_explanatory = finding.check == Check::CommandFailed
-        || distinct.step.is_none() && distinct.pipeline.is_none() && finding.check != Check::Own;
+        || distinct.step.is_none()
+            && distinct.pipeline.is_none()
+            && !matches!(finding.check, Check::Own | Check::StuckCommit);
     if !distinct.follows_fault && !is_self_explanatory {
         identity.step += ", without a fault";
         for kind in odd_inputs(scenario) {

@@ -1,9 +1,10 @@
 //! Names a pipeline by its ends, so that adding or moving others changes nothing.
 
 use sim_check::names::sink_name;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::runner::checked::input_name;
-use crate::scenario::{Filter, Pipeline};
+use crate::scenario::{DatabaseQuery, Filter, Listed, Pipeline, Selection};
 
 /// Parts of the names of stores in which a service notes what it has done or has yet to do.
 const BOOKKEEPING: [&str; 8] = [
@@ -17,14 +18,33 @@ const BOOKKEEPING: [&str; 8] = [
     "outbox",
 ];
 
-/// `orders -> invoices`. Only pipelines with the same ends and group are numbered.
+/// `orders -> invoices`. Pipelines with the same ends also get a hash of what they compare.
 pub(super) fn name(all: &[Pipeline], index: usize) -> String {
-    let name = ends(&all[index]);
-    let is_twin = |other: &&Pipeline| ends(other) == name && other.group == all[index].group;
-    match all[..index].iter().filter(is_twin).count() {
-        0 => name,
-        twins => format!("{name} ({})", twins + 1),
+    let pipeline = &all[index];
+    let name = ends(pipeline);
+    if all.iter().filter(|other| ends(other) == name).count() == 1 {
+        return name;
     }
+    let mut parts = vec![pipeline.matches.to_string(), pipeline.result_match().to_string()];
+    parts.extend(pipeline.group.clone());
+    for listed in pipeline.source.iter().chain(&pipeline.sink) {
+        match listed {
+            Listed::Command(command) | Listed::InProgram { command, .. } => {
+                let line = command.argv().join(" ");
+                // Absolute paths differ between machines.
+                parts.extend(line.split_whitespace().map(|word| match word.rsplit_once('/') {
+                    Some((_, file)) if word.starts_with('/') => file.to_owned(),
+                    _ => word.to_owned(),
+                }));
+            }
+            Listed::Database(DatabaseQuery {
+                selection: Selection::Sql(sql),
+                ..
+            }) => parts.push(sql.clone()),
+            _ => {}
+        }
+    }
+    format!("{name} ({:04x})", xxh3_64(parts.join(" ").as_bytes()) >> 48)
 }
 
 fn ends(pipeline: &Pipeline) -> String {
@@ -72,10 +92,10 @@ mod tests {
     }
 
     #[test]
-    fn a_name_does_not_depend_on_other_pipelines() {
+    fn a_name_does_not_depend_on_the_order_of_pipelines() {
         let all = pipelines(&["sql SELECT id FROM paid", "cat rows", "cat mails"]);
         assert_eq!(name(&all, 0), "orders -> paid.id");
-        assert_eq!(name(&all, 1), name(&all[1..2], 0));
+        assert_eq!(name(&all, 1), name(&pipelines(&["cat mails", "cat rows"]), 1));
         assert_ne!(name(&all, 1), name(&all, 2));
     }
 

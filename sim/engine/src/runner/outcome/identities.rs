@@ -22,6 +22,8 @@ pub struct Identities {
     pub(in crate::runner) focus: Option<usize>,
     /// Why the trial would be inconclusive without them.
     pub(in crate::runner) undecided: Option<String>,
+    /// Whether a limit ended the trial, so that missing outputs were not judged.
+    pub(in crate::runner) is_cut_off: bool,
 }
 
 /// The first time that a trial had a finding.
@@ -132,7 +134,7 @@ impl Outcome {
         // A program that has stopped leaves work undone, which is no further finding.
         let has_stalled = self.identities.all.iter().any(|one| one.about.harm == Harm::Stall);
         let verdict = match self.identities.undecided.clone() {
-            Some(reason) if !has_stalled => Verdict::Inconclusive { reason },
+            Some(reason) if !has_stalled || self.identities.is_cut_off => Verdict::Inconclusive { reason },
             _ => Verdict::Pass,
         };
         self.judgement = Judgement::without(scenario, &self.findings, &verdict, &self.measures, |_| true);
