@@ -42,6 +42,9 @@ struct Work {
     is_in_backlog: bool,
 }
 
+/// Looks for one kind of deviation in the work on a record.
+type Explanation<'a> = &'a dyn Fn(&Work) -> Option<Deviation>;
+
 impl<'a> Tracer<'a> {
     pub fn new(service: &'a Pipeline<'a>, nodes: &'a Nodes) -> Tracer<'a> {
         let model = service.model;
@@ -253,7 +256,7 @@ impl<'a> Tracer<'a> {
         } else {
             FailedStep::Consume
         };
-        let explanations: [&dyn Fn(&Work) -> Option<Deviation>; 9] = [
+        let explanations: [Explanation<'_>; 9] = [
             &|work| mishaps.failed_call(work.node, &self.until_exit(work)),
             &|work| mishaps.broken_connection(work.node, &self.until_exit(work)),
             &|work| has_store.then(|| mishaps.file_write(work.node, *work.period.start()))?,
@@ -280,7 +283,7 @@ impl<'a> Tracer<'a> {
     fn repeat(&self, works: &[Work], deliveries: &[&Delivery]) -> Option<Deviation> {
         let mishaps = &self.mishaps;
         let has_topic = !self.service.pipeline.spec.outputs.is_empty();
-        let explanations: [&dyn Fn(&Work) -> Option<Deviation>; 5] = [
+        let explanations: [Explanation<'_>; 5] = [
             &|work| has_topic.then(|| mishaps.failed_send(work.node, &work.period))?,
             &|work| mishaps.failed_call(work.node, &work.period),
             &|work| self.exit(work.node, &work.period),
