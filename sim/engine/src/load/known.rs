@@ -64,7 +64,8 @@ struct Entry {
 /// Each accepted finding with its reason.
 pub fn load(path: &Path) -> Result<BTreeMap<Identity, String>, KnownError> {
     let text = read_any_encoding(path).map_err(|error| KnownError::Unreadable(Box::new(error)))?;
-    parse(&show(path), &text)
+    // Entries are pasted from the page of a CI job, where spaces may not break.
+    parse(&show(path), &text.replace('\u{a0}', " "))
 }
 
 /// The table that accepts a finding, once someone has filled in the reason.
@@ -78,7 +79,7 @@ pub fn entry(identity: &Identity) -> String {
     let lines = keys
         .iter()
         .filter_map(|(key, value)| Some(format!("{key} = {}\n", quoted((*value)?))));
-    format!("[[findings]]\n{}reason = \"\"", String::from_iter(lines))
+    format!("[[findings]]\n{}reason = \"\"", String::from_iter(lines)).replace('\u{a0}', "\\u00a0")
 }
 
 fn parse(file: &str, text: &str) -> Result<BTreeMap<Identity, String>, KnownError> {
