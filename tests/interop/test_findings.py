@@ -9,6 +9,7 @@ import xml.etree.ElementTree as ET
 from pathlib import Path
 
 import pytest
+
 from harness import HERE, TRIAL
 
 RATE = "GET /rate to rates failed"
@@ -166,7 +167,8 @@ def test_a_hunt_that_known_findings_leave_nothing_to_check_does_not_pass(project
 
 
 def test_an_excused_loss_is_not_passed_over(project: Project) -> None:
-    faults = ['{ at = "4s", for = "2s", drop = { from = "client worker/1", to = "the leader of invoices/0", api = "Produce" } }']
+    drop = '{ from = "client worker/1", to = "the leader of invoices/0", api = "Produce" }'
+    faults = [f'{{ at = "4s", for = "2s", drop = {drop} }}']
     project.write("acks-zero", faults)
     printed = project.hunt(0, "excused")
     assert "nothing found in 1 trial, but records were lost" in printed

@@ -45,7 +45,7 @@ while True:
         consumer.commit(message=record, asynchronous=False)
     is_dropped = "drops-some" in BUGS and record.offset() in range(1, 1000, 7)
     if not is_dropped and call("rate") and call("tax"):
-        producer.produce("invoices", record.value(), on_delivery=lambda error, _: error and sys.exit(1))
+        producer.produce("invoices", record.value(), on_delivery=lambda error, _: sys.exit(1) if error else None)
         producer.flush()
     if "commits-first" not in BUGS:
         consumer.commit(message=record, asynchronous=False)
