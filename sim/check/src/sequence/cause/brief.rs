@@ -9,7 +9,7 @@ use super::path::{Event, Kind};
 use super::work::{UNBOUNDED, Work};
 use super::{Case, contrast};
 use crate::history::{At, Environment, SimTime};
-use crate::model::external::{Delivery, Traced};
+use crate::model::external::{Delivery, Pipelined, Traced};
 use crate::names;
 use crate::sequence::wording::Wording;
 use crate::verdict::Check;
@@ -18,7 +18,7 @@ use crate::words::{self, Names};
 impl<'a> Case<'a> {
     /// `None` if the finding is about no result of a pipeline.
     pub(super) fn symptom(&self) -> Option<String> {
-        let pipeline = self.pipeline?;
+        let pipeline = self.pipeline.or_else(|| self.claimed_pipeline())?;
         let mut pipelines = self.model.external.pipelines.iter();
         let index = pipelines.position(|other| core::ptr::eq(other, pipeline))?;
         let sink = names::results(&self.model.contract.pipelines, index);
@@ -43,6 +43,20 @@ impl<'a> Case<'a> {
             Check::ScatteredKey => format!("the outputs of one key are in several partitions of {sink}"),
             Check::WrongAggregate => format!("{id} has a wrong result in {sink}"),
             _ => return None,
+        })
+    }
+
+    /// A pipeline whose input is assigned to the failing program, which may have stalled without receiving a record.
+    fn claimed_pipeline(&self) -> Option<&'a Pipelined> {
+        let external = &self.model.external;
+        let claims = external
+            .claims
+            .all()
+            .filter(|claim| self.scope.subject.nodes.contains(&claim.node));
+        let claimed = BTreeSet::from_iter(claims.map(|claim| claim.partition));
+        external.pipelines.iter().find(|pipeline| {
+            let mut inputs = pipeline.by_id.values().flat_map(|records| &records.inputs);
+            inputs.any(|input| claimed.contains(&self.model.partitions[input.partition].id))
         })
     }
 
