@@ -220,10 +220,15 @@ impl Catalog<'_> {
         }
         if point.role != Role::Commit && subject.is_member() {
             // If every connection is blocked, so is every worker, and none can commit past the record of another.
-            let faults = vec![
-                point.lost_on_one_connection(NOW, wait + delay + SECOND),
-                point.then(delay, aim.kill(NOW)),
-            ];
+            let blocked = wait + delay + SECOND;
+            let round = |at| {
+                [
+                    point.lost_on_one_connection(at, blocked),
+                    point.then(delay, aim.kill(at)),
+                ]
+            };
+            // By chance all workers may end up on the blocked connection, so there is a second round.
+            let faults = [round(NOW), round(blocked + aim.rejoin() + BRIEF)].concat();
             let mut overtaken = aim.attempt(Kind::KillWhenOvertaken, faults).with_cores(&subject.name);
             if point.importance < Importance::Primary {
                 overtaken = overtaken.at_most(Importance::Minor);
