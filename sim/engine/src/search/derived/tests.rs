@@ -263,7 +263,11 @@ fn the_first_pass_has_every_kind_and_repeats_only_classic_ones() {
             assert!(seen.insert(kind) || kind.weight() == Weight::Classic, "{kind:?}");
         }
         assert_eq!(seen, kinds(&search));
-        assert!(search.order.first_pass <= 40, "{}", search.order.first_pass);
+        assert!(
+            search.order.first_pass <= Kind::ALL.len() * 5 / 9,
+            "{}",
+            search.order.first_pass
+        );
     }
 }
 
@@ -512,7 +516,7 @@ fn changed_programs_get_the_opening_again_and_nothing_else() {
     let mut table = FaultTable::default();
     let opening = continued(&mut table, 0, order::OPENING.len(), false);
     let tried = [opening.clone(), continued(&mut table, 1, 10, false)].concat();
-    let mut repeated = continued(&mut table, 2, 12, true);
+    let mut repeated = continued(&mut table, 2, 3 * order::OPENING.len(), true);
     repeated.retain(|name| tried.contains(name));
     assert_eq!(repeated, opening);
 }
