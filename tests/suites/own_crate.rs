@@ -10,8 +10,7 @@ use libtest_mimic::Trial;
 const GUIDE: &str = include_str!("../../docs/your-code.md");
 
 /// Each package of the library's tree that a crate of one's own could do without.
-const UNWANTED: [&str; 14] = [
-    "apache-avro",
+const UNWANTED: [&str; 13] = [
     "clap",
     "indicatif",
     "jsonschema",

@@ -1,6 +1,6 @@
 //! Parses schemas by the rules of Avro's Java parser, as Confluent's registry configures it.
 //!
-//! The Rust library's parser differs in both directions. Where Java's 1.11 and 1.12 disagree, either is enough:
+//! Where Java's 1.11 and 1.12 disagree, either is enough:
 //! the first allows any namespace, and the second forward references and identical redefinitions.
 
 use std::collections::{BTreeMap, BTreeSet};
