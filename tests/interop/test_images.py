@@ -1,4 +1,4 @@
-"""Hunts that start real runtimes from images. `images/run` measures what that saves."""
+"""Hunts that start real runtimes from images. `tests/benches/snapshots.sh` measures what that saves."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness import ROOT, TRIAL
-from images.benchmark import PIPELINE, SERVICES
+from images.services import PIPELINE, SERVICES
 
 # Each draws an id, counts its earlier lives in TRIAL_STATE, and appends both to `lives`.
 PYTHON = """import asyncio, os, pathlib, uuid, confluent_kafka

@@ -15,7 +15,7 @@ from harness import HERE, ROOT, TRIAL
 
 LIMIT = 1.25
 PAIRS = 5
-SCENARIOS = Path(__file__).resolve().parent / "scenarios"
+SCENARIOS = ROOT / "tests/containers/scenarios"
 BUILT = ROOT / "target/programs"
 
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# measure WHEEL: times the way from a wheel to a first verdict, and then a cluster per test.
+# first-verdict.sh WHEEL: times the way from a wheel to a first verdict, and then a cluster per test.
 set -euo pipefail
 (($# == 1)) || { sed -n '2s/^# //p' "$0" >&2 && exit 64; }
 wheel=$(realpath "$1")
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-cp "$(dirname "$0")"/projects/{cluster.toml,python/test_orders.py} "$scratch"
+cp "$(dirname "$0")"/../packages/projects/{cluster.toml,python/test_orders.py} "$scratch"
 cd "$scratch"
 
 TIMEFORMAT='%1R s to make a virtual environment, install the wheel, pytest and a client, and test the kill of a leader'
