@@ -269,8 +269,9 @@ fn the_headline_is_the_earliest_finding(place: &Place) {
 
 /// The record's number and the times change whenever the simulation does.
 fn the_manual_follows_a_lost_record(place: &Place) {
-    let manual = include_str!("../../../docs/command.md");
+    let manual = include_str!("../../../docs/hunting.md");
     let (_, section) = manual.split_once("## Replaying a failure").expect("the section");
+    let (section, _) = section.split_once("\n## ").expect("the next section");
     let examples: Vec<&str> = section.split("$ trial ").skip(1).collect();
     assert_eq!(examples.len(), 2);
     for example in examples {
