@@ -24,6 +24,9 @@ def page_of(file: Path) -> Path:
     """Where a file of the repository is in the book."""
     if file == DOCS / "README.md":
         return DOCS / "index.md"
+    # mdBook makes only its sidebar of this file.
+    if file == DOCS / "SUMMARY.md":
+        return APPENDIX / "contents.md"
     if file.parent == DOCS and file.suffix in (".md", ".png", ".svg"):
         return file
     # Web servers often hide folders such as .github.

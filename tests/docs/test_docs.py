@@ -78,12 +78,9 @@ def test_each_figure_of_the_readme_is_where_it_links_to() -> None:
         assert f" {figure} " in " ".join(text.split()), f"{page} does not say `{figure}`"
 
 
-def test_the_index_and_the_book_list_every_page() -> None:
-    def listed(name: str) -> list[str]:
-        return re.findall(r"(?m)^- \[.*?\]\((.*?)\)", (ROOT / "docs" / name).read_text())
-
-    assert listed("README.md") == listed("SUMMARY.md")
-    assert {*listed("SUMMARY.md"), "README.md", "SUMMARY.md"} == {page.name for page in ROOT.glob("docs/*.md")}
+def test_the_contents_list_every_page() -> None:
+    listed = re.findall(r"\]\((.*?)\)", (ROOT / "docs/SUMMARY.md").read_text())
+    assert sorted([*listed, "SUMMARY.md"]) == sorted(page.name for page in ROOT.glob("docs/*.md"))
 
 
 @pytest.mark.parametrize(
