@@ -1,4 +1,5 @@
 //! Generates the reference parts of `docs/` from the same tables as `trial explain`, and tests that they are current.
+//! The pages name everything, and leave examples, clauses and the checks of Trial's internals to `explain`.
 //!
 //! `TRIAL_UPDATE_DOCS=1 cargo test -p sim-command reference` rewrites them.
 
@@ -6,15 +7,15 @@ use core::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-use sim_history::verdict::{CAUGHT, Check, Clause};
+use sim_history::units::show_count;
+use sim_history::verdict::{Check, Clause};
 use sim_scenario::faults::registry::{NAMES, REGISTRY};
 use sim_scenario::faults::target::TARGETS;
 use sim_scenario::faults::trigger::TRIGGERS;
 use sim_scenario::scenario::keys::sections;
-use sim_scenario::toml_file::keys::{Default, Key, Section};
+use sim_scenario::toml_file::keys::{Default, Key, Section, Type};
 
 use super::absent::ABSENT;
-use super::keys::default_text;
 
 /// Everything below this line of a page is generated.
 const MARKER: &str = "<!-- Generated from here on: TRIAL_UPDATE_DOCS=1 cargo test -p sim-command reference -->\n";
@@ -45,12 +46,12 @@ fn scenario_keys() -> String {
         if section.name.starts_with("faults.") {
             continue;
         }
-        let title = match section.name {
-            "" => "Top level".to_owned(),
-            name => format!("`{name}`"),
-        };
-        let _ = writeln!(text, "\n### {title}\n{}", sentence(section.meaning));
-        text += &keys(section);
+        text += &heading(section);
+        if section.name == "nemesis.weights" {
+            text += &weights(section);
+        } else {
+            text += &keys(section);
+        }
     }
     text
 }
@@ -64,45 +65,49 @@ fn faults() -> String {
     text += "\n## Kinds of faults\n";
     for entry in REGISTRY {
         let name = entry.key.name;
-        let _ = writeln!(text, "\n### `{name}`\n{}\n\n```toml", sentence(entry.key.meaning));
-        for example in entry.examples {
-            let _ = writeln!(text, "{name} = {example}");
+        let _ = writeln!(text, "\n### `{name}`\n{}\n", sentence(entry.key.meaning));
+        let example = entry.examples[0];
+        let _ = writeln!(text, "`{name} = {example}`");
+        let Some(section) = entry.key.takes.section() else {
+            continue;
+        };
+        let mut names = Vec::new();
+        for key in section.keys {
+            if matches!(key.takes, Type::Number(..) | Type::Signed(..)) {
+                names.push(format!("`{}` ({})", key.name, key.takes));
+            } else {
+                names.push(format!("`{}`", key.name));
+            }
         }
-        text += "```\n";
-        if let Some(section) = entry.key.takes.section() {
-            text += &keys(section);
-        }
-        let _ = writeln!(text, "\nAllowed: {}.", entry.allows);
+        let _ = writeln!(text, "\nKeys: {}.", names.join(", "));
     }
     text
 }
 
 fn checks() -> String {
-    let check = |check: &Check| {
-        let clauses: Vec<&str> = check.clauses().map(|clause| clause.name()).collect();
-        let quirks = CAUGHT.iter().filter(|caught| caught.by == *check);
-        let quirks: Vec<&str> = quirks.map(|caught| caught.quirk).collect();
-        [
-            format!("`{}`", check.title()),
-            check.meaning().to_owned(),
-            check.unit().name().to_owned(),
-            clauses.join(", "),
-            quirks.join(", "),
-        ]
-    };
-    let clause = |clause: &Clause| [format!("`{}`", clause.name()), clause.sentence().to_owned()];
-    let header = ["check", "finds that", "unit", "allowed by", "quirks that it catches"];
-    format!(
-        "\n## Catalogue\n{}\n## Clauses\n{}",
-        table(header, Check::ALL.iter().map(check)),
-        table(
-            ["clause", "when it applies"],
-            Clause::ALL
-                .iter()
-                .filter(|clause| !clause.excuses().is_empty())
-                .map(clause)
-        )
-    )
+    let mut text = "\n## Catalogue\n".to_owned();
+    let mut internal = Vec::new();
+    for check in Check::ALL {
+        // Only the checks of the cluster's internals and of its progress have both an id and a name.
+        if check.words().is_some() {
+            internal.push(check.name());
+        } else {
+            let _ = writeln!(text, "- `{}`: {}", check.name(), check.meaning());
+        }
+    }
+    let _ = writeln!(
+        text,
+        "\nThese check the cluster's internals and its progress: {}.",
+        quoted(&internal)
+    );
+    let clauses = Clause::ALL.iter().filter(|clause| !clause.excuses().is_empty());
+    let clauses: Vec<&str> = clauses.map(|clause| clause.name()).collect();
+    let _ = writeln!(
+        text,
+        "\n## Clauses\nAn allowed finding quotes its clause. `trial explain NAME` says when each applies: {}.",
+        quoted(&clauses)
+    );
+    text
 }
 
 fn absent_features() -> String {
@@ -112,55 +117,102 @@ fn absent_features() -> String {
     table(["feature", "in Trial"], rows)
 }
 
-/// A section's keys. What it shares with an earlier section is a link, and a type that all keys share is stated once.
+/// A table is described by the key that holds it, which its parent's list leaves out.
+fn heading(section: &Section) -> String {
+    let name = section.name;
+    if name.is_empty() {
+        return "\n### Top level\n".to_owned();
+    }
+    for key in sections().into_iter().flat_map(|parent| parent.keys) {
+        let title = match key.takes {
+            Type::Table(table) if table.name == name => format!("[{name}]"),
+            Type::Tables(table) if table.name == name => format!("[[{name}]]"),
+            _ => continue,
+        };
+        return format!("\n### `{title}`\n{}\n\n", sentence(key.meaning));
+    }
+    format!("\n### `{name}`\n{}\n\n", sentence(section.meaning))
+}
+
+/// The weights are named after faults, which have their own page.
+fn weights(section: &Section) -> String {
+    let mut drawn = Vec::new();
+    let mut others = Vec::new();
+    for key in section.keys {
+        match key.default {
+            Default::Value(weight) if weight != "0" => drawn.push(format!("{} = {weight}", key.name)),
+            _ => others.push(key.name),
+        }
+    }
+    format!(
+        "Each is a {}. The default is `{{ {} }}`; once one is given, the others are 0. \
+         `trial explain nemesis.weights` also describes {}.\n",
+        section.keys[0].takes,
+        drawn.join(", "),
+        quoted(&others)
+    )
+}
+
+/// A section's keys. What it shares with an earlier section is a link.
 fn keys(section: &Section) -> String {
     /// Fewer keys are quicker to read in place.
     const MANY: usize = 4;
-    let mut rows = key_rows(section);
+    let mut lines = key_lines(section);
     let mut text = String::new();
     let earlier = sections().into_iter().take_while(|other| other.name != section.name);
     for other in earlier.filter(|other| !other.name.starts_with("faults")) {
-        let shared = key_rows(other);
-        if shared.len() >= MANY && shared.iter().all(|row| rows.contains(row)) {
-            rows.retain(|row| !shared.contains(row));
+        let shared = key_lines(other);
+        if shared.len() >= MANY && shared.iter().all(|line| lines.contains(line)) {
+            lines.retain(|line| !shared.contains(line));
             let anchor = other.name.replace('.', "");
-            let more = if rows.is_empty() { "." } else { ", and:" };
-            let _ = writeln!(
-                text,
-                "\nIt has the keys of [`{}`](scenarios.md#{anchor}){more}",
-                other.name
-            );
+            let more = if lines.is_empty() { "." } else { ", and:\n" };
+            let _ = writeln!(text, "It has the keys of [`{}`](#{anchor}){more}", other.name);
         }
     }
-    let Some([_, _, first_type, _]) = rows.first() else {
-        return text;
-    };
-    if rows.len() >= MANY && rows.iter().all(|[_, _, takes, _]| takes == first_type) {
-        let _ = writeln!(text, "\nType of each key: {first_type}.");
-        let rows = rows
-            .into_iter()
-            .map(|[key, meaning, _, default]| [key, meaning, default]);
-        return text + &table(["key", "meaning", "default"], rows);
-    }
-    text + &table(["key", "meaning", "type", "default"], rows.into_iter())
+    text + &lines.concat()
 }
 
-fn key_rows(section: &Section) -> Vec<[String; 4]> {
-    let is_fault = |key: &Key| section.name == "faults" && NAMES.contains(&key.name);
-    let row = |key: &Key| {
-        let default = match key.default {
-            Default::Value(value) => format!("`{value}`"),
-            Default::Required => "required".to_owned(),
-            default => default_text(default).to_owned(),
-        };
-        [
-            format!("`{}`", key.name),
-            key.meaning.to_owned(),
-            key.takes.to_string(),
-            default,
-        ]
-    };
-    section.keys.iter().filter(|key| !is_fault(key)).map(row).collect()
+fn key_lines(section: &Section) -> Vec<String> {
+    let mut lines = Vec::new();
+    for key in section.keys {
+        let is_fault = section.name == "faults" && NAMES.contains(&key.name);
+        if is_fault || matches!(key.takes, Type::Table(_) | Type::Tables(_)) {
+            continue;
+        }
+        let mut notes = Vec::from_iter(values(key));
+        match key.default {
+            Default::Required => notes.push("required".to_owned()),
+            Default::Value("[]" | "{}" | "\"\"") | Default::Words("none") => {}
+            Default::Value(value) => notes.push(format!("default: `{value}`")),
+            Default::Words(words) => match words.strip_prefix("none: ") {
+                Some(effect) => notes.push(format!("if unset: {effect}")),
+                None => notes.push(format!("default: {words}")),
+            },
+        }
+        if notes.is_empty() {
+            lines.push(format!("- `{}`: {}\n", key.name, key.meaning));
+        } else {
+            lines.push(format!("- `{}`: {} ({})\n", key.name, key.meaning, notes.join("; ")));
+        }
+    }
+    lines
+}
+
+/// What a key takes, unless its meaning or its default shows that.
+fn values(key: &Key) -> Option<String> {
+    match key.takes {
+        Type::String | Type::Boolean | Type::Probability | Type::Duration | Type::PositiveDuration => None,
+        Type::Word(words) if words.iter().all(|word| key.meaning.contains(&format!("`{word}`"))) => None,
+        Type::List(Type::String) | Type::NonEmpty(Type::String) => Some("list".to_owned()),
+        Type::Whole(least, most) if most <= u64::from(u32::MAX) => {
+            Some(format!("{} to {}", show_count(least), show_count(most)))
+        }
+        takes => Some(takes.to_string()),
+    }
+}
+
+fn quoted(names: &[&str]) -> String {
+    format!("`{}`", names.join("`, `"))
 }
 
 fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
