@@ -11,10 +11,10 @@ use std::path::Path;
 
 use rustix::io::Result;
 
-use super::arch::{self, CLOCK_READ_COST, PAGE_ADDRESS, VDSO, VDSO_CODE};
+use super::arch::{self, PAGE_ADDRESS, VDSO, VDSO_CODE};
 use super::sys::SharedWords;
 use super::tracee::{Injector, Tracee, Tracer};
-use crate::clock::{Clock, Clocks, Nanos};
+use crate::clock::{CLOCK_READ_COST, Clock, Clocks, EVEN_READS, Nanos, UNEVEN_READ_COSTS};
 
 const IMAGE_ADDRESS: u64 = VDSO.address;
 /// Where its two mappings begin.
@@ -28,8 +28,11 @@ const FUNCTION_SIZE: u64 = 64;
 const NOW: usize = 0;
 const READS_LEFT: usize = 1;
 const CLOCKS: usize = 2;
+/// The index of the next clock read's cost, and the table of those costs.
+const NEXT_COST: usize = 11;
+const COSTS: usize = 12;
 /// The rest of the page is free for arguments that the supervisor substitutes.
-pub const SCRATCH_ADDRESS: u64 = PAGE_ADDRESS + 128;
+pub const SCRATCH_ADDRESS: u64 = PAGE_ADDRESS + 384;
 
 /// The page that all programs share. Only one of their threads runs at a time.
 pub struct Page(SharedWords);
@@ -41,7 +44,12 @@ impl Page {
         file.write_all(&[0; SharedWords::BYTES])?;
         // A program may change its user. The folder above keeps others out.
         file.set_permissions(PermissionsExt::from_mode(0o666))?;
-        Ok(Page(SharedWords::map(&file)?))
+        let page = SharedWords::map(&file)?;
+        let costs = [CLOCK_READ_COST; EVEN_READS].into_iter().chain(UNEVEN_READ_COSTS);
+        for (word, cost) in page.words()[COSTS..].iter().zip(costs) {
+            word.store(cost, Relaxed);
+        }
+        Ok(Page(page))
     }
 
     pub fn set_clocks(&self, clocks: &Clocks, cpu: Clock) {
@@ -55,6 +63,10 @@ impl Page {
     pub fn set_time(&self, now: Nanos, allowance: Nanos) {
         self.0.words()[NOW].store(now, Relaxed);
         self.0.words()[READS_LEFT].store(allowance / CLOCK_READ_COST, Relaxed);
+    }
+
+    pub fn restart_read_costs(&self) {
+        self.0.words()[NEXT_COST].store(0, Relaxed);
     }
 
     pub fn time(&self) -> Nanos {

@@ -151,6 +151,8 @@ pub struct Supervisor {
     page: Page,
     emulator: Emulator,
     watchdog: Watchdog,
+    /// The time at which the watchdog first interrupted the running thread, since its last progress.
+    first_sample: Option<Nanos>,
     busy_limit: Nanos,
     _pinned: Option<Pinned>,
     folder: PathBuf,
@@ -218,6 +220,7 @@ impl Supervisor {
             page,
             emulator: Emulator::default(),
             watchdog,
+            first_sample: None,
             busy_limit: options.busy_limit.as_nanos().try_into().unwrap_or(Nanos::MAX),
             _pinned: pinned,
             folder,

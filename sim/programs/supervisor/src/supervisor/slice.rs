@@ -4,10 +4,10 @@ use rustix::io::{Errno, Result};
 
 use super::call::{Call, Caller, Step};
 use super::{Event, Supervisor, calls};
-use crate::clock::{Clock, MICROSECOND, NEVER, Nanos};
-use crate::kernel::arch::{self, CLOCK_READ_COST, NO_CALL, Registers, nr};
+use crate::clock::{CLOCK_READ_COST, Clock, MICROSECOND, NEVER, Nanos};
+use crate::kernel::arch::{self, NO_CALL, Registers, nr};
 use crate::kernel::sys::Request;
-use crate::kernel::tracee::Stop;
+use crate::kernel::tracee::{Stop, Tracee};
 use crate::scheduler::ThreadId;
 
 /// The virtual time that a trapped call takes, so that time passes in a loop of calls.
@@ -25,7 +25,7 @@ impl Supervisor {
             .and_then(|container| container.first_process);
         let cpu = self.start_cpu_clock(caller.process, has_waited);
         self.page.set_clocks(&self.programs[caller.program.0].clocks, cpu);
-        self.watchdog.watch(Some(caller.tracee));
+        self.note_progress(caller.tracee);
         if !self.keeps_spinning(caller) && pending.is_none_or(|call| self.advance(call)) {
             self.resume(caller);
         }
@@ -47,6 +47,13 @@ impl Supervisor {
             self.events.clear();
             self.events.push_back(event);
         }
+    }
+
+    /// The thread begins a slice, or has made a call that takes time.
+    fn note_progress(&mut self, tracee: Tracee) {
+        self.watchdog.watch(Some(tracee));
+        self.page.restart_read_costs();
+        self.first_sample = None;
     }
 
     /// Skips the time since the process last ran, unless its thread was only held back and would have been computing.
@@ -92,7 +99,7 @@ impl Supervisor {
                 Stop::Executed(tracee) => {
                     self.executed(caller, tracee);
                     caller.tracee = tracee;
-                    self.watchdog.watch(Some(tracee));
+                    self.note_progress(tracee);
                 }
                 Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(caller) == Ok(true) => {
                     // A loop that only reads the time stamp counter has to give way too.
@@ -112,12 +119,13 @@ impl Supervisor {
     }
 
     /// Resumes a thread, and hides the watchdog's interruptions, whose times differ between runs. Returns `None` if the
-    /// thread spins and has been parked.
+    /// thread has been held or parked.
     fn run_to_stop(&mut self, caller: Caller, mut signal: i32) -> Option<Stop> {
         let tracee = caller.tracee;
         loop {
             let request = Request::Continue(std::mem::take(&mut signal));
             match self.watchdog.interruptible(|| self.tracer.resume(tracee, request)) {
+                (Stop::Signal(libc::SIGSTOP), Some(sample)) if self.hold_if_calibrating(caller, sample) => return None,
                 (Stop::Signal(libc::SIGSTOP), Some(sample)) if self.park_if_spinning(caller, sample) => return None,
                 // There is no terminal, and so no job control.
                 (Stop::Signal(libc::SIGSTOP), _) => {}
@@ -166,7 +174,7 @@ impl Supervisor {
             self.journal.call(self.now, thread, name, calls::size(&call));
             if step != Step::Gone {
                 self.spend(thread, CALL_COST);
-                self.watchdog.watch(Some(tracee));
+                self.note_progress(tracee);
             }
         }
         match step {

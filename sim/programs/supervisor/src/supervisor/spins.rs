@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use super::call::Caller;
 use super::{Event, Supervisor};
-use crate::clock::{MILLISECOND, Nanos};
+use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::kernel::procfs::Status;
 use crate::kernel::stepper::Stepper;
 use crate::kernel::watchdog::Sample;
@@ -26,6 +26,8 @@ const CONFIRMING_STEPS: usize = 128;
 const PAUSING_SAMPLES: u32 = 3;
 /// A loop is taken for endless if its process ends after it has spun for this long.
 const ENDLESS_AT_EXIT: Nanos = 500 * MILLISECOND;
+/// Calibration loops rarely want their work to take longer.
+const CALIBRATION: Nanos = 2 * SECOND;
 
 /// What is known of a thread's spinning.
 #[derive(Default)]
@@ -36,6 +38,8 @@ pub(super) struct Spinning {
     pausing_samples: u32,
     /// It has reached the busy limit before, and gets no second chance.
     was_overdue: bool,
+    /// It has been taken for a calibration loop, which happens only once.
+    was_held: bool,
 }
 
 struct Loop {
@@ -90,6 +94,28 @@ impl Loop {
 }
 
 impl Supervisor {
+    /// Lets time pass for a thread that has reached the busy limit although it reads the clock, and returns whether it
+    /// does. That ends a calibration loop for which no step of the clock is long enough.
+    ///
+    /// Only CPU time tells such a loop from ordinary work, and that differs between runs. So this is a last resort.
+    pub(super) fn hold_if_calibrating(&mut self, caller: Caller, sample: Sample) -> bool {
+        let now = self.page.time();
+        let has_read_clock = *self.first_sample.get_or_insert(now) < now;
+        if !sample.is_overdue || !has_read_clock || self.thread(caller.thread).spinning.was_held {
+            return false;
+        }
+        self.thread(caller.thread).spinning.was_held = true;
+        self.scheduler
+            .wait(caller.thread, now, self.now + CALIBRATION + MILLISECOND);
+        self.warn(format!(
+            "{} reached `limits.busy` while it timed a computation, which takes no virtual time; Trial let {} s pass, \
+             so the seed may not repeat the trial",
+            self.journal.name(caller.thread),
+            CALIBRATION / SECOND
+        ));
+        true
+    }
+
     /// Examines a thread that the watchdog has interrupted, and returns whether it has been parked.
     pub(super) fn park_if_spinning(&mut self, caller: Caller, sample: Sample) -> bool {
         let threads = self

@@ -17,7 +17,7 @@ use rustix::io::Result;
 pub use x86_64::*;
 
 use super::sys;
-use crate::clock::{Clock, ClockKind};
+use crate::clock::{Clock, ClockKind, EVEN_READS, UNEVEN_READ_COSTS};
 
 /// The number of a thread that is in no call. At a trap, it makes the kernel skip the call.
 pub const NO_CALL: i64 = -1;
@@ -89,8 +89,6 @@ fn register_bytes(tid: pid_t, set: i32) -> Result<Vec<u8>> {
 
 /// Where programs have the page that `vdso.s` reads. No kernel has pages of more than 64 KiB.
 pub const PAGE_ADDRESS: u64 = VDSO.address + (64 << 10);
-/// The virtual time that a clock read takes, so that a loop that waits for the clock ends.
-pub const CLOCK_READ_COST: u64 = 1_000;
 const VDSO_CODE_SIZE: usize = 512;
 
 macro_rules! assemble {
@@ -98,7 +96,8 @@ macro_rules! assemble {
         core::arch::global_asm!(
             include_str!($file),
             page = const PAGE_ADDRESS,
-            cost = const CLOCK_READ_COST,
+            cycle_start = const EVEN_READS,
+            cycle_end = const EVEN_READS + UNEVEN_READ_COSTS.len(),
             size = const VDSO_CODE_SIZE,
             rate_bits = const Clock::RATE_BITS,
             wall_ids = const ClockKind::WALL_IDS,

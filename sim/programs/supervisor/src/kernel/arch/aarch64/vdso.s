@@ -38,8 +38,16 @@ trial_vdso_code:
     b.pl 2f
     mov x8, {sched_yield}
     svc 0
-2:  ldr x2, [x9]
-    add x2, x2, {cost}
+2:  ldr x3, [x9, 88]
+    add x4, x9, x3, lsl 3
+    ldr x4, [x4, 96]
+    add x3, x3, 1
+    mov x5, {cycle_start}
+    cmp x3, {cycle_end}
+    csel x3, x5, x3, hs
+    str x3, [x9, 88]
+    ldr x2, [x9]
+    add x2, x2, x4
     str x2, [x9], 16
     cmp w10, 31
     b.hi 4f

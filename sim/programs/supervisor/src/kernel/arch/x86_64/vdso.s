@@ -59,8 +59,14 @@ trial_vdso_code:
     jns 2f
     mov eax, {sched_yield}
     syscall
-2:  mov rax, [r8]
-    add rax, {cost}
+2:  mov rcx, [r8 + 88]
+    mov rax, [r8 + 8 * rcx + 96]
+    inc ecx
+    mov edx, {cycle_start}
+    cmp ecx, {cycle_end}
+    cmovae ecx, edx
+    mov [r8 + 88], rcx
+    add rax, [r8]
     mov [r8], rax
     add r8, 16
     cmp edi, 31
