@@ -20,6 +20,10 @@ pub struct ProcessState {
     pub executable: PathBuf,
     directory: PathBuf,
     umask: u64,
+    /// Whether it adopts orphans, as `tini -s` does.
+    is_subreaper: bool,
+    /// The signal that it gets when its parent ends, or 0.
+    death_signal: u32,
     /// The kernel's `sigaction` for each signal that does not have the default.
     actions: Vec<(u64, [u64; 4])>,
     /// The soft and the hard limit of each resource.
@@ -51,6 +55,10 @@ impl ProcessState {
             executable: fs::read_link(format!("/proc/{}/exe", remote.tracee.0))?,
             directory: fs::read_link(format!("/proc/{}/cwd", remote.tracee.0))?,
             umask: remote.call(libc::SYS_umask, &[0])?,
+            is_subreaper: remote
+                .query::<u32>(libc::SYS_prctl, &[libc::PR_GET_CHILD_SUBREAPER as u64, SCRATCH_ADDRESS])?
+                != 0,
+            death_signal: remote.query(libc::SYS_prctl, &[libc::PR_GET_PDEATHSIG as u64, SCRATCH_ADDRESS])?,
             actions,
             limits,
         })
@@ -59,6 +67,14 @@ impl ProcessState {
     pub fn restore(&self, remote: &mut Remote<'_>, renaming: &Renaming<'_>) -> Result<()> {
         remote.call(libc::SYS_chdir, &[remote.put_path(&renaming.path(&self.directory))?])?;
         remote.call(libc::SYS_umask, &[self.umask])?;
+        remote.call(
+            libc::SYS_prctl,
+            &[libc::PR_SET_CHILD_SUBREAPER as u64, self.is_subreaper.into()],
+        )?;
+        remote.call(
+            libc::SYS_prctl,
+            &[libc::PR_SET_PDEATHSIG as u64, self.death_signal.into()],
+        )?;
         for (signal, action) in &self.actions {
             remote.call(
                 libc::SYS_rt_sigaction,

@@ -128,7 +128,6 @@ impl Supervisor {
             SYS_inotify_init | SYS_inotify_init1 => doing("watches files"),
             SYS_signalfd | SYS_signalfd4 => doing("creates a signalfd"),
             SYS_shmget => doing("uses shared memory"),
-            SYS_setsid | SYS_setpgid => doing("changes its process group"),
             SYS_setuid | SYS_setgid | SYS_setreuid | SYS_setregid | SYS_setresuid | SYS_setresgid | SYS_setgroups
             | SYS_capset => doing("changes its privileges"),
             SYS_prctl if matches!(first as i32, PR_SET_KEEPCAPS | PR_SET_SECUREBITS) => doing("changes its privileges"),

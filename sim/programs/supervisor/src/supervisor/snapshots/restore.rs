@@ -150,12 +150,25 @@ impl Supervisor {
             listeners: self.bind_restored(sockets, launch.host)?,
         };
 
-        for saved in &snapshot.processes {
+        for (index, saved) in snapshot.processes.iter().enumerate() {
             if let Some(parent) = saved.parent {
                 let child = Remote::new(&mut self.tracer, created[parent][0])?.create(libc::SIGCHLD)?;
                 created.push(vec![child]);
-                Remote::new(&mut self.tracer, child)?.execute(&renaming.path(&saved.state.executable))?;
+                let mut remote = Remote::new(&mut self.tracer, child)?;
+                if saved.leads_session {
+                    remote.call(libc::SYS_setsid, &[])?;
+                } else if saved.group == index {
+                    remote.call(libc::SYS_setpgid, &[0, 0])?;
+                }
+                remote.execute(&renaming.path(&saved.state.executable))?;
                 vdso::install(&mut self.tracer, child, &page, [0; 16])?;
+            }
+        }
+        // A process may be older than the leader of its group.
+        for (index, saved) in snapshot.processes.iter().enumerate() {
+            if saved.group != index {
+                let group = procfs::Status::of(created[saved.group][0]).inner_id("NSpid");
+                Remote::new(&mut self.tracer, created[index][0])?.call(libc::SYS_setpgid, &[0, group as u64])?;
             }
         }
         for (index, (saved, threads)) in snapshot.processes.iter().zip(created).enumerate() {

@@ -51,13 +51,24 @@ impl Supervisor {
 
     fn save_process(&mut self, id: ThreadId, leaders: &[Tracee], quota: &mut Quota) -> io::Result<SavedProcess> {
         let leader = self.process(id).leader;
-        let parent = Tracee(Status::of(leader).inner_id("PPid"));
+        let status = Status::of(leader);
+        let parent = Tracee(status.inner_id("PPid"));
         let parent = leaders.iter().position(|other| *other == parent);
         let callers = self.threads_of(id);
         if callers[0].tracee != leader || parent.is_none() && leader != leaders[0] {
             return Err(io::Error::other(
                 "it has a process whose parent or main thread has exited",
             ));
+        }
+        let group = self
+            .processes
+            .values()
+            .position(|process| process.inner_id == status.inner_id("NSpgid"));
+        let group = group.ok_or_else(|| io::Error::other("it has a process group whose leader has exited"))?;
+        let session = status.inner_id("NSsid");
+        let leads_session = session == self.process(id).inner_id;
+        if !leads_session && parent.is_some_and(|parent| Status::of(leaders[parent]).inner_id("NSsid") != session) {
+            return Err(io::Error::other("it has a process whose parent has left their session"));
         }
         let threads = callers
             .into_iter()
@@ -73,6 +84,8 @@ impl Supervisor {
         }
         Ok(SavedProcess {
             parent,
+            group,
+            leads_session,
             state: ProcessState::save(&mut remote)?,
             memory: Memory::save(&mut remote, &folder_name, quota)?,
             cpu_time: process.cpu.at(process.last_ran),

@@ -64,6 +64,10 @@ pub(super) struct Snapshot {
 pub(super) struct SavedProcess {
     /// An index into [`Snapshot::processes`].
     pub parent: Option<usize>,
+    /// The index of the leader of its process group.
+    pub group: usize,
+    /// Otherwise it is in its parent's session.
+    pub leads_session: bool,
     pub state: ProcessState,
     pub memory: Memory,
     pub cpu_time: Nanos,
