@@ -28,6 +28,10 @@ pub(crate) trait Backend {
     /// Ends whatever is left of the run.
     fn kill(&mut self, client: usize);
     fn exit_status(&mut self, client: usize) -> Option<ExitStatus>;
+    /// For a run that has just failed: a clause that names what it was refused shortly before.
+    fn last_refusal(&self, _client: usize) -> Option<String> {
+        None
+    }
     fn is_listening(&mut self, client: usize, port: u16) -> bool;
 }
 
@@ -191,12 +195,16 @@ impl Lifecycle {
                 arrivals.push(Arrival::Announced { client });
             }
             let status = backend.exit_status(client);
+            let refusal = status.and_then(|_| backend.last_refusal(client));
             let is_overdue = run.stop_by.is_some_and(|deadline| deadline <= now);
             if (status.is_some() || is_overdue)
                 && let Some(run) = self.end(client, backend)
             {
                 // Any exit is fine after the program was asked to stop.
-                let failure = status.and_then(failure).filter(|_| run.stop_by.is_none());
+                let mut failure = status.and_then(failure).filter(|_| run.stop_by.is_none());
+                if let (Some(failure), Some(refusal)) = (&mut failure, refusal) {
+                    *failure += &format!(" ({refusal})");
+                }
                 self.exits.push(Exit {
                     client,
                     run,

@@ -265,6 +265,10 @@ impl Backend for Programs {
         self.running.get(&client)?.status
     }
 
+    fn last_refusal(&self, client: usize) -> Option<String> {
+        self.supervisor.last_refusal(self.running.get(&client)?.program)
+    }
+
     fn is_listening(&mut self, client: usize, port: u16) -> bool {
         self.supervisor.is_listening(HostId(client), port)
     }

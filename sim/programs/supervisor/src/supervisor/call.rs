@@ -44,6 +44,8 @@ pub(super) struct Call {
     pub is_counted: bool,
     /// It could have gone ahead, but its thread was pre-empted.
     pub was_deferred: bool,
+    /// It is a probe that has been refused.
+    pub is_refused: bool,
     /// The sync that it waits for. All else about it is done.
     pub sync: Option<Syncing>,
     /// It has changed a watched disk, which the supervisor's caller must learn before any thread runs on.
@@ -121,6 +123,7 @@ impl Call {
             is_local: false,
             is_counted: false,
             was_deferred: false,
+            is_refused: false,
             sync: None,
             ends_slice: false,
         }

@@ -12,6 +12,7 @@ use rustix::io::{Errno, Result};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use super::call::{Call, Caller};
+use super::refusals::LastRefused;
 use super::spins::Spinning;
 use super::stalls::LastCalls;
 use super::{Event, PAGE, ProgramId, Supervisor};
@@ -48,6 +49,7 @@ pub(super) struct Program {
     pub is_paused: bool,
     /// It has been sent SIGTERM.
     pub is_stopping: bool,
+    pub last_refused: LastRefused,
     /// Its `TMPDIR`.
     pub temporary: Option<PathBuf>,
 }

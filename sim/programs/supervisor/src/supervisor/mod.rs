@@ -6,6 +6,7 @@ mod calls;
 mod connections;
 mod disks;
 mod lifecycle;
+mod refusals;
 mod roots;
 mod slice;
 mod snapshots;
@@ -52,8 +53,6 @@ pub use stalls::Stall;
 
 /// Descriptors are looked at when no thread is due, and after this many slices even if some are.
 const SLICES_PER_POLL: u32 = 16;
-/// Further warnings are dropped.
-const MAX_WARNINGS: usize = 20;
 /// The file of the shared page, in the trial's folder.
 const PAGE: &str = ".clock";
 
@@ -143,7 +142,7 @@ pub struct Supervisor {
     /// It is set if the only program runs to make a snapshot.
     rehearsal: Option<snapshots::Rehearsal>,
     events: VecDeque<Event>,
-    warnings: Vec<String>,
+    warnings: Vec<refusals::Warning>,
     /// How many slices have run since descriptors were looked at. Whatever else may make one ready counts too.
     unpolled: u32,
     tracer: Tracer,
@@ -277,6 +276,7 @@ impl Supervisor {
             root: None,
             is_paused: false,
             is_stopping: false,
+            last_refused: refusals::LastRefused::default(),
             temporary: launch.environment.get(OsStr::new("TMPDIR")).map(PathBuf::from),
         });
         program
@@ -356,7 +356,7 @@ impl Supervisor {
         self.warn_of_files_outside_volumes();
         let refused = self.network.refusals();
         for refusal in &refused {
-            self.warn(calls::describe_refusal(refusal, self.network.intended_server(refusal)));
+            calls::warn_of_refusal(self, refusal);
         }
         let [read, written] = self.files.used_outside(&self.launcher.folder);
         Account {
@@ -367,13 +367,7 @@ impl Supervisor {
             journal: std::mem::take(&mut self.journal),
             file_use: self.files.take_use(),
             inputs: self.files.take_inputs(&self.launcher.folder),
-            warnings: std::mem::take(&mut self.warnings),
-        }
-    }
-
-    fn warn(&mut self, warning: String) {
-        if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
+            warnings: self.take_warnings(),
         }
     }
 }

@@ -35,7 +35,7 @@ impl Supervisor {
         }
         if let Some(stuck) = self.watchdog.stuck().filter(|_| !self.threads.contains_key(&id)) {
             let event = if stuck.was_busy {
-                self.busy_loop(id, &stuck.name, self.now)
+                self.busy_loop(caller, &stuck.name, self.now)
             } else {
                 Event::Stuck(format!(
                     "{} ({}) is blocked at {:.3} s on something outside the trial",
@@ -172,6 +172,7 @@ impl Supervisor {
         let step = handled.unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
         if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {
             self.journal.call(self.now, thread, name, calls::size(&call));
+            self.programs[program.0].last_refused.note_call(&call);
             if step != Step::Gone {
                 self.spend(thread, CALL_COST);
                 self.note_progress(tracee);

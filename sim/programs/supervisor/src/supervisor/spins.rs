@@ -179,15 +179,20 @@ impl Supervisor {
 
     fn report_endless_loop(&mut self, thread: ThreadId) {
         let since = self.scheduler.spinning_since(thread);
-        let event = self.busy_loop(thread, &self.threads[&thread].spinning.name, since);
+        let thread = &self.threads[&thread];
+        let event = self.busy_loop(thread.caller, &thread.spinning.name, since);
         self.events.push_front(event);
     }
 
-    pub(super) fn busy_loop(&self, thread: ThreadId, name: &str, since: Nanos) -> Event {
+    pub(super) fn busy_loop(&self, caller: Caller, name: &str, since: Nanos) -> Event {
+        let refusal = self
+            .refusal_before(caller.program, since)
+            .map(|clause| format!(" ({clause})"));
         Event::Stuck(format!(
-            "{} ({name}) is in a busy loop at {:.3} s: it does not wait, sleep or read the clock",
-            self.journal.name(thread),
-            since as f64 / 1e9
+            "{} ({name}) is in a busy loop at {:.3} s: it does not wait, sleep or read the clock{}",
+            self.journal.name(caller.thread),
+            since as f64 / 1e9,
+            refusal.unwrap_or_default()
         ))
     }
 }

@@ -37,7 +37,7 @@ use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
 pub(super) use host::is_hidden;
-pub(super) use network::{describe_refusal, is_lookup, reaches_trial};
+pub(super) use network::{is_lookup, reaches_trial, warn_of_refusal};
 pub(super) use shared_memory::Segments;
 pub(super) use timers::TimerDescriptor;
 use transfers::{Buffers, Destination};
@@ -247,11 +247,13 @@ table! {
     SYS_restart_syscall () => skip(Err(Errno::INTR)),
     // Libraries try these and fall back, as on an older kernel.
     SYS_clone3 | SYS_rseq | SYS_io_uring_setup | SYS_openat2 | SYS_futex_waitv () => skip(Err(Errno::NOSYS)),
+    // Most programs do without these too, so they get no warning.
+    SYS_io_setup | SYS_perf_event_open | SYS_userfaultfd | SYS_bpf () => optional(),
 
     SYS_semget | SYS_semop | SYS_semtimedop | SYS_semctl | SYS_msgget | SYS_msgsnd | SYS_msgrcv | SYS_msgctl
-    | SYS_mq_open | SYS_io_setup | SYS_ptrace | SYS_perf_event_open | SYS_userfaultfd | SYS_vmsplice | SYS_seccomp
+    | SYS_mq_open | SYS_ptrace | SYS_vmsplice | SYS_seccomp
     | SYS_unshare | SYS_setns | SYS_mount | SYS_personality | SYS_adjtimex | SYS_clock_adjtime
-    | SYS_clock_settime | SYS_settimeofday | SYS_bpf | SYS_process_vm_readv () => unsupported(),
+    | SYS_clock_settime | SYS_settimeofday | SYS_process_vm_readv () => unsupported(),
 }
 
 /// How many bytes a call asks to transfer, for the journal.
@@ -293,6 +295,11 @@ fn skip(_: &mut Supervisor, _: &mut Call, result: Result<u64>) -> Result<Step> {
     result.map(Step::Return)
 }
 
+fn optional(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    supervisor.note_refused_probe(call, format!("the use of {}", name(call.number)));
+    Err(Errno::NOSYS)
+}
+
 fn unsupported(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     match *name(call.number) {
         UNKNOWN => refuse(supervisor, call, &format!("system call {}", call.number)),
@@ -302,8 +309,10 @@ fn unsupported(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
 
 fn refuse(supervisor: &mut Supervisor, call: &Call, what: &str) -> Result<Step> {
     let program = &supervisor.programs[call.caller.program.0].name;
-    supervisor.warn(format!(
-        "{program} used {what}, which virtual time does not support, and got ENOSYS; if it needs that, run it in real time"
+    supervisor.warn_of_limit(format!(
+        "{program} used {what}, which virtual time does not support, and got ENOSYS; if it needs that, turn off \
+         the feature that uses it"
     ));
+    supervisor.note_refused_call(call, format!("the use of {what}"));
     Err(Errno::NOSYS)
 }

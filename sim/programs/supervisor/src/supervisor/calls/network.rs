@@ -23,7 +23,7 @@ use crate::supervisor::waits::Wake;
 
 /// The C library asks these daemons about users and hosts, and then reads files.
 const OPTIONAL_DAEMONS: [&str; 5] = ["/var/run/nscd", "/run/nscd", "/run/systemd", "/var/lib/sss", "/dev/log"];
-const WAY_OUT: &str = "run that service as one of the programs, or run the trial in real time";
+const WAY_OUT: &str = "run that service as one of the programs";
 /// Under `AI_ADDRCONFIG`, musl resolves no name unless a UDP socket can connect to this address.
 const IPV4_PROBE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, u16::MAX);
 /// The longest DNS message over UDP (RFC 1035).
@@ -36,21 +36,21 @@ enum Address {
     Other,
 }
 
-pub(in crate::supervisor) fn describe_refusal(
-    Refusal { program, host, port }: &Refusal,
-    server: Option<(String, u16)>,
-) -> String {
-    let way_out = "add it to the `aliases` of a program or of the cluster";
-    if *port == 0 {
-        format!("{program} looked up the host name `{host}`, which nothing in the trial has; {way_out}, {WAY_OUT}")
-    } else if let Some((server, server_port)) = server {
-        format!(
+pub(in crate::supervisor) fn warn_of_refusal(supervisor: &mut Supervisor, refused: &Refusal) {
+    let Refusal { program, host, port } = refused;
+    let problem = if *port == 0 {
+        format!("{program} looked up the host name `{host}`, which nothing in the trial has")
+    } else if let Some((server, server_port)) = supervisor.network.intended_server(refused) {
+        return supervisor.warn(format!(
             "{program} was refused a connection to {host}:{port}, because `{server}` never listened on port \
              {server_port}; check its output and the port"
-        )
+        ));
     } else {
-        format!("{}; {way_out}, {WAY_OUT}", refusal(program, &format!("{host}:{port}")))
-    }
+        refusal(program, &format!("{host}:{port}"))
+    };
+    supervisor.warn_of_limit(format!(
+        "{problem}; add it to the `aliases` of a program or of the cluster, or {WAY_OUT}"
+    ));
 }
 
 fn refusal(program: &str, destination: &str) -> String {
@@ -240,7 +240,7 @@ fn check_destination(supervisor: &mut Supervisor, call: &Call, name: Ptr<u8>, le
         }
         Address::Unix(_) | Address::Other => return Ok(false),
     };
-    supervisor.warn(format!("{problem}; {WAY_OUT}"));
+    supervisor.warn_of_limit(format!("{problem}; {WAY_OUT}"));
     Err(Errno::CONNREFUSED)
 }
 

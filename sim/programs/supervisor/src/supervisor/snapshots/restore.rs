@@ -91,7 +91,10 @@ impl Supervisor {
             .inputs
             .iter()
             .for_each(|path| self.files.note_input(path.clone()));
-        snapshot.warnings.iter().for_each(|warning| self.warn(warning.clone()));
+        snapshot
+            .warnings
+            .iter()
+            .for_each(|warning| self.add_warning(warning.clone()));
         self.starts.insert(program, start);
         self.apply_pauses();
         Ok((program, pipes))

@@ -17,6 +17,7 @@ use crate::snapshot::memory::Memory;
 use crate::snapshot::process::{ProcessState, ThreadState};
 use crate::snapshot::sources::Sources;
 use crate::snapshot::view::View;
+use crate::supervisor::refusals::Warning;
 
 /// All that a rehearsal gets.
 #[derive(Clone, PartialEq, Eq)]
@@ -56,7 +57,7 @@ pub(super) struct Snapshot {
     pub started: Nanos,
     pub saved: Nanos,
     pub inputs: BTreeSet<PathBuf>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// In bytes.
     pub size: usize,
 }

@@ -1,0 +1,124 @@
+//! Tells the user what programs were refused: in warnings, and beside a failure that a refusal may have caused.
+
+use super::call::Call;
+use super::{ProgramId, Supervisor};
+use crate::clock::{MILLISECOND, Nanos, SECOND};
+use crate::scheduler::ThreadId;
+
+/// Further warnings are dropped.
+const MAX_WARNINGS: usize = 20;
+/// A program that runs on for this long has coped with a refusal.
+const COPED_WITH_CALL: Nanos = 5 * SECOND;
+const COPED_WITH_PROBE: Nanos = 50 * MILLISECOND;
+/// The calls with which a thread reports an error and gives up.
+const GIVING_UP: [i64; 5] = [
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_futex,
+    libc::SYS_tgkill,
+    libc::SYS_exit,
+];
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Warning {
+    text: String,
+    /// The program would get what it asks for in real time.
+    suggests_real_time: bool,
+}
+
+/// What a program was last refused.
+#[derive(Default)]
+pub(super) struct LastRefused {
+    call: Option<Refused>,
+    /// Something that most programs do without. It is forgotten once its thread goes on with other work.
+    probe: Option<Refused>,
+}
+
+struct Refused {
+    /// Completes "Trial had refused it".
+    what: String,
+    thread: ThreadId,
+    expires: Nanos,
+}
+
+impl LastRefused {
+    /// A thread has made a call that takes time.
+    pub fn note_call(&mut self, call: &Call) {
+        if !call.is_refused && !GIVING_UP.contains(&call.number) {
+            self.probe.take_if(|probe| probe.thread == call.caller.thread);
+        }
+    }
+}
+
+impl Supervisor {
+    /// For a program that has just failed: a clause that names what it was refused shortly before.
+    #[must_use]
+    pub fn last_refusal(&self, program: ProgramId) -> Option<String> {
+        self.refusal_before(program, self.now)
+    }
+
+    pub(super) fn refusal_before(&self, program: ProgramId, failure: Nanos) -> Option<String> {
+        let LastRefused { call, probe } = &self.programs[program.0].last_refused;
+        let refused = probe.iter().chain(call).find(|refused| failure < refused.expires)?;
+        Some(format!("Trial had refused it {}", refused.what))
+    }
+
+    pub(super) fn note_refused_call(&mut self, call: &Call, what: String) {
+        let refused = Refused {
+            what,
+            thread: call.caller.thread,
+            expires: self.now + COPED_WITH_CALL,
+        };
+        self.programs[call.caller.program.0].last_refused = LastRefused {
+            call: Some(refused),
+            probe: None,
+        };
+    }
+
+    pub(super) fn note_refused_probe(&mut self, call: &mut Call, what: String) {
+        call.is_refused = true;
+        let refused = Refused {
+            what,
+            thread: call.caller.thread,
+            expires: self.now + COPED_WITH_PROBE,
+        };
+        self.programs[call.caller.program.0].last_refused.probe = Some(refused);
+    }
+
+    pub(super) fn warn(&mut self, text: String) {
+        self.add_warning(Warning {
+            text,
+            suggests_real_time: false,
+        });
+    }
+
+    /// `text` ends with a way out, to which real time is an alternative.
+    pub(super) fn warn_of_limit(&mut self, text: String) {
+        self.add_warning(Warning {
+            text,
+            suggests_real_time: true,
+        });
+    }
+
+    pub(super) fn add_warning(&mut self, warning: Warning) {
+        if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    pub(super) fn take_warnings(&mut self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for Warning {
+            mut text,
+            suggests_real_time,
+        } in self.warnings.drain(..)
+        {
+            // Images run only in virtual time.
+            if suggests_real_time && self.containers.is_empty() {
+                text += ", or run the trial in real time";
+            }
+            sentences.push(text);
+        }
+        sentences
+    }
+}
