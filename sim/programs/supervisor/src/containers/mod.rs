@@ -153,6 +153,10 @@ impl Container {
         Ok(child.add_filter(&filter::for_containers())?)
     }
 
+    pub fn mount_points(&self) -> impl Iterator<Item = &PathBuf> {
+        self.mounts.iter().map(|mount| &mount.target)
+    }
+
     /// Copies its changes to the image and to its mounts. `folder` is the trial's, with the parent's mounts.
     pub fn keep(&self, folder: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io::Result<()> {
         let copy = |from: &Path, to: &Path| {

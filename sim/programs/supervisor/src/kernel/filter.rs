@@ -8,6 +8,7 @@ use seccompiler::{
 
 use super::arch::FILTER_TARGET;
 use super::arch::nr::*;
+use super::sys::ADDRESS_REQUESTS;
 
 /// These never wait for a program, tell the time, or leave the trial.
 #[rustfmt::skip]
@@ -17,8 +18,8 @@ const HARMLESS: &[c_long] = &[
     SYS_munlock, SYS_mlockall, SYS_munlockall, SYS_membarrier, SYS_mbind, SYS_get_mempolicy, SYS_set_mempolicy,
     SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect, SYS_mseal, SYS_memfd_create, SYS_shmat, SYS_shmdt,
     // Files.
-    SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_lseek, SYS_pread64, SYS_preadv, SYS_ioctl, SYS_access,
-    SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getdents, SYS_getcwd, SYS_chdir,
+    SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_lseek, SYS_pread64, SYS_preadv,
+    SYS_readlink, SYS_readlinkat, SYS_getdents, SYS_getcwd, SYS_chdir,
     SYS_fchdir, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_umask, SYS_fadvise64, SYS_readahead, SYS_statfs,
     SYS_fstatfs, SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_listxattr,
     SYS_llistxattr, SYS_flistxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr,
@@ -46,7 +47,7 @@ const WITH_IDS: &[c_long] = &[
     SYS_getpid, SYS_getppid, SYS_gettid, SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prlimit64,
     SYS_getpriority, SYS_setpriority, SYS_ioprio_get, SYS_ioprio_set, SYS_sched_getparam, SYS_sched_setparam,
     SYS_sched_getscheduler, SYS_sched_setscheduler, SYS_sched_getattr, SYS_sched_setattr, SYS_pidfd_open, SYS_capget,
-    SYS_capset, SYS_readlink, SYS_readlinkat, SYS_access, SYS_faccessat, SYS_faccessat2,
+    SYS_capset, SYS_readlink, SYS_readlinkat,
 ];
 
 /// Those of the rest that name or list files, or change what a snapshot does not hold.
@@ -106,7 +107,10 @@ fn build(traps: Traps, is_container: bool) -> Vec<u8> {
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
         (SYS_epoll_pwait, vec![(3, Eq, 0)]),
         (SYS_recvfrom, vec![flag(3, MSG_DONTWAIT), (4, Eq, 0)]),
-        (SYS_recvmsg, vec![flag(2, MSG_DONTWAIT)]),
+        (
+            SYS_ioctl,
+            ADDRESS_REQUESTS.map(|request| (1, Ne, request as c_int)).to_vec(),
+        ),
         (SYS_sendto, vec![flag(3, MSG_DONTWAIT), (5, Eq, 0)]),
         (SYS_flock, vec![flag(1, LOCK_NB)]),
         (SYS_fcntl, vec![(1, Ne, F_SETLKW), (1, Ne, F_OFD_SETLKW)]),

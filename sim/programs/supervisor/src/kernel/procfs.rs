@@ -128,6 +128,13 @@ pub fn descriptors(tracee: Tracee) -> impl Iterator<Item = i32> {
     entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
+pub fn socket_inodes(tracee: Tracee) -> impl Iterator<Item = u64> {
+    descriptors(tracee).filter_map(move |fd| {
+        let link = descriptor_path(tracee, fd)?;
+        link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
 pub fn executable(tracee: Tracee) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{}/exe", tracee.0)).ok()
 }

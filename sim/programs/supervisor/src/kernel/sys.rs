@@ -15,6 +15,7 @@ use std::thread;
 use libc::{c_int, c_long, c_uint, c_void, iovec, pid_t};
 use rustix::io::{Errno, Result};
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap, mmap_anonymous, munmap};
+use rustix::net::{AddressFamily, SocketType};
 
 pub(super) fn check(result: c_long) -> Result<c_long> {
     match result {
@@ -47,6 +48,26 @@ pub fn interface_addresses() -> Vec<Ipv4Addr> {
         libc::freeifaddrs(list);
     }
     addresses
+}
+
+/// The `ioctl` requests for an interface's addresses. Unlike the others about interfaces, they need an IP socket.
+pub const ADDRESS_REQUESTS: [u64; 4] = [
+    libc::SIOCGIFADDR,
+    libc::SIOCGIFDSTADDR,
+    libc::SIOCGIFBRDADDR,
+    libc::SIOCGIFNETMASK,
+];
+
+/// The bytes of an `ifreq`.
+pub type InterfaceRequest = [u8; size_of::<libc::ifreq>()];
+
+pub fn interface_address(request: u64, interface: &mut InterfaceRequest) -> Result<()> {
+    if !ADDRESS_REQUESTS.contains(&request) {
+        return Err(Errno::INVAL);
+    }
+    let socket = rustix::net::socket(AddressFamily::INET, SocketType::DGRAM, None)?;
+    // SAFETY: each of these requests reads and writes one `ifreq`.
+    check(unsafe { libc::ioctl(socket.as_raw_fd(), request as _, interface.as_mut_ptr()) }.into()).map(drop)
 }
 
 /// The ptrace requests whose arguments are not pointers into this process.

@@ -1,8 +1,10 @@
 //! Answers DNS queries (RFC 1035). Names of the trial are in `/etc/hosts`, so it mostly hears of the others.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 
-pub const SERVER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 53), 53);
+pub const PORT: u16 = 53;
+/// The address in `/etc/resolv.conf`, and Docker's, which the settings of proxies name.
+const SERVERS: [Ipv4Addr; 2] = [Ipv4Addr::new(127, 0, 0, 53), Ipv4Addr::new(127, 0, 0, 11)];
 /// The text of `/etc/resolv.conf`. `use-vc` selects TCP, though not for musl. Without `ndots:0`, musl before 1.2.4
 /// appends the search domain to short names, and sends a malformed query.
 pub const CONFIGURATION: &str = "nameserver 127.0.0.53\nsearch .\noptions use-vc ndots:0\n";
@@ -10,6 +12,10 @@ pub const CONFIGURATION: &str = "nameserver 127.0.0.53\nsearch .\noptions use-vc
 const HEADER_SIZE: usize = 12;
 const TYPE_A: [u8; 2] = [0, 1];
 const NO_SUCH_NAME: u8 = 3;
+
+pub fn is_server(address: SocketAddr) -> bool {
+    address.port() == PORT && SERVERS.iter().any(|server| *server == address.ip())
+}
 
 /// The size of the first query in a TCP stream and its response, once the query is complete.
 pub fn answer(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<(usize, Vec<u8>)> {

@@ -1,53 +1,72 @@
-//! Name lookups over UDP, as musl makes them: with `sendto`, on a socket that it closes afterwards.
-//!
-//! A UDP socket is the kernel's, because programs ask it about interfaces. No datagram passes through it.
+//! The name server's side of UDP. It is the only destination that datagrams have.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 
-use rustix::fs::fstat;
 use rustix::io::Result;
-use rustix::net::{Shutdown, shutdown};
+use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketAddrAny, SocketType};
 
-use super::{HostId, Network, dns};
+use super::{HostId, Network, SOCKET_FLAGS, dns};
 
-/// Further responses are dropped, as by a full receive buffer.
-const MAX_UNREAD: usize = 64;
+/// The longest DNS message over UDP (RFC 1035).
+pub const MAX_QUERY: usize = 512;
+
+#[derive(Default)]
+pub struct Lookups {
+    /// Created for the first client.
+    server: Option<OwnedFd>,
+    /// The host and the program of each client, by the name of its Unix socket.
+    clients: BTreeMap<SocketAddrAny, (HostId, String)>,
+}
 
 impl Network {
-    /// Queues the response to a query. The socket then stays readable until it is closed.
-    pub fn look_up(&mut self, socket: &OwnedFd, from: HostId, program: &str, query: &[u8]) -> Result<()> {
-        let response = dns::respond(query, |name| {
-            let address = self.hosts.resolve(name);
-            if address.is_none() {
-                self.note_refusal(from, program, name.to_owned(), 0);
-            }
-            address
-        });
-        if let Some(response) = response {
-            let unread = self.responses.entry(fstat(socket)?.st_ino).or_default();
-            unread.push_back(response);
-            unread.truncate(MAX_UNREAD);
-            // This has its effect, although it reports that the socket is not connected.
-            let _ = shutdown(socket, Shutdown::Read);
+    /// Has what a UDP socket sends go to the name server, whose responses then come from `address`.
+    pub fn attach_to_name_server(
+        &mut self,
+        socket: &OwnedFd,
+        inode: u64,
+        from: HostId,
+        program: &str,
+        address: SocketAddr,
+    ) -> Result<()> {
+        let server_name = self.unix_address("names")?;
+        if self.lookups.server.is_none() {
+            let server = net::socket_with(AddressFamily::UNIX, SocketType::DGRAM, SOCKET_FLAGS, None)?;
+            net::bind(&server, &server_name)?;
+            self.lookups.server = Some(server);
+        }
+        if self.socket(inode).peer.replace(address).is_none() {
+            let name = self.bound_address(inode)?;
+            net::bind(socket, &name)?;
+            net::connect(socket, &server_name)?;
+            self.lookups.clients.insert(name.into(), (from, program.to_owned()));
         }
         Ok(())
     }
 
-    pub fn has_responses(&self) -> bool {
-        !self.responses.is_empty()
-    }
-
-    pub fn next_response(&mut self, socket: &OwnedFd, is_peek: bool) -> Option<Vec<u8>> {
-        let inode = fstat(socket).ok()?.st_ino;
-        let unread = self.responses.get_mut(&inode)?;
-        let response = if is_peek {
-            unread.front().cloned()
-        } else {
-            unread.pop_front()
+    pub fn answer_datagrams(&mut self) {
+        let Some(server) = self.lookups.server.take() else {
+            return;
         };
-        if unread.is_empty() {
-            self.responses.remove(&inode);
+        let mut query = [0; MAX_QUERY];
+        while let Ok((size, _, sender)) = net::recvfrom(&server, &mut query, RecvFlags::empty()) {
+            let Some(sender) = sender else { continue };
+            let Some((from, program)) = self.lookups.clients.get(&sender).cloned() else {
+                continue;
+            };
+            let response = dns::respond(&query[..size], |name| {
+                let address = self.hosts.resolve(name);
+                if address.is_none() {
+                    self.note_refusal(from, &program, name.to_owned(), 0);
+                }
+                address
+            });
+            if let Some(response) = response {
+                // UDP drops a datagram for a socket that is full or closed.
+                let _ = net::sendto(&server, &response, SendFlags::NOSIGNAL, &sender);
+            }
         }
-        response
+        self.lookups.server = Some(server);
     }
 }

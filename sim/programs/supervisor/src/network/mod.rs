@@ -1,6 +1,6 @@
-//! The trial's network: hosts with TCP on IPv4, and with UDP only for name lookups.
+//! The trial's network: hosts with TCP, and with UDP only for name lookups. Their only IPv6 address is `::1`.
 //!
-//! A TCP socket is a Unix socket in disguise, because the kernel's TCP has real timers. A connection to a port that the
+//! An IP socket is a Unix socket in disguise, because the kernel's TCP has real timers. A connection to a port that the
 //! supervisor's caller has claimed goes straight to the caller's socket. Every other one passes the `relay`.
 
 pub mod dns;
@@ -10,10 +10,11 @@ mod lookups;
 mod ports;
 mod relay;
 mod routes;
+mod table;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsStr;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 
@@ -23,6 +24,8 @@ use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use hosts::Hosts;
 pub use hosts::{Attachment, Host, HostId, Topology};
+use lookups::Lookups;
+pub use lookups::MAX_QUERY;
 use ports::Ports;
 use relay::Relay;
 pub use relay::{ConnectionId, Delivery, Side, Traffic};
@@ -37,7 +40,7 @@ pub struct Network {
     pub hosts: Hosts,
     /// The addresses of the real machine. Programs can list them, and take them for their own.
     interfaces: Vec<Ipv4Addr>,
-    /// The programs' TCP sockets, by inode.
+    /// The programs' TCP and UDP sockets, by inode.
     sockets: BTreeMap<u64, Socket>,
     ports: Ports,
     relay: Relay,
@@ -45,8 +48,7 @@ pub struct Network {
     turns: BTreeMap<(HostId, String, u16), usize>,
     /// The names and ports at which nothing had ever listened, with the first program that tried each.
     refused: BTreeMap<(String, u16), (HostId, String)>,
-    /// The DNS responses that UDP sockets have not read yet, by inode. No queue is empty.
-    responses: BTreeMap<u64, VecDeque<Vec<u8>>>,
+    lookups: Lookups,
     /// The Unix sockets that programs have bound.
     pub unix_names: BTreeSet<UnixName>,
 }
@@ -57,11 +59,14 @@ pub enum UnixName {
     File { device: u64, inode: u64 },
 }
 
-/// What the kernel would know of a TCP socket.
+/// What the kernel would know of a TCP or UDP socket.
 #[derive(Default)]
 pub struct Socket {
-    pub local: Option<SocketAddrV4>,
-    pub peer: Option<SocketAddrV4>,
+    pub is_udp: bool,
+    pub is_ipv6: bool,
+    /// This and `peer` have IPv4 addresses in their plain form, even if the socket shows them mapped to IPv6.
+    pub local: Option<SocketAddr>,
+    pub peer: Option<SocketAddr>,
     pub state: State,
     /// Why its connection attempt has failed, until the program has been told.
     pub error: Option<Errno>,
@@ -85,8 +90,33 @@ pub enum State {
 }
 
 impl Socket {
+    /// One of its addresses as the program sees it.
+    pub fn shown(&self, address: Option<SocketAddr>) -> SocketAddr {
+        match address {
+            Some(SocketAddr::V4(address)) if self.is_ipv6 => (address.ip().to_ipv6_mapped(), address.port()).into(),
+            Some(address) => address,
+            None if self.is_ipv6 => (Ipv6Addr::UNSPECIFIED, 0).into(),
+            None => (Ipv4Addr::UNSPECIFIED, 0).into(),
+        }
+    }
+
+    pub fn is_ipv6_only(&self) -> bool {
+        self.is_ipv6 && self.is_set(libc::IPPROTO_IPV6, libc::IPV6_V6ONLY)
+    }
+
+    /// Whether it has its port for the version of IP that `ip` is of.
+    fn serves(&self, ip: IpAddr) -> bool {
+        self.local.is_some_and(|local| {
+            local.is_ipv6() == ip.is_ipv6() || local.ip() == Ipv6Addr::UNSPECIFIED && !self.is_ipv6_only()
+        })
+    }
+
     fn reuses_port(&self) -> bool {
-        let value = self.options.get(&(libc::SOL_SOCKET, libc::SO_REUSEPORT));
+        self.is_set(libc::SOL_SOCKET, libc::SO_REUSEPORT)
+    }
+
+    fn is_set(&self, level: i32, name: i32) -> bool {
+        let value = self.options.get(&(level, name));
         value.is_some_and(|value| value.iter().any(|byte| *byte != 0))
     }
 
@@ -108,7 +138,7 @@ impl Network {
             relay: Relay::default(),
             turns: BTreeMap::new(),
             refused: BTreeMap::new(),
-            responses: BTreeMap::new(),
+            lookups: Lookups::default(),
             unix_names: BTreeSet::new(),
         }
     }
@@ -117,21 +147,36 @@ impl Network {
         self.hosts = Hosts::new(topology);
     }
 
-    /// Makes a new Unix socket pass for a TCP socket.
-    pub fn disguise(&mut self, socket: &OwnedFd) -> Result<()> {
-        self.sockets.insert(fstat(socket)?.st_ino, Socket::default());
+    /// Makes a new Unix socket pass for a TCP or UDP socket.
+    pub fn disguise(&mut self, socket: &OwnedFd, is_udp: bool, is_ipv6: bool) -> Result<()> {
+        self.sockets.insert(
+            fstat(socket)?.st_ino,
+            Socket {
+                is_udp,
+                is_ipv6,
+                ..Socket::default()
+            },
+        );
         Ok(())
     }
 
-    /// The inode of a descriptor, if it is a TCP socket.
     pub fn tcp_inode(&self, descriptor: &OwnedFd) -> Result<Option<u64>> {
+        Ok(self.inode(descriptor)?.filter(|inode| !self.sockets[inode].is_udp))
+    }
+
+    pub fn udp_inode(&self, descriptor: &OwnedFd) -> Result<Option<u64>> {
+        Ok(self.inode(descriptor)?.filter(|inode| self.sockets[inode].is_udp))
+    }
+
+    /// The inode of a descriptor, if it is a TCP or UDP socket.
+    pub fn inode(&self, descriptor: &OwnedFd) -> Result<Option<u64>> {
         let stat = fstat(descriptor)?;
         let is_socket = stat.st_mode & libc::S_IFMT == libc::S_IFSOCK;
         Ok(Some(stat.st_ino).filter(|inode| is_socket && self.sockets.contains_key(inode)))
     }
 
     pub fn socket(&mut self, inode: u64) -> &mut Socket {
-        self.sockets.get_mut(&inode).expect("the inode is a TCP socket's")
+        self.sockets.get_mut(&inode).expect("the inode is an IP socket's")
     }
 
     fn abstract_name(&self, name: &str) -> Vec<u8> {

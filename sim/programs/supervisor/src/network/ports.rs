@@ -1,7 +1,7 @@
 //! Which socket has which port of each host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 
@@ -44,7 +44,7 @@ impl Network {
         self.ports.ephemeral_count += count;
     }
 
-    pub fn bind(&mut self, socket: &OwnedFd, inode: u64, host: HostId, mut address: SocketAddrV4) -> Result<()> {
+    pub fn bind(&mut self, socket: &OwnedFd, inode: u64, host: HostId, mut address: SocketAddr) -> Result<()> {
         let host = self.hosts.home(host);
         if self.socket(inode).local.is_some() {
             return Err(Errno::INVAL);
@@ -56,18 +56,27 @@ impl Network {
             });
             address.set_port(free.ok_or(Errno::ADDRINUSE)?);
         }
+        self.socket(inode).local = Some(address);
+        // A UDP socket hears only from the name server, so it need not hold its port.
+        if self.socket(inode).is_udp {
+            return Ok(());
+        }
         let holders = self.holders(host, address.port());
-        let can_share = holders
-            .iter()
-            .chain([&inode])
-            .all(|holder| self.sockets[holder].reuses_port());
-        if self.ports.claimed.contains(&address.port()) || !holders.is_empty() && !can_share {
+        if self.ports.claimed.contains(&address.port()) || holders.iter().any(|holder| self.collide(inode, *holder)) {
+            self.socket(inode).local = None;
             return Err(Errno::ADDRINUSE);
         }
         net::bind(socket, &self.bound_address(inode)?)?;
         self.ports.bound.entry((host, address.port())).or_default().push(inode);
-        self.socket(inode).local = Some(address);
         Ok(())
+    }
+
+    /// Whether two sockets cannot have the same port.
+    fn collide(&self, one: u64, other: u64) -> bool {
+        let one = &self.sockets[&one];
+        let other = &self.sockets[&other];
+        let versions = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+        versions.into_iter().any(|ip| one.serves(ip) && other.serves(ip)) && !(one.reuses_port() && other.reuses_port())
     }
 
     pub fn listen(&mut self, socket: &OwnedFd, inode: u64, host: HostId) -> Result<()> {
@@ -75,7 +84,8 @@ impl Network {
             return Err(Errno::INVAL);
         }
         if self.socket(inode).local.is_none() {
-            self.bind(socket, inode, host, SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0))?;
+            let any = self.socket(inode).shown(None);
+            self.bind(socket, inode, host, any)?;
         }
         self.socket(inode).state = State::Listening;
         let port = self.socket(inode).local.expect("the socket is bound").port();
@@ -88,6 +98,13 @@ impl Network {
         let mut holders = self.holders(host, port);
         holders.retain(|inode| self.sockets[inode].state == State::Listening);
         holders
+    }
+
+    /// Those of them that a client reaches with the version of IP that `ip` is of.
+    pub(super) fn listeners_for(&mut self, host: HostId, port: u16, ip: IpAddr) -> Vec<u64> {
+        let mut listeners = self.listeners(host, port);
+        listeners.retain(|inode| self.sockets[inode].serves(ip));
+        listeners
     }
 
     /// `close` is not trapped, so a socket is known to be open only because its abstract name is still taken.

@@ -205,13 +205,15 @@ impl Network {
             Server::Missing => return Err(Errno::CONNREFUSED),
         };
         let Socket { local, peer, .. } = self.sockets[&client_end.inode.expect("the client has a socket")];
-        let listeners = self.listeners(host, peer.expect("it is connecting").port());
+        let to = peer.expect("it is connecting");
+        let listeners = self.listeners_for(host, to.port(), to.ip());
         let index = (id.0 as usize).checked_rem(listeners.len()).ok_or(Errno::CONNREFUSED)?;
         let socket = unix_socket()?;
         self.relay.watch(id, &socket)?;
         net::connect(&socket, &self.bound_address(listeners[index])?)?;
         let listener = self.socket(listeners[index]);
         listener.backlog.push_back(Socket {
+            is_ipv6: listener.is_ipv6,
             local: peer,
             peer: local,
             state: State::Connected,

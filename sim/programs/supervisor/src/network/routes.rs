@@ -1,6 +1,6 @@
 //! Where a connection goes, and what programs have tried to reach in vain.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
 use rustix::io::{Errno, Result};
@@ -26,20 +26,16 @@ pub struct Refusal {
 
 impl Network {
     /// Begins to connect a non-blocking socket. Its state and its error say how far that has come.
-    pub fn connect(
-        &mut self,
-        socket: &OwnedFd,
-        inode: u64,
-        from: HostId,
-        program: &str,
-        to: SocketAddrV4,
-    ) -> Result<()> {
+    pub fn connect(&mut self, socket: &OwnedFd, inode: u64, from: HostId, program: &str, to: SocketAddr) -> Result<()> {
         let bound_port = self.socket(inode).local.map(|local| local.port());
         let local_port = bound_port.unwrap_or_else(|| self.ports.next_ephemeral());
         // Servers see every client on loopback, because the default settings of databases trust only that.
-        self.socket(inode).local = Some(SocketAddrV4::new(Ipv4Addr::LOCALHOST, local_port));
+        self.socket(inode).local = Some(match to {
+            SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, local_port).into(),
+            SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST, local_port).into(),
+        });
         self.socket(inode).peer = Some(to);
-        if to == dns::SERVER {
+        if dns::is_server(to) {
             return self.open(
                 socket,
                 inode,
@@ -49,7 +45,10 @@ impl Network {
                 },
             );
         }
-        let name = self.name_at(from, to);
+        let name = match to {
+            SocketAddr::V4(to) => self.name_at(from, to),
+            SocketAddr::V6(_) => LOCALHOST.to_owned(),
+        };
         let redirected = self
             .hosts
             .topology()
@@ -67,7 +66,7 @@ impl Network {
             .and_modify(|turn| *turn += 1)
             .or_default();
         if let Some(host) = self.choose_server(from, &server, server_port, turn) {
-            self.socket(inode).peer = Some(SocketAddrV4::new(*to.ip(), server_port));
+            self.socket(inode).peer = Some(SocketAddr::new(to.ip(), server_port));
             return self.open(socket, inode, from, Server::Host(host));
         }
         if self.hosts.is_forwarded(&server, server_port) {
@@ -88,13 +87,15 @@ impl Network {
 
     /// Connects a new socket of the supervisor's caller to a program that listens.
     pub fn dial(&mut self, host: HostId, port: u16) -> Result<OwnedFd> {
-        let listener = *self.listeners(host, port).first().ok_or(Errno::CONNREFUSED)?;
+        let ip = Ipv4Addr::LOCALHOST.into();
+        let listener = *self.listeners_for(host, port, ip).first().ok_or(Errno::CONNREFUSED)?;
         let socket = unix_socket()?;
         net::connect(&socket, &self.bound_address(listener)?)?;
-        let peer = SocketAddrV4::new(Ipv4Addr::LOCALHOST, self.ports.next_ephemeral());
+        let peer = SocketAddr::new(ip, self.ports.next_ephemeral());
         let listener = self.socket(listener);
         listener.backlog.push_back(Socket {
-            local: listener.local,
+            is_ipv6: listener.is_ipv6,
+            local: Some(SocketAddr::new(ip, port)),
             peer: Some(peer),
             state: State::Connected,
             options: listener.options.clone(),

@@ -53,10 +53,8 @@ enum Kind {
         is_semaphore: bool,
     },
     Epoll,
-    Tcp(Socket),
+    Ip(Socket),
     UnconnectedUnix,
-    /// It has no state, because it was shut down when it was created.
-    Udp,
 }
 
 struct Entry {
@@ -117,7 +115,7 @@ impl Descriptors {
         })
     }
 
-    /// Opens all files in the first process. Returns a copy of each TCP socket, with what the network knew of it.
+    /// Opens all files in the first process. Returns a copy of each IP socket, with what the network knew of it.
     pub fn open(&self, remote: &mut Remote<'_>, renaming: &Renaming<'_>) -> io::Result<Vec<(OwnedFd, &Socket)>> {
         let mut sockets = Vec::new();
         for (index, file) in self.files.iter().enumerate() {
@@ -134,7 +132,7 @@ impl Descriptors {
             if let Some(options) = &file.socket_options {
                 options.restore(&copy)?;
             }
-            if let Kind::Tcp(socket) = &file.kind {
+            if let Kind::Ip(socket) = &file.kind {
                 sockets.push((copy, socket));
             }
         }
@@ -187,13 +185,10 @@ impl Descriptors {
                 fd
             }
             Kind::Epoll => remote.call(libc::SYS_epoll_create1, &[0])?,
-            Kind::Tcp(_) | Kind::UnconnectedUnix => remote.call(libc::SYS_socket, &UNIX_STREAM)?,
-            Kind::Udp => {
-                let fd = remote.call(libc::SYS_socket, &[libc::AF_INET as u64, libc::SOCK_DGRAM as u64, 0])?;
-                // This has its effect, although it reports that the socket is not connected.
-                let _ = shutdown(remote.borrow(fd)?, Shutdown::Write);
-                fd
+            Kind::Ip(socket) if socket.is_udp => {
+                remote.call(libc::SYS_socket, &[libc::AF_UNIX as u64, libc::SOCK_DGRAM as u64])?
             }
+            Kind::Ip(_) | Kind::UnconnectedUnix => remote.call(libc::SYS_socket, &UNIX_STREAM)?,
             Kind::End { queued, .. } => {
                 let other = self.other_end(index);
                 if other.is_some_and(|other| other < index) {
@@ -350,9 +345,8 @@ impl Found {
                     None => end(drain(&self.copy)?),
                 }
             }
-            (FileType::Socket, _) => match network.tcp_inode(&self.copy)? {
-                Some(inode) => Kind::Tcp(std::mem::take(network.socket(inode))),
-                None if socket_domain(&self.copy)? == AddressFamily::INET => Kind::Udp,
+            (FileType::Socket, _) => match network.inode(&self.copy)? {
+                Some(inode) => Kind::Ip(std::mem::take(network.socket(inode))),
                 None if socket_domain(&self.copy)? != AddressFamily::UNIX
                     || socket_type(&self.copy)? != SocketType::STREAM =>
                 {

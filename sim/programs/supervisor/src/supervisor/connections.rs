@@ -58,6 +58,7 @@ impl Supervisor {
 
     /// Relays what programs have written or closed. [`Supervisor::run`] does so whenever they wait.
     pub fn relay(&mut self) {
+        self.network.answer_datagrams();
         self.network.pump_ready();
         self.reset_sockets();
     }

@@ -246,22 +246,26 @@ pub(super) fn change_entries(supervisor: &mut Supervisor, call: &Call, entries: 
 pub(super) fn stat_path(
     supervisor: &mut Supervisor,
     call: &mut Call,
+    directory: RawFd,
     path: Slot<Ptr<u8>>,
     result: Ptr<Stat>,
 ) -> Result<Step> {
     call.is_local = true;
-    supervisor
-        .make_in_proc(call, path)
-        .unwrap_or_else(|| stat(supervisor, call, result))
+    let args = supervisor.inspecting(call, directory, path)?;
+    stat(supervisor, call, args, result)
 }
 
 /// The time of access, which earlier runs change, is shown as that of modification.
-fn stat(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Stat>) -> Result<Step> {
-    call.is_local = true;
-    if supervisor.make(call, call.args).is_ok() {
+fn stat(supervisor: &mut Supervisor, call: &Call, args: [u64; 6], result: Ptr<Stat>) -> Result<Step> {
+    let made = supervisor.make(call, args);
+    if made.is_ok() {
         write_stat(supervisor, call, result.read(call.tracee())?, result)?;
     }
-    Ok(Step::Made)
+    if args == call.args {
+        Ok(Step::Made)
+    } else {
+        made.map(Step::Return)
+    }
 }
 
 fn write_stat(supervisor: &Supervisor, call: &Call, mut file: Stat, result: Ptr<Stat>) -> Result<()> {
@@ -298,7 +302,7 @@ pub(super) fn stat_descriptor(
         Ok(file) if supervisor.launcher.sees_owner(&file) => {
             write_stat(supervisor, call, file, result).map(|()| Step::Return(0))
         }
-        _ => stat(supervisor, call, result),
+        _ => stat(supervisor, call, call.args, result),
     }
 }
 
@@ -314,21 +318,19 @@ pub(super) fn stat_at(
     if flags == libc::AT_EMPTY_PATH && path.value.read(call.tracee()) == Ok(0) {
         stat_descriptor(supervisor, call, fd, result)
     } else {
-        stat_path(supervisor, call, path, result)
+        stat_path(supervisor, call, fd, path, result)
     }
 }
 
 pub(super) fn statx(
     supervisor: &mut Supervisor,
     call: &mut Call,
+    directory: RawFd,
     path: Slot<Ptr<u8>>,
     result: Ptr<Statx>,
 ) -> Result<Step> {
     call.is_local = true;
-    if let Some(step) = supervisor.make_in_proc(call, path) {
-        return step;
-    }
-    supervisor.make(call, call.args)?;
+    supervisor.make(call, supervisor.inspecting(call, directory, path)?)?;
     let mut file = result.read(call.tracee())?;
     let times = supervisor.files.times.get(FileId {
         device: makedev(file.stx_dev_major, file.stx_dev_minor),
@@ -351,5 +353,5 @@ pub(super) fn statx(
         time.tv_nsec = nanoseconds as u32;
     }
     file.stx_atime = file.stx_mtime;
-    result.write(call.tracee(), &file).map(|()| Step::Made)
+    result.write(call.tracee(), &file).map(|()| Step::Return(0))
 }

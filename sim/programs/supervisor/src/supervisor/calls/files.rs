@@ -11,7 +11,8 @@ use rustix::io::{Errno, Result};
 
 use super::file_times::{At, Change, FileTimes};
 use super::file_use::{FileUse, Writer};
-use super::{entries, host, places, shared_memory, transfers};
+use super::substitutes::{self, Substitute};
+use super::{entries, places, shared_memory, transfers};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
@@ -21,6 +22,8 @@ use crate::supervisor::call::{Call, Step};
 
 /// The file in the trial's folder that holds a substitute's contents while it is opened.
 const SUBSTITUTE: &str = ".substitute";
+/// A readable file that every kernel has. `stat` and `access` are shown it for a substitute without a real file.
+const STAND_IN: &str = "/proc/version";
 
 pub(in crate::supervisor) struct Files {
     pub(super) times: FileTimes,
@@ -95,8 +98,19 @@ pub(super) fn open(
     let Some(path) = procfs::absolute(tracee, directory, &tracee.read_path(path_slot.value)?) else {
         return Ok(Step::Pass);
     };
-    if let Some(contents) = host::substitute(supervisor, call, &path) {
-        return open_substitute(supervisor, call, path_slot, &contents.ok_or(Errno::NOENT)?);
+    if let Some(substitute) = substitutes::find(supervisor, call, &path) {
+        let contents = match substitute {
+            Substitute::Fixed(text) => text.to_owned(),
+            Substitute::Generated(generate) => generate(supervisor, call),
+            Substitute::Absent => {
+                if procfs::is_kernels(&path) && path.exists() {
+                    supervisor
+                        .note_refused_probe(call, format!("the host's {}", path.to_string_lossy().escape_debug()));
+                }
+                return Err(Errno::NOENT);
+            }
+        };
+        return open_substitute(supervisor, call, path_slot, &contents);
     }
     if path.starts_with("/proc")
         && let Some(step) = supervisor.make_in_proc(call, path_slot)
@@ -187,6 +201,39 @@ fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr
     opened
 }
 
+pub(super) fn access(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    directory: RawFd,
+    path: Slot<Ptr<u8>>,
+) -> Result<Step> {
+    call.is_local = true;
+    let args = supervisor.inspecting(call, directory, path)?;
+    if args == call.args {
+        return Ok(Step::Pass);
+    }
+    supervisor.make(call, args).map(Step::Return)
+}
+
+impl Supervisor {
+    /// The arguments with which `stat` or `access` finds a file exactly if `open` does.
+    pub(super) fn inspecting(&self, call: &Call, directory: RawFd, slot: Slot<Ptr<u8>>) -> Result<[u64; 6]> {
+        let given = call.tracee().read_path(slot.value).unwrap_or_default();
+        if given.as_os_str().is_empty() {
+            return Ok(call.args);
+        }
+        let Some(path) = procfs::absolute(call.tracee(), directory, &given) else {
+            return Ok(call.args);
+        };
+        let other = match substitutes::find(self, call, &path) {
+            Some(Substitute::Absent) => return Err(Errno::NOENT),
+            Some(_) if self.status(call, directory, &path, OFlags::empty()).is_err() => Some(STAND_IN.into()),
+            _ => self.real_path(&given),
+        };
+        other.map_or(Ok(call.args), |other| with_path(call, slot, &other))
+    }
+}
+
 /// `unlink`, which is also how `shm_unlink` removes an object.
 pub(super) fn unlink(
     supervisor: &mut Supervisor,
@@ -206,11 +253,13 @@ pub(super) fn unlink(
 
 /// Has the kernel make a call on another file than the program named.
 fn make_with_path(supervisor: &mut Supervisor, call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<Step> {
+    supervisor.make(call, with_path(call, slot, path)?).map(Step::Return)
+}
+
+fn with_path(call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<[u64; 6]> {
     let scratch = Ptr::new(SCRATCH_ADDRESS);
     scratch.write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
-    supervisor
-        .make(call, slot.replace(call.args, scratch))
-        .map(Step::Return)
+    Ok(slot.replace(call.args, scratch))
 }
 
 /// A reader does not wait here for a writer, but in its first read.

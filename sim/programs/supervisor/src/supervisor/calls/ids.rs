@@ -66,8 +66,7 @@ pub(super) fn capabilities(supervisor: &mut Supervisor, call: &mut Call, header:
     result.map(Step::Return)
 }
 
-/// `readlink` and `access`.
-pub(super) fn with_path(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Ptr<u8>>) -> Result<Step> {
+pub(super) fn read_link(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Ptr<u8>>) -> Result<Step> {
     call.is_local = true;
     supervisor.make_in_proc(call, path).unwrap_or(Ok(Step::Pass))
 }
@@ -99,7 +98,7 @@ impl Supervisor {
         self.real_path(Path::new(target.to_str().ok()?))
     }
 
-    fn real_path(&self, path: &Path) -> Option<PathBuf> {
+    pub(super) fn real_path(&self, path: &Path) -> Option<PathBuf> {
         let mut real = PathBuf::from("/proc");
         for name in path.strip_prefix("/proc").ok()? {
             match name.to_str().and_then(|name| name.parse().ok()) {

@@ -1,13 +1,17 @@
-//! Listings of folders leave out Trial's own output.
+//! Listings of folders leave out Trial's own output, and the files that are hidden from programs.
 //!
 //! Python lists the project's folder to import from it. One more name there moves its heap, and so changes the trial.
 
+use std::ffi::OsStr;
 use std::os::fd::{OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
 
 use rustix::fs::{AtFlags, statat};
 use rustix::io::Result;
 
+use super::substitutes::is_hidden;
 use crate::kernel::pointer::Ptr;
+use crate::kernel::procfs;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
@@ -28,7 +32,10 @@ pub(super) fn list(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, buff
             return Ok(Step::Made);
         }
         let listed = buffer.read_many(call.tracee(), length)?;
-        let shown = entries(&listed).filter(|entry| !is_output(&folder, entry));
+        let path = procfs::descriptor_path(call.tracee(), fd).unwrap_or_default();
+        let shown = entries(&listed).filter(|entry| {
+            !is_output(&folder, entry) && !is_hidden(supervisor, call, &path.join(OsStr::from_bytes(name(entry))))
+        });
         let mut shown = Vec::from_iter(shown).concat();
         let shown_length = shown.len();
         if shown_length == length {
@@ -51,8 +58,12 @@ fn entries(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
+fn name(entry: &[u8]) -> &[u8] {
+    entry[NAME..].split(|byte| *byte == 0).next().unwrap_or_default()
+}
+
 fn is_output(folder: &OwnedFd, entry: &[u8]) -> bool {
-    let name = entry[NAME..].split(|byte| *byte == 0).next().unwrap_or_default();
+    let name = name(entry);
     matches!(entry[TYPE], libc::DT_DIR | libc::DT_UNKNOWN)
         && !matches!(name, b"." | b"..")
         && statat(folder, [name, MARKER].concat(), AtFlags::SYMLINK_NOFOLLOW).is_ok()

@@ -1,5 +1,7 @@
 //! What becomes of each trapped system call. A call that is neither here nor harmless fails, and is reported.
 
+mod addresses;
+mod datagrams;
 mod edits;
 mod entries;
 mod file_times;
@@ -17,6 +19,7 @@ mod polls;
 mod processes;
 mod shared_memory;
 mod socket_options;
+mod substitutes;
 mod syncs;
 mod time;
 mod timers;
@@ -32,13 +35,14 @@ use super::call::{Call, Step};
 use crate::credentials::Kind::{Group, User};
 use crate::kernel::arch::nr;
 use crate::kernel::pointer::Ptr;
+pub(super) use datagrams::is_lookup;
 use edits::Position;
 use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
-pub(super) use host::is_hidden;
-pub(super) use network::{is_lookup, reaches_trial, warn_of_refusal};
+pub(super) use network::{reaches_trial, warn_of_refusal};
 pub(super) use shared_memory::Segments;
+pub(super) use substitutes::is_hidden;
 pub(super) use timers::TimerDescriptor;
 use transfers::{Buffers, Destination};
 
@@ -109,7 +113,7 @@ table! {
         => network::send_to(fd, Buffers::One(buffer, length), flags, name, name_length),
     SYS_sendmsg (fd, message, flags) => network::send_message(fd, message, flags),
     SYS_sendmmsg (fd, messages, count, flags) => network::send_many(fd, messages, count, flags),
-    SYS_recvmmsg (fd, _, _, flags) => transfers::messages(fd, flags),
+    SYS_recvmmsg (fd, messages, count, flags) => network::receive_many(fd, messages, count, flags),
     SYS_sendfile (to, _, _, length) => transfers::send_file(Destination(to, Ptr::NULL, length)),
     SYS_splice (from, _, to, offset, length, flags) => transfers::splice(from, Destination(to, offset, length), flags),
     SYS_tee (from, to, length, flags) => transfers::splice(from, Destination(to, Ptr::NULL, length), flags),
@@ -122,6 +126,7 @@ table! {
     SYS_accept | SYS_accept4 (fd, name, length) => network::accept(fd, name, length),
     SYS_getsockname (fd, name, length) => network::local_name(fd, name, length),
     SYS_getpeername (fd, name, length) => network::peer_name(fd, name, length),
+    SYS_ioctl (fd, request, interface) => datagrams::interface_address(fd, request, interface),
     SYS_getsockopt (fd, level, name, value, length) => socket_options::get(fd, (level, name), value, length),
     SYS_setsockopt (fd, level, name, value, length) => socket_options::set(fd, (level, name), value, length),
 
@@ -139,10 +144,12 @@ table! {
     SYS_sync_file_range () => syncs::range(),
     SYS_msync (address) => syncs::mapping(address),
 
-    SYS_stat | SYS_lstat (path, result) => file_times::stat_path(path, result),
+    SYS_stat | SYS_lstat (path, result) => file_times::stat_path(AT_FDCWD, path, result),
     SYS_fstat (fd, result) => file_times::stat_descriptor(fd, result),
     SYS_newfstatat (directory, path, result, flags) => file_times::stat_at(directory, path, result, flags),
-    SYS_statx (_, path, _, _, result) => file_times::statx(path, result),
+    SYS_statx (directory, path, _, _, result) => file_times::statx(directory, path, result),
+    SYS_access (path) => files::access(AT_FDCWD, path),
+    SYS_faccessat | SYS_faccessat2 (directory, path) => files::access(directory, path),
     SYS_chmod (path) => file_times::change_mode(At::path(path)),
     SYS_fchmod (fd) => file_times::change_mode(At::descriptor(fd)),
     SYS_fchmodat | SYS_fchmodat2 (directory, path) => file_times::change_mode(At(directory, path)),
@@ -207,8 +214,8 @@ table! {
     SYS_getpriority | SYS_setpriority | SYS_ioprio_get | SYS_ioprio_set (_, pid) => ids::taking(&[pid]),
     SYS_prlimit64 | SYS_pidfd_open | SYS_sched_getparam | SYS_sched_setparam | SYS_sched_getscheduler
     | SYS_sched_setscheduler | SYS_sched_getattr | SYS_sched_setattr (pid) => ids::taking(&[pid]),
-    SYS_readlink | SYS_access (path) => ids::with_path(path),
-    SYS_readlinkat | SYS_faccessat | SYS_faccessat2 (_, path) => ids::with_path(path),
+    SYS_readlink (path) => ids::read_link(path),
+    SYS_readlinkat (_, path) => ids::read_link(path),
 
     SYS_getuid () => users::real(User),
     SYS_getgid () => users::real(Group),

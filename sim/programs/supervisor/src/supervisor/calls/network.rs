@@ -1,7 +1,7 @@
 //! The calls that create, name and connect sockets, or that carry addresses. None may reach outside the trial.
 
 use std::ffi::OsStr;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::SocketAddr;
 use std::os::fd::{OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -10,12 +10,13 @@ use std::slice;
 use rustix::event::PollFlags;
 use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::{Errno, Result};
-use rustix::net::{self, Shutdown};
 
+use super::addresses::{Address, AddressBuffer, name_length, read_address};
+use super::datagrams;
 use super::transfers::{self, Buffers, Target};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
-use crate::network::{BACKLOG, Refusal, State, UnixName, dns};
+use crate::network::{BACKLOG, Refusal, Socket, State, UnixName, dns};
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
 use crate::supervisor::call::{Call, Step};
@@ -24,17 +25,6 @@ use crate::supervisor::waits::Wake;
 /// The C library asks these daemons about users and hosts, and then reads files.
 const OPTIONAL_DAEMONS: [&str; 5] = ["/var/run/nscd", "/run/nscd", "/run/systemd", "/var/lib/sss", "/dev/log"];
 const WAY_OUT: &str = "run that service as one of the programs";
-/// Under `AI_ADDRCONFIG`, musl resolves no name unless a UDP socket can connect to this address.
-const IPV4_PROBE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, u16::MAX);
-/// The longest DNS message over UDP (RFC 1035).
-const MAX_QUERY: usize = 512;
-
-enum Address {
-    Inet(SocketAddrV4),
-    /// A path, or a zero byte and an abstract name.
-    Unix(Vec<u8>),
-    Other,
-}
 
 pub(in crate::supervisor) fn warn_of_refusal(supervisor: &mut Supervisor, refused: &Refusal) {
     let Refusal { program, host, port } = refused;
@@ -71,20 +61,23 @@ pub(super) fn socket(
             Err(Errno::PROTONOSUPPORT)
         }
         (libc::AF_UNIX | libc::AF_NETLINK, _) => Ok(Step::Pass),
-        (libc::AF_INET, libc::SOCK_STREAM) => {
+        (libc::AF_INET | libc::AF_INET6, kind @ (libc::SOCK_STREAM | libc::SOCK_DGRAM)) => {
             let fd = supervisor.make(call, protocol.replace(domain.replace(call.args, libc::AF_UNIX), 0))?;
+            let socket = supervisor.descriptor(call, fd as RawFd)?;
             supervisor
                 .network
-                .disguise(&supervisor.descriptor(call, fd as RawFd)?)?;
+                .disguise(&socket, kind == libc::SOCK_DGRAM, domain.value == libc::AF_INET6)?;
             Ok(Step::Return(fd))
         }
-        // Programs use these to ask about interfaces. Shut down, one sends nothing, although the call reports an error.
-        (libc::AF_INET, libc::SOCK_DGRAM) => {
-            let fd = supervisor.make(call, call.args)?;
-            let _ = net::shutdown(supervisor.descriptor(call, fd as RawFd)?, Shutdown::Write);
-            Ok(Step::Return(fd))
+        (family, kind) => {
+            let what = if kind == libc::SOCK_RAW {
+                "a raw socket".to_owned()
+            } else {
+                format!("a socket of family {family} and type {kind}")
+            };
+            supervisor.note_refused_probe(call, what);
+            Err(Errno::AFNOSUPPORT)
         }
-        _ => Err(Errno::AFNOSUPPORT),
     }
 }
 
@@ -97,13 +90,15 @@ pub(super) fn bind(
 ) -> Result<Step> {
     let socket = supervisor.descriptor(call, fd)?;
     match read_address(call, name, length)? {
-        Address::Inet(address) if !is_local(address) => return Err(Errno::ADDRNOTAVAIL),
+        Address::Inet(address) if !is_local(address) => {
+            supervisor.note_refused_probe(call, format!("the local address {address}"));
+            return Err(Errno::ADDRNOTAVAIL);
+        }
         Address::Inet(address) => {
-            // A datagram socket receives nothing, so it need not take a port.
-            if let Some(inode) = supervisor.network.tcp_inode(&socket)? {
-                let host = supervisor.programs[call.caller.program.0].host;
-                supervisor.network.bind(&socket, inode, host, address)?;
-            }
+            let inode = supervisor.network.inode(&socket)?.ok_or(Errno::INVAL)?;
+            check_version(supervisor.network.socket(inode), address, Errno::INVAL)?;
+            let host = supervisor.programs[call.caller.program.0].host;
+            supervisor.network.bind(&socket, inode, host, address)?;
         }
         Address::Unix(name) => {
             supervisor.make(call, call.args)?;
@@ -115,7 +110,16 @@ pub(super) fn bind(
     Ok(Step::Return(0))
 }
 
-fn is_local(address: SocketAddrV4) -> bool {
+/// Fails unless a socket can use an address's version of IP. `if_ipv6_only` is the error under `IPV6_V6ONLY`.
+fn check_version(socket: &Socket, address: SocketAddr, if_ipv6_only: Errno) -> Result<()> {
+    match address {
+        SocketAddr::V4(_) if socket.is_ipv6_only() => Err(if_ipv6_only),
+        SocketAddr::V6(_) if !socket.is_ipv6 => Err(Errno::AFNOSUPPORT),
+        _ => Ok(()),
+    }
+}
+
+fn is_local(address: SocketAddr) -> bool {
     address.ip().is_loopback() || address.ip().is_unspecified()
 }
 
@@ -139,19 +143,27 @@ pub(super) fn connect(
     length: u32,
 ) -> Result<Step> {
     let socket = supervisor.descriptor(call, fd)?;
-    match (
-        read_address(call, name, length)?,
-        supervisor.network.tcp_inode(&socket)?,
-    ) {
-        (Address::Inet(address), Some(inode)) => connect_tcp(supervisor, call, fd, &socket, inode, address),
-        (Address::Inet(address), None) if address == IPV4_PROBE => Ok(Step::Return(0)),
-        // Connecting a UDP socket sends nothing, so it is not worth a warning. The C library does it to sort addresses,
-        // and servers do it to learn their own.
-        (Address::Inet(address), None) if address.port() != dns::SERVER.port() => Err(Errno::NETUNREACH),
-        _ => {
-            check_destination(supervisor, call, name, length)?;
-            transfers::bulk(supervisor, call, &[fd], true)
+    let (Address::Inet(address), Some(inode)) = (read_address(call, name, length)?, supervisor.network.inode(&socket)?)
+    else {
+        check_destination(supervisor, call, name, length)?;
+        // `AF_UNSPEC` ends a UDP socket's association.
+        if let Some(inode) = supervisor.network.udp_inode(&socket)? {
+            supervisor.network.socket(inode).state = State::Closed;
+            return Ok(Step::Return(0));
         }
+        return transfers::bulk(supervisor, call, &[fd], true);
+    };
+    check_version(supervisor.network.socket(inode), address, Errno::NETUNREACH)?;
+    if supervisor.network.socket(inode).is_udp {
+        if address.port() == dns::PORT && !dns::is_server(address) {
+            check_destination(supervisor, call, name, length)?;
+        }
+        datagrams::connect(supervisor, call, &socket, inode, address)
+    } else if address.is_ipv6() && !is_local(address) {
+        supervisor.note_refused_probe(call, format!("a connection to {address}"));
+        Err(Errno::NETUNREACH)
+    } else {
+        connect_tcp(supervisor, call, fd, &socket, inode, address)
     }
 }
 
@@ -164,17 +176,12 @@ pub(in crate::supervisor) fn reaches_trial(
     length: u32,
 ) -> bool {
     match read_address(call, name, length) {
-        Ok(Address::Inet(_)) => tcp_inode(supervisor, call, fd) != Ok(None),
+        Ok(Address::Inet(address)) => dns::is_server(address) || tcp_inode(supervisor, call, fd) != Ok(None),
         Ok(Address::Unix(name)) => !OPTIONAL_DAEMONS
             .iter()
             .any(|daemon| name.starts_with(daemon.as_bytes())),
         Ok(Address::Other) | Err(_) => false,
     }
-}
-
-/// Whether a datagram is addressed to the trial's DNS server.
-pub(in crate::supervisor) fn is_lookup(call: &Call, name: Ptr<u8>, length: u32) -> bool {
-    !name.is_null() && matches!(read_address(call, name, length), Ok(Address::Inet(to)) if to == dns::SERVER)
 }
 
 fn connect_tcp(
@@ -183,7 +190,7 @@ fn connect_tcp(
     fd: RawFd,
     socket: &OwnedFd,
     inode: u64,
-    address: SocketAddrV4,
+    address: SocketAddr,
 ) -> Result<Step> {
     let is_blocking = !fcntl_getfl(socket)?.contains(OFlags::NONBLOCK);
     let network = &mut supervisor.network;
@@ -218,16 +225,24 @@ fn connect_tcp(
 }
 
 /// Refuses a datagram, and a Unix socket outside the trial. Returns true if the call has no destination at all.
-fn check_destination(supervisor: &mut Supervisor, call: &Call, name: Ptr<u8>, length: u32) -> Result<bool> {
+fn check_destination(supervisor: &mut Supervisor, call: &mut Call, name: Ptr<u8>, length: u32) -> Result<bool> {
     if name.is_null() || length == 0 {
         return Ok(true);
     }
     let program = &supervisor.programs[call.caller.program.0].name;
-    let problem = match read_address(call, name, length)? {
-        Address::Inet(address) if address.port() == dns::SERVER.port() => {
-            format!("{program} looked up a host name over UDP, but the trial's names are in /etc/hosts")
-        }
-        Address::Inet(address) => refusal(program, &address.to_string()),
+    let (what, warning) = match read_address(call, name, length)? {
+        Address::Inet(address) if address.port() == dns::PORT => (
+            format!("a name lookup at {address}"),
+            format!(
+                "{program} asked the name server {address}, which is outside the trial; use that of /etc/resolv.conf"
+            ),
+        ),
+        Address::Inet(address) => (
+            format!("UDP to {address}"),
+            format!(
+                "{program} was refused UDP to {address}, since only the trial's name server gets datagrams; use TCP"
+            ),
+        ),
         Address::Unix(name)
             if unix_name(supervisor, call, &name)
                 .is_some_and(|name| !supervisor.network.unix_names.contains(&name)) =>
@@ -236,11 +251,15 @@ fn check_destination(supervisor: &mut Supervisor, call: &Call, name: Ptr<u8>, le
             if OPTIONAL_DAEMONS.iter().any(|daemon| shown.starts_with(daemon)) {
                 return Err(Errno::CONNREFUSED);
             }
-            refusal(program, &shown)
+            (
+                format!("a connection to {}", shown.escape_debug()),
+                format!("{}; {WAY_OUT}", refusal(program, &shown)),
+            )
         }
         Address::Unix(_) | Address::Other => return Ok(false),
     };
-    supervisor.warn_of_limit(format!("{problem}; {WAY_OUT}"));
+    supervisor.warn_of_limit(warning);
+    supervisor.note_refused_probe(call, what);
     Err(Errno::CONNREFUSED)
 }
 
@@ -262,18 +281,15 @@ pub(super) fn accept(
     let Some(listener) = tcp_inode(supervisor, call, fd)? else {
         return Ok(Step::Pass);
     };
-    // The kernel would overwrite the length of the caller's buffer.
-    let room = (!name.is_null()).then(|| length.read(call.tracee())).transpose()?;
+    let buffer = AddressBuffer::new(call, name, length)?;
     let Ok(accepted) = supervisor.make(call, call.args) else {
         return Ok(Step::Made);
     };
     let inode = supervisor
         .network
         .accepted(listener, &supervisor.descriptor(call, accepted as RawFd)?)?;
-    if let Some(room) = room {
-        length.write(call.tracee(), &room)?;
-        write_address(call, name, length, supervisor.network.socket(inode).peer)?;
-    }
+    let socket = supervisor.network.socket(inode);
+    buffer.write(call, Some(socket.shown(socket.peer)))?;
     Ok(Step::Made)
 }
 
@@ -284,10 +300,12 @@ pub(super) fn local_name(
     name: Ptr<u8>,
     length: Ptr<u32>,
 ) -> Result<Step> {
-    let Some(inode) = tcp_inode(supervisor, call, fd)? else {
+    let Some(inode) = supervisor.network.inode(&supervisor.descriptor(call, fd)?)? else {
         return Ok(Step::Pass);
     };
-    write_address(call, name, length, supervisor.network.socket(inode).local).map(|()| Step::Return(0))
+    let socket = supervisor.network.socket(inode);
+    AddressBuffer::new(call, name, length)?.write(call, Some(socket.shown(socket.local)))?;
+    Ok(Step::Return(0))
 }
 
 pub(super) fn peer_name(
@@ -297,51 +315,19 @@ pub(super) fn peer_name(
     name: Ptr<u8>,
     length: Ptr<u32>,
 ) -> Result<Step> {
-    let Some(inode) = tcp_inode(supervisor, call, fd)? else {
+    let Some(inode) = supervisor.network.inode(&supervisor.descriptor(call, fd)?)? else {
         return Ok(Step::Pass);
     };
     let socket = supervisor.network.socket(inode);
     if !matches!(socket.state, State::Established | State::Connected) {
         return Err(Errno::NOTCONN);
     }
-    write_address(call, name, length, socket.peer).map(|()| Step::Return(0))
+    AddressBuffer::new(call, name, length)?.write(call, Some(socket.shown(socket.peer)))?;
+    Ok(Step::Return(0))
 }
 
 fn tcp_inode(supervisor: &Supervisor, call: &Call, fd: RawFd) -> Result<Option<u64>> {
     supervisor.network.tcp_inode(&supervisor.descriptor(call, fd)?)
-}
-
-fn read_address(call: &Call, name: Ptr<u8>, length: u32) -> Result<Address> {
-    let bytes = name.read_many(
-        call.tracee(),
-        (length as usize).min(size_of::<libc::sockaddr_storage>()),
-    )?;
-    let (family, rest) = bytes.split_first_chunk().ok_or(Errno::INVAL)?;
-    Ok(match (i32::from(u16::from_le_bytes(*family)), rest) {
-        (libc::AF_INET, &[high, low, a, b, c, d, ..]) => Address::Inet(SocketAddrV4::new(
-            Ipv4Addr::new(a, b, c, d),
-            u16::from_be_bytes([high, low]),
-        )),
-        (libc::AF_UNIX, [0, ..]) => Address::Unix(rest.to_vec()),
-        (libc::AF_UNIX, [_, ..]) => Address::Unix(rest.iter().copied().take_while(|byte| *byte != 0).collect()),
-        _ => Address::Other,
-    })
-}
-
-/// Writes as much of an address as `length` says that there is room for.
-fn write_address(call: &Call, name: Ptr<u8>, length: Ptr<u32>, address: Option<SocketAddrV4>) -> Result<()> {
-    let address = address.unwrap_or(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0));
-    let family = (libc::AF_INET as u16).to_le_bytes();
-    let bytes = [
-        &family[..],
-        &address.port().to_be_bytes(),
-        &address.ip().octets(),
-        &[0; 8],
-    ]
-    .concat();
-    let room = length.read(call.tracee())? as usize;
-    name.write_many(call.tracee(), &bytes[..bytes.len().min(room)])?;
-    length.write(call.tracee(), &(bytes.len() as u32))
 }
 
 /// `None` for a path at which there is nothing.
@@ -357,7 +343,7 @@ fn unix_name(supervisor: &Supervisor, call: &Call, name: &[u8]) -> Option<UnixNa
     })
 }
 
-/// TCP reports no sender, while the Unix socket would give the name of its peer.
+/// The Unix socket would give the name of its peer as the sender. TCP reports none, and UDP the name server.
 pub(super) fn receive_from(
     supervisor: &mut Supervisor,
     call: &mut Call,
@@ -367,25 +353,23 @@ pub(super) fn receive_from(
     name: Ptr<u8>,
     length: Ptr<u32>,
 ) -> Result<Step> {
-    if supervisor.network.has_responses() {
-        let socket = supervisor.descriptor(call, fd)?;
-        if let Some(response) = supervisor.network.next_response(&socket, flags & libc::MSG_PEEK != 0) {
-            if !name.is_null() {
-                write_address(call, name, length, Some(dns::SERVER))?;
-            }
-            return Ok(Step::Return(buffers.fill(call, &response)? as u64));
+    let mut step = transfers::read(supervisor, call, fd, buffers, flags)?;
+    if name.is_null() || step == Step::Wait {
+        return Ok(step);
+    }
+    let Some(inode) = supervisor.network.inode(&supervisor.descriptor(call, fd)?)? else {
+        return Ok(step);
+    };
+    let buffer = AddressBuffer::new(call, name, length)?;
+    if step == Step::Pass {
+        step = Step::Made;
+        if supervisor.make(call, call.args).is_err() {
+            return Ok(step);
         }
     }
-    let step = transfers::read(supervisor, call, fd, buffers, flags)?;
-    if name.is_null() || step == Step::Wait || tcp_inode(supervisor, call, fd)?.is_none() {
-        return Ok(step);
-    }
-    length.write(call.tracee(), &0)?;
-    if step != Step::Pass {
-        return Ok(step);
-    }
-    let _ = supervisor.make(call, call.args);
-    length.write(call.tracee(), &0).map(|()| Step::Made)
+    let socket = supervisor.network.socket(inode);
+    buffer.write(call, socket.is_udp.then(|| socket.shown(socket.peer)))?;
+    Ok(step)
 }
 
 pub(super) fn receive_message(
@@ -397,11 +381,41 @@ pub(super) fn receive_message(
 ) -> Result<Step> {
     let header = message.read(call.tracee())?;
     let name = Ptr::new(header.msg_name as u64);
-    let length = message
-        .cast::<u8>()
-        .at(core::mem::offset_of!(libc::msghdr, msg_namelen))
-        .cast();
-    receive_from(supervisor, call, fd, Buffers::of(&header), flags, name, length)
+    // Like a `recv` that cannot wait, it takes no time.
+    call.is_local = flags & libc::MSG_DONTWAIT != 0;
+    receive_from(
+        supervisor,
+        call,
+        fd,
+        Buffers::of(&header),
+        flags,
+        name,
+        name_length(message),
+    )
+}
+
+pub(super) fn receive_many(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    fd: RawFd,
+    messages: Ptr<libc::mmsghdr>,
+    count: u32,
+    flags: i32,
+) -> Result<Step> {
+    let Some(inode) = supervisor.network.udp_inode(&supervisor.descriptor(call, fd)?)? else {
+        return transfers::messages(supervisor, call, fd, flags);
+    };
+    let mut buffers = Vec::new();
+    for (index, message) in read_messages(call, messages, count)?.iter().enumerate() {
+        let name = Ptr::new(message.msg_hdr.msg_name as u64);
+        buffers.push(AddressBuffer::new(call, name, name_length(messages.at(index).cast()))?);
+    }
+    let step = transfers::messages(supervisor, call, fd, flags)?;
+    let socket = supervisor.network.socket(inode);
+    for buffer in buffers {
+        buffer.write(call, Some(socket.shown(socket.peer)))?;
+    }
+    Ok(step)
 }
 
 pub(super) fn send_to(
@@ -413,14 +427,8 @@ pub(super) fn send_to(
     name: Ptr<u8>,
     length: u32,
 ) -> Result<Step> {
-    if is_lookup(call, name, length) && tcp_inode(supervisor, call, fd)?.is_none() {
-        let query = buffers.gather(call, MAX_QUERY)?;
-        let socket = supervisor.descriptor(call, fd)?;
-        let program = &supervisor.programs[call.caller.program.0];
-        supervisor
-            .network
-            .look_up(&socket, program.host, &program.name, &query)?;
-        return Ok(Step::Return(query.len() as u64));
+    if let Some(size) = datagrams::send_query(supervisor, call, fd, buffers, name, length)? {
+        return Ok(Step::Return(size as u64));
     }
     let is_plain = check_destination(supervisor, call, name, length)?;
     send(supervisor, call, fd, is_plain.then_some(buffers), flags)
@@ -434,6 +442,9 @@ pub(super) fn send_message(
     flags: i32,
 ) -> Result<Step> {
     let header = message.read(call.tracee())?;
+    if let Some(size) = send_query(supervisor, call, fd, &header)? {
+        return Ok(Step::Return(size as u64));
+    }
     let is_plain = check_message(supervisor, call, &header)? && header.msg_controllen == 0;
     send(supervisor, call, fd, is_plain.then(|| Buffers::of(&header)), flags)
 }
@@ -456,12 +467,33 @@ pub(super) fn send_many(
     count: u32,
     flags: i32,
 ) -> Result<Step> {
-    for message in messages.read_many(call.tracee(), count.min(libc::UIO_MAXIOV as u32) as usize)? {
+    let mut all = read_messages(call, messages, count)?;
+    let mut queries = 0;
+    while let Some(message) = all.get_mut(queries)
+        && let Some(size) = send_query(supervisor, call, fd, &message.msg_hdr)?
+    {
+        message.msg_len = size as u32;
+        queries += 1;
+    }
+    if queries > 0 {
+        messages.write_many(call.tracee(), &all[..queries])?;
+        return Ok(Step::Return(queries as u64));
+    }
+    for message in all {
         check_message(supervisor, call, &message.msg_hdr)?;
     }
     transfers::messages(supervisor, call, fd, flags)
 }
 
-fn check_message(supervisor: &mut Supervisor, call: &Call, header: &libc::msghdr) -> Result<bool> {
+fn read_messages(call: &Call, messages: Ptr<libc::mmsghdr>, count: u32) -> Result<Vec<libc::mmsghdr>> {
+    messages.read_many(call.tracee(), count.min(libc::UIO_MAXIOV as u32) as usize)
+}
+
+fn send_query(supervisor: &mut Supervisor, call: &Call, fd: RawFd, header: &libc::msghdr) -> Result<Option<usize>> {
+    let name = Ptr::new(header.msg_name as u64);
+    datagrams::send_query(supervisor, call, fd, Buffers::of(header), name, header.msg_namelen)
+}
+
+fn check_message(supervisor: &mut Supervisor, call: &mut Call, header: &libc::msghdr) -> Result<bool> {
     check_destination(supervisor, call, Ptr::new(header.msg_name as u64), header.msg_namelen)
 }

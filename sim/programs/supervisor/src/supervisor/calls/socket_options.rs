@@ -1,4 +1,4 @@
-//! The options of TCP sockets. Those of IP and TCP read back as they were set, and have no effect.
+//! The options of TCP and UDP sockets. Those of the protocols read back as they were set, and few have an effect.
 
 use std::os::fd::RawFd;
 
@@ -47,12 +47,16 @@ pub(super) fn get(
     };
     let socket = supervisor.network.socket(inode);
     let mut bytes = match name {
+        (libc::SOL_SOCKET, libc::SO_DOMAIN) if socket.is_ipv6 => libc::AF_INET6.to_le_bytes().to_vec(),
         (libc::SOL_SOCKET, libc::SO_DOMAIN) => libc::AF_INET.to_le_bytes().to_vec(),
+        (libc::SOL_SOCKET, libc::SO_PROTOCOL) if socket.is_udp => libc::IPPROTO_UDP.to_le_bytes().to_vec(),
         (libc::SOL_SOCKET, libc::SO_PROTOCOL) => libc::IPPROTO_TCP.to_le_bytes().to_vec(),
         (libc::SOL_SOCKET, libc::SO_ERROR) => match socket.error.take() {
             Some(error) => error.raw_os_error().to_le_bytes().to_vec(),
             None => return Ok(Step::Pass),
         },
+        // Programs check the size of this one.
+        (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => i32::from(socket.is_ipv6_only()).to_le_bytes().to_vec(),
         // sshd and others refuse a connection that has IP options.
         (libc::IPPROTO_IP, libc::IP_OPTIONS) => Vec::new(),
         _ => socket
@@ -79,5 +83,5 @@ fn emulated(supervisor: &Supervisor, call: &Call, fd: RawFd, (level, name): Name
     if level == libc::SOL_SOCKET && !emulated.contains(&name) {
         return Ok(None);
     }
-    supervisor.network.tcp_inode(&supervisor.descriptor(call, fd)?)
+    supervisor.network.inode(&supervisor.descriptor(call, fd)?)
 }

@@ -315,17 +315,6 @@ impl Buffers {
         Ok(bytes)
     }
 
-    /// Copies as many bytes as fit, and returns their number.
-    pub fn fill(self, call: &Call, bytes: &[u8]) -> Result<usize> {
-        let mut copied = 0;
-        for (address, length) in self.remaining(call)? {
-            let count = length.min(bytes.len() - copied);
-            address.write_many(call.tracee(), &bytes[copied..copied + count])?;
-            copied += count;
-        }
-        Ok(copied)
-    }
-
     /// The address and the length of each part that the call has not transferred yet.
     fn remaining(self, call: &Call) -> Result<Vec<(Ptr<u8>, usize)>> {
         let all = match self {

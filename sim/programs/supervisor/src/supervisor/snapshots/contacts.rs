@@ -119,7 +119,7 @@ impl Supervisor {
             SYS_connect if calls::reaches_trial(self, call, first as i32, Ptr::new(second), third as u32) => {
                 doing("connects")
             }
-            SYS_sendto if calls::is_lookup(call, Ptr::new(fifth), sixth as u32) => doing("looks up a name"),
+            SYS_sendto | SYS_sendmsg | SYS_sendmmsg if calls::is_lookup(call) => doing("looks up a name"),
             SYS_sendto if sixth != 0 && family(fifth) == AF_UNIX => doing("sends to a Unix socket"),
             SYS_bind if family(second) == AF_UNIX => doing("binds a Unix socket"),
             SYS_kill | SYS_rt_sigqueueinfo | SYS_pidfd_send_signal => doing("signals a process"),
@@ -153,10 +153,7 @@ impl Supervisor {
         if let Some(inner) = folders.iter().find_map(|folder| path.strip_prefix(folder).ok()) {
             return self.rehearsal().folder_contact(inner, access);
         }
-        if procfs::is_kernels(&path)
-            || calls::is_hidden(&path.to_string_lossy())
-            || Some(&*path) == self.folder.parent()
-        {
+        if procfs::is_kernels(&path) || calls::is_hidden(self, call, &path) || Some(&*path) == self.folder.parent() {
             return (access == Access::List && path == Path::new("/proc")).then(|| "lists processes".to_owned());
         }
         if self.container(call.caller.program).is_some() {

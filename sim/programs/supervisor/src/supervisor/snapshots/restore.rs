@@ -189,12 +189,12 @@ impl Supervisor {
         Ok((start, pipes))
     }
 
-    /// Makes TCP sockets known to the network, and returns the listeners among them.
+    /// Makes IP sockets known to the network, and returns the listeners among them.
     fn bind_restored(&mut self, sockets: Vec<(OwnedFd, &Socket)>, host: HostId) -> io::Result<Vec<(OwnedFd, u64)>> {
         let mut listeners = Vec::new();
         for (socket, saved) in sockets {
             let inode = fstat(&socket)?.st_ino;
-            self.network.disguise(&socket)?;
+            self.network.disguise(&socket, saved.is_udp, saved.is_ipv6)?;
             self.network.socket(inode).options.clone_from(&saved.options);
             if let Some(address) = saved.local {
                 self.network.bind(&socket, inode, host, address)?;
