@@ -23,6 +23,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_changed_program_is_reported_as_changed,
     a_failure_that_differs_in_a_second_run_claims_no_seed,
     a_busy_loop_is_inconclusive,
+    an_exit_names_the_last_refusal,
     programs_do_not_see_the_folders_that_trial_has_created,
     a_connection_to_the_outside_is_refused_and_named,
     no_supervised_process_outlives_a_kill_9,
@@ -209,6 +210,12 @@ fn a_busy_loop_is_inconclusive(place: &Place) {
     let scenario = format!("{ONE_BROKER}limits = {{ busy = \"500ms\" }}");
     let said = exec(place, &scenario, "while :; do :; done").ended(2);
     said.prints("thread 1 of external (bash) is in a busy loop");
+}
+
+fn an_exit_names_the_last_refusal(place: &Place) {
+    exec(place, ONE_BROKER, "cat /proc/net/netlink")
+        .ended(1)
+        .prints("exited with code 1 (Trial had refused it the host's /proc/net/netlink)");
 }
 
 fn a_connection_to_the_outside_is_refused_and_named(place: &Place) {

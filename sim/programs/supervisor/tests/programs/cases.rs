@@ -101,7 +101,7 @@ pub fn all() -> Vec<Trial> {
 }
 
 /// With and without namespaces, with several seeds, and the same calls each time that a seed is run.
-fn prints(name: &str, expected: &str) {
+pub fn prints(name: &str, expected: &str) {
     let arguments = [name];
     for (seed, namespaces) in [(1, true), (2, false), (3, true)] {
         let setup = Setup {
@@ -277,6 +277,7 @@ fn a_busy_loop_is_named() {
 fn an_unsupported_call_fails_and_is_reported() {
     let ran = program(&["unsupported"]).run();
     assert_eq!(ran.printed(), "Unsupported");
+    assert!(ran.account.warnings[0].ends_with(", or run the trial in real time"));
     assert!(
         ran.account.warnings[0].starts_with("job/1 used msgget, which"),
         "{:?}",
@@ -299,8 +300,12 @@ fn connections_to_the_host_are_refused_and_named() {
         ran.printed(),
         "ConnectionRefused ConnectionRefused ConnectionRefused true"
     );
-    for destination in destinations {
-        let is_named = |warning: &String| warning.contains(&format!("to {destination}, which is outside the trial"));
+    for text in [
+        format!("to {tcp_address}, which is outside the trial"),
+        format!("to {}, which is outside the trial", path.display()),
+        format!("was refused UDP to {udp_address}"),
+    ] {
+        let is_named = |warning: &String| warning.contains(&text);
         assert!(ran.account.warnings.iter().any(is_named), "{:?}", ran.account.warnings);
     }
     tcp.set_nonblocking(true).unwrap();

@@ -14,6 +14,8 @@ mod disks;
 #[cfg(virtual_time)]
 mod harness;
 #[cfg(virtual_time)]
+mod linux;
+#[cfg(virtual_time)]
 mod programs;
 #[cfg(virtual_time)]
 mod roots;
@@ -31,6 +33,7 @@ fn main() {
             let tests = cases::all()
                 .into_iter()
                 .chain(snapshots::all())
+                .chain(linux::all())
                 .chain(disks::all())
                 .chain(roots::all())
                 .collect();

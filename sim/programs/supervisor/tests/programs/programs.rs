@@ -100,7 +100,7 @@ pub fn run(name: &str, arguments: &[String]) {
                 "probes" => probes(arguments[0].parse().unwrap()),
                 "shares-memory" => shares_memory(arguments[0].parse().unwrap()),
                 "copies" => print!("{}", fs::read_to_string(&arguments[0]).unwrap()),
-                _ => panic!("there is no program {name}"),
+                _ => crate::linux::run(name),
             }
         };
     }

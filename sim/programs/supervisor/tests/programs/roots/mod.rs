@@ -40,6 +40,7 @@ pub fn all() -> Vec<Trial> {
         users_change_by_the_kernels_rules,
         files_show_their_owners,
         each_container_has_a_process_1,
+        a_trial_with_images_is_not_advised_to_use_real_time,
         a_first_start_is_kept,
         a_snapshot_is_used_while_its_files_look_the_same,
         a_refusal_names_its_cause,
@@ -255,6 +256,14 @@ fn each_container_has_a_process_1(engine: Engine) {
         trial.settle();
         assert_eq!(trial.last_exit.unwrap().signal(), Some(libc::SIGINT));
         trial.expect(&one, "is-first", "true");
+    });
+}
+
+fn a_trial_with_images_is_not_advised_to_use_real_time(engine: Engine) {
+    let root = engine.root("one", &[]);
+    engine.trial(|trial| {
+        trial.expect(&root, "msgget", "msgget: errno 38");
+        assert!(trial.supervisor.finish().warnings[0].ends_with("turn off the feature that uses it"));
     });
 }
 

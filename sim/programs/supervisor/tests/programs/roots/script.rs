@@ -65,6 +65,7 @@ fn take(words: &[&str]) -> io::Result<()> {
                 .custom_flags(libc::O_NOFOLLOW)
                 .open(path)?
         }
+        ["msgget"] => check(unsafe { libc::msgget(libc::IPC_PRIVATE, 0o600) })?,
         ["load"] => (0..500).for_each(|_| drop(fs::metadata("/"))),
         ["wait"] => thread::park(),
         _ => crate::disks::script::make(words)?,

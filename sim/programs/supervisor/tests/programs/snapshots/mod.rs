@@ -30,6 +30,7 @@ pub fn all() -> Vec<Trial> {
     add![
         a_restored_program_goes_on_where_it_was,
         a_shell_is_restored_with_its_children,
+        a_service_behind_an_init_process_keeps_its_group,
         lives_share_no_id,
         a_trial_does_not_depend_on_who_made_its_snapshots,
         a_restart_finds_what_earlier_lives_wrote,
@@ -188,6 +189,18 @@ fn a_shell_is_restored_with_its_children(hunt: &Hunt) {
         "SAME THREAD TRUE, 1 SIGNAL, SLEPT 3000 MS\n7"
     );
     hunt.assert_warm(1);
+}
+
+fn a_service_behind_an_init_process_keeps_its_group(hunt: &Hunt) {
+    assert_eq!(
+        hunt.lives(0, 1, "init group"),
+        ["group true, session false, worker Some(15), subreaper true"]
+    );
+    assert_eq!(
+        hunt.lives(0, 1, "init session"),
+        ["group true, session true, worker Some(15), subreaper true"]
+    );
+    hunt.assert_warm(2);
 }
 
 fn lives_share_no_id(hunt: &Hunt) {

@@ -5,8 +5,10 @@ use std::io::{self, Read, Seek, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::os::unix::thread::JoinHandleExt;
 use std::path::PathBuf;
+use std::process::Command;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc;
@@ -15,8 +17,12 @@ use std::{env, thread};
 
 use rustix::buffer::spare_capacity;
 use rustix::event::{EventfdFlags, epoll, eventfd};
+use rustix::process::{child_subreaper, getpgrp, getpid, getsid, set_child_subreaper, setpgid, setsid};
 
 pub fn run(name: &str, arguments: &[String]) {
+    if name == "init" {
+        return init(arguments[0] == "session");
+    }
     if name != "quick" {
         (0..1_000).for_each(|_| drop(fs::metadata("/")));
     }
@@ -24,6 +30,7 @@ pub fn run(name: &str, arguments: &[String]) {
         "threads" => threads(),
         "descriptors" => descriptors(),
         "memory" => memory(),
+        "leader" => leader(),
         "ids" => ids(),
         "recovers" => recovers(env::var_os(&arguments[0]).map_or(arguments[0].clone().into(), PathBuf::from)),
         "reads" => {
@@ -32,7 +39,7 @@ pub fn run(name: &str, arguments: &[String]) {
             println!("{text}");
         }
         "server" => {
-            let listener = TcpListener::bind("0.0.0.0:8080").unwrap();
+            let listener = TcpListener::bind("[::]:8080").unwrap();
             println!("listening");
             listener.accept().unwrap().0.write_all(b"hello").unwrap();
         }
@@ -69,6 +76,38 @@ pub fn run(name: &str, arguments: &[String]) {
         "quick" => contact(),
         _ => panic!("there is no service {name}"),
     }
+}
+
+/// Starts a service in its own process group, as tini does, or in its own session, as dumb-init does.
+fn init(has_session: bool) {
+    set_child_subreaper(Some(getpid())).unwrap();
+    let mut service = Command::new(env::current_exe().unwrap());
+    let detach = move || {
+        if has_session {
+            setsid().map(drop)
+        } else {
+            setpgid(None, None)
+        }
+    };
+    unsafe { service.pre_exec(move || Ok(detach()?)) };
+    assert!(service.args(["--service", "leader"]).status().unwrap().success());
+    println!(", subreaper {}", child_subreaper().unwrap().is_some());
+}
+
+/// Signals its process group, which must have its worker and not its parent.
+fn leader() {
+    let mut worker = Command::new("sleep").arg("100").spawn().unwrap();
+    contact();
+    unsafe {
+        libc::signal(libc::SIGTERM, libc::SIG_IGN);
+        libc::kill(0, libc::SIGTERM);
+    }
+    print!(
+        "group {}, session {}, worker {:?}",
+        getpgrp() == getpid(),
+        getsid(None) == Ok(getpid()),
+        worker.wait().unwrap().signal()
+    );
 }
 
 /// Keeps a UDP socket, while another thread is in the middle of what a name lookup does.

@@ -1,0 +1,67 @@
+//! Loops that time their own work.
+
+use std::hint::black_box;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use sim_supervisor::Event;
+
+use crate::harness::program;
+
+fn time_work(turns: u64) -> Duration {
+    let started = Instant::now();
+    (0..turns).for_each(|turn| _ = black_box(turn));
+    started.elapsed()
+}
+
+pub fn short_calibrations_end() {
+    for (nanos, rounds) in [(1_001, 16), (10_000, 22)] {
+        for earlier_reads in 0..30 {
+            thread::yield_now();
+            (0..earlier_reads).for_each(|_| _ = Instant::now());
+            let ends = (0..rounds).any(|round| time_work(1 << round).as_nanos() >= nanos);
+            assert!(ends, "{nanos} ns after {earlier_reads} reads");
+        }
+    }
+}
+
+pub fn reads_take_a_microsecond_on_average() {
+    thread::sleep(Duration::from_secs(1));
+    let readings = [(); 500].map(|()| Instant::now());
+    assert!(readings.is_sorted_by(|one, next| one < next));
+    for (index, reading) in (0..).zip(readings) {
+        let error = (reading - readings[0]).abs_diff(Duration::from_micros(index));
+        assert!(
+            error.as_nanos() <= if index < 16 { 0 } else { 5_000 },
+            "{error:?} at {index}"
+        );
+    }
+}
+
+pub fn calibrates_for_long() {
+    let mut turns = 1_000_000;
+    while time_work(turns) < Duration::from_millis(200) {
+        turns += turns / 2;
+    }
+    println!("calibrated");
+}
+
+pub fn a_long_calibration_ends_at_the_busy_limit() {
+    let ran = program(&["calibrates_for_long"]).run();
+    assert_eq!(ran.printed(), "calibrated");
+    assert!(ran.account.warnings[0].ends_with("so the seed may not repeat the trial"));
+}
+
+pub fn times_work_for_ever() {
+    loop {
+        time_work(100_000_000);
+    }
+}
+
+pub fn an_endless_loop_is_held_only_once() {
+    let end = program(&["times_work_for_ever"]).run().end;
+    assert!(
+        matches!(&end, Event::Stuck(reason) if reason.contains("busy loop at 2.00")),
+        "{end:?}"
+    );
+}

@@ -1,0 +1,64 @@
+//! Which refusal is named beside a failure.
+
+use std::time::Duration;
+use std::{hint, thread};
+
+use sim_supervisor::Event;
+
+use crate::harness::{SECOND, program};
+
+pub fn needs_a_call() {
+    assert_eq!(unsafe { libc::msgget(libc::IPC_PRIVATE, 0o600) }, -1);
+    does_without_a_probe();
+}
+
+pub fn does_without_a_call() {
+    needs_a_call();
+    thread::sleep(Duration::from_secs(10));
+}
+
+pub fn needs_a_probe() {
+    assert_eq!(unsafe { libc::syscall(libc::SYS_io_setup, 1, &mut 0_u64) }, -1);
+    eprintln!("no asynchronous I/O");
+}
+
+pub fn does_without_a_probe() {
+    needs_a_probe();
+    thread::spawn(|| ());
+    thread::sleep(Duration::from_millis(1));
+}
+
+pub fn spins_without_a_call() {
+    needs_a_call();
+    thread::spawn(thread::park);
+    loop {
+        hint::spin_loop();
+    }
+}
+
+pub fn a_refusal_is_named_unless_the_program_has_coped() {
+    for (name, expected, warnings) in [
+        ("needs_a_call", Some("Trial had refused it the use of msgget"), 1),
+        ("does_without_a_call", None, 1),
+        ("needs_a_probe", Some("Trial had refused it the use of io_setup"), 0),
+        ("does_without_a_probe", None, 0),
+    ] {
+        let ran = program(&[name]).run_with(|session| {
+            assert!(matches!(session.run_until(60 * SECOND), Event::Exited(_, status) if status.success()));
+            assert_eq!(
+                session.supervisor.last_refusal(session.program).as_deref(),
+                expected,
+                "{name}"
+            );
+        });
+        assert_eq!(ran.account.warnings.len(), warnings, "{name}");
+    }
+}
+
+pub fn a_busy_loop_names_the_refusal_before_it() {
+    let Event::Stuck(reason) = program(&["spins_without_a_call"]).run().end else {
+        panic!("it ended")
+    };
+    assert!(reason.starts_with("thread 1 of job/1 "), "{reason}");
+    assert!(reason.ends_with("(Trial had refused it the use of msgget)"), "{reason}");
+}
