@@ -123,6 +123,15 @@ install_share_consumer() {
         -d "$installed/share" "$interop/share/ShareBilling.java"
 }
 
+# Builds the ASP.NET Core service of dotnet/.
+install_dotnet_service() {
+    [[ -x $installed/dotnet/lib/dotnet/dotnet ]] || from_conda dotnet 10
+    DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=1 DOTNET_GENERATE_ASPNET_CERTIFICATE=0 \
+        DOTNET_NOLOGO=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 \
+        "$installed/dotnet/lib/dotnet/dotnet" build "$interop/dotnet" \
+        --artifacts-path "$installed/dotnet-service" --disable-build-servers --verbosity quiet
+}
+
 # Installs the servers that only test_databases.py needs.
 install_databases() {
     if [[ ! -x /usr/sbin/mariadbd ]]; then
