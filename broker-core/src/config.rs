@@ -26,7 +26,10 @@ use crate::types::{Compression, TimestampType};
 pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
 pub use cleanup_policy::CleanupPolicy;
 pub use clients::{ConsumerConfig, ProducerConfig};
-pub use dynamic::{BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs};
+pub use dynamic::{
+    BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs,
+    change_broker_configs_in,
+};
 pub use group::{GroupConfig, change_group_configs};
 pub use limit::Limit;
 pub(crate) use optional::OptionalConfigs;
@@ -36,7 +39,7 @@ pub use ratio::Ratio;
 use setting::Typed;
 pub use setting::{Setting, SettingType};
 pub use throttles::{ThrottleSide, ThrottledReplicas};
-pub use topic_settings::{ConfigChange, INERT_TOPIC_KEYS, TopicSettings};
+pub use topic_settings::{ConfigChange, DEPRECATED_TOPIC_KEYS, INERT_TOPIC_KEYS, TopicSettings};
 pub use version::{Difference, KafkaVersion, UnknownVersion};
 
 /// Kafka's "for ever" and "never": `Long.MAX_VALUE`.
@@ -515,6 +518,19 @@ impl BrokerConfig {
         if version.has(Difference::AdaptiveLinger) {
             config.group_coordinator_append_linger_ms = 0;
             config.share_coordinator_append_linger_ms = 0;
+        }
+        if !version.has(Difference::EligibleLeaderReplicas) {
+            config.eligible_leader_replicas_version = 0;
+        }
+        if !version.has(Difference::TransactionVersion2) {
+            config.transaction_version = 0;
+        }
+        if !version.has(Difference::NewGroupCoordinator) {
+            config.group_coordinator_append_linger_ms = 0;
+            config.group_consumer_migration_policy = MigrationPolicy::Disabled;
+        }
+        if !version.has(Difference::RevisedDefaults) {
+            config.log_message_timestamp_after_max_ms = NEVER;
         }
         config
     }

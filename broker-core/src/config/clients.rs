@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::setting::{self, Setting, Typed};
 use super::{
-    AcknowledgementMode, AcksSetting, AcquireMode, AutoOffsetReset, GroupProtocol, IsolationLevel, Limit, Partitioner,
-    config,
+    AcknowledgementMode, AcksSetting, AcquireMode, AutoOffsetReset, Difference, GroupProtocol, IsolationLevel,
+    KafkaVersion, Limit, Partitioner, config,
 };
 use crate::types::Compression;
 
@@ -78,6 +78,18 @@ config! {
         socket_connection_setup_timeout_max_ms: u64 = 30_000, "socket.connection.setup.timeout.max.ms";
         /// A connection without use for so long is closed.
         connections_max_idle_ms: u64 = 540_000, "connections.max.idle.ms";
+    }
+}
+
+impl ProducerConfig {
+    /// A Java producer of this version, with its defaults.
+    #[must_use]
+    pub fn of(version: KafkaVersion) -> ProducerConfig {
+        let mut config = ProducerConfig::default();
+        if !version.has(Difference::RevisedDefaults) {
+            config.linger_ms = 0;
+        }
+        config
     }
 }
 

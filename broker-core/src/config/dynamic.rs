@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{ConfigChange, ThrottleSide, TopicConfig, TopicSettings};
+use super::{ConfigChange, KafkaVersion, ThrottleSide, TopicConfig, TopicSettings};
 use crate::sorted::SortedMap;
 use crate::types::{NodeId, TopicName};
 
@@ -172,7 +172,8 @@ impl BrokerConfigs {
         for (key, text) in self.layers(broker) {
             if let Some(DynamicKey::TopicDefault(key)) = DynamicKey::of(key)
                 && !topic.overrides(key, file_defaults)
-                && let Ok(parsed) = parse_topic_default(key, text)
+                // The controller has checked the value, and no version has wider bounds than this one.
+                && let Ok(parsed) = parse_topic_default(KafkaVersion::V3_9, key, text)
             {
                 config.to_mut().copy_setting(key, &parsed);
             }
@@ -229,14 +230,14 @@ impl ConfiguredTopic<'_> {
 }
 
 /// A config that has the value of a broker's default at `topic_key`.
-fn parse_topic_default(topic_key: &str, text: &str) -> Result<TopicConfig, String> {
+fn parse_topic_default(version: KafkaVersion, topic_key: &str, text: &str) -> Result<TopicConfig, String> {
     let text = match (topic_key, text.parse::<i64>()) {
         ("retention.ms", Ok(0)) => return Err("log.retention.ms must be unlimited (-1) or at least 1".into()),
         ("retention.ms", Ok(..0)) => "-1",
         _ => text,
     };
     let mut settings = TopicSettings::new(TopicConfig::default());
-    settings.set(topic_key, text.into())?;
+    settings.set(version, topic_key, text.into())?;
     Ok(settings.config)
 }
 
@@ -246,9 +247,23 @@ fn parse_topic_default(topic_key: &str, text: &str) -> Result<TopicConfig, Strin
 /// Why a broker refuses them.
 pub fn change_broker_configs(
     broker: Option<NodeId>,
+    properties: Properties,
+    changes: &[(String, ConfigChange)],
+) -> Result<Properties, String> {
+    change_broker_configs_in(KafkaVersion::LATEST, broker, properties, changes)
+}
+
+/// As [`change_broker_configs`], with the keys and bounds of `version` in place of the latest.
+///
+/// # Errors
+/// Why a broker refuses them.
+pub fn change_broker_configs_in(
+    version: KafkaVersion,
+    broker: Option<NodeId>,
     mut properties: Properties,
     changes: &[(String, ConfigChange)],
 ) -> Result<Properties, String> {
+    TopicSettings::check_version(changes, version)?;
     for (key, change) in changes {
         let index = properties.iter().position(|(known, _)| known == key);
         let old = index.map(|index| properties.remove(index).1);
@@ -268,18 +283,18 @@ pub fn change_broker_configs(
                 ));
             }
         };
-        check(broker, key, &text)?;
+        check(version, broker, key, &text)?;
         properties.push((key.clone(), text));
     }
     properties.sort();
     Ok(properties)
 }
 
-fn check(broker: Option<NodeId>, key: &str, text: &str) -> Result<(), String> {
+fn check(version: KafkaVersion, broker: Option<NodeId>, key: &str, text: &str) -> Result<(), String> {
     let least = match DynamicKey::of(key) {
         None => return Err(format!("Cannot update these configs dynamically: {key}")),
         Some(DynamicKey::Unsupported) => return Err(format!("Trial cannot change {key} at run time")),
-        Some(DynamicKey::TopicDefault(topic_key)) => return parse_topic_default(topic_key, text).map(drop),
+        Some(DynamicKey::TopicDefault(topic_key)) => return parse_topic_default(version, topic_key, text).map(drop),
         Some(DynamicKey::ThrottledRate) => 0,
         Some(DynamicKey::Inert(least)) => least,
     };

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{KafkaVersion, MAX_ARRAY_BYTES, TopicConfig};
+use super::{Difference, KafkaVersion, MAX_ARRAY_BYTES, TopicConfig};
 
 /// Topic configs of Kafka 4.1 that are only stored as text, with their defaults. None has an effect here, except the
 /// lists of [throttled replicas](super::ThrottledReplicas).
@@ -24,6 +24,15 @@ pub const INERT_TOPIC_KEYS: &[(&str, &str)] = &[
     ("remote.log.delete.on.disable", "false"),
     ("remote.storage.enable", "false"),
 ];
+
+/// Topic configs that Kafka 4.0 removed, with their defaults. They are only stored as text. Kafka 3.9 ignores the
+/// format, too, and converts records only for the versions of Fetch that Trial refuses.
+pub const DEPRECATED_TOPIC_KEYS: &[(&str, &str)] = &[
+    ("message.downconversion.enable", "true"),
+    ("message.format.version", "3.0-IV1"),
+    (TIMESTAMP_DIFFERENCE, "9223372036854775807"),
+];
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
 /// The bounds that Kafka 4.1 puts on a value (`LogConfig`), where they are narrower than its type here.
 const BOUNDS: &[(&str, i64, i64)] = &[
@@ -44,6 +53,14 @@ const BOUNDS: &[(&str, i64, i64)] = &[
     ("segment.ms", 1, i64::MAX),
 ];
 const INT: i64 = i32::MAX as i64;
+
+fn bounds(key: &str, version: KafkaVersion) -> Option<(i64, i64)> {
+    if key == "segment.bytes" && !version.has(Difference::RevisedDefaults) {
+        return Some((14, INT));
+    }
+    let (_, min, max) = BOUNDS.iter().find(|(bounded, ..)| *bounded == key)?;
+    Some((*min, *max))
+}
 
 /// The configs of a topic, and which of them were set for it.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
@@ -79,17 +96,41 @@ impl TopicSettings {
         }
     }
 
+    /// The configs of this version that are only stored as text, with their defaults.
+    pub fn inert_keys(version: KafkaVersion) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let deprecated = if version.has(Difference::DeprecatedConfigsRemoved) {
+            &[]
+        } else {
+            DEPRECATED_TOPIC_KEYS
+        };
+        INERT_TOPIC_KEYS.iter().chain(deprecated).copied()
+    }
+
     /// The text of `min.insync.replicas`, if an administrator has set it.
     pub(crate) fn min_isr_override(&self) -> Option<&str> {
         let found = self.overrides.iter().find(|(key, _)| key == Self::MIN_ISR);
         found.map(|(_, text)| text.as_str())
     }
 
-    /// These settings after `changes`.
+    /// These settings after `changes`, in the latest version.
     ///
     /// # Errors
     /// The message for INVALID_CONFIG.
-    pub fn changed(mut self, changes: &[(String, ConfigChange)], defaults: &TopicConfig) -> Result<Self, String> {
+    pub fn changed(self, changes: &[(String, ConfigChange)], defaults: &TopicConfig) -> Result<Self, String> {
+        self.changed_in(KafkaVersion::LATEST, changes, defaults)
+    }
+
+    /// The same with the keys and bounds of `version`.
+    ///
+    /// # Errors
+    /// The message for INVALID_CONFIG.
+    pub fn changed_in(
+        mut self,
+        version: KafkaVersion,
+        changes: &[(String, ConfigChange)],
+        defaults: &TopicConfig,
+    ) -> Result<Self, String> {
+        TopicSettings::check_version(changes, version)?;
         TopicSettings::check_operations(changes)?;
         for (key, change) in changes {
             let text = match change {
@@ -100,7 +141,7 @@ impl TopicSettings {
             };
             self.overrides.retain(|(known, _)| known != key);
             match text {
-                Some(text) => self.set(key, text)?,
+                Some(text) => self.set(version, key, text)?,
                 None => self.config.copy_setting(key, defaults),
             }
         }
@@ -135,13 +176,13 @@ impl TopicSettings {
         Ok(())
     }
 
-    pub(super) fn set(&mut self, key: &str, text: String) -> Result<(), String> {
+    pub(super) fn set(&mut self, version: KafkaVersion, key: &str, text: String) -> Result<(), String> {
         if text.len() > i16::MAX as usize {
             return Err(format!("The value of {key} is too long."));
         }
         let invalid = |why: &str| Err(format!("Invalid value {text} for configuration {key}: {why}"));
-        if let Some((_, min, max)) = BOUNDS.iter().find(|(bounded, ..)| *bounded == key)
-            && text.parse().is_ok_and(|value: i64| !(*min..=*max).contains(&value))
+        if let Some((min, max)) = bounds(key, version)
+            && text.parse().is_ok_and(|value: i64| !(min..=max).contains(&value))
         {
             return invalid(&format!("it must be between {min} and {max}"));
         }
@@ -149,10 +190,14 @@ impl TopicSettings {
             return invalid("tiered storage is disabled");
         }
         let items = || text.split(',').map(str::trim);
-        let fits = match INERT_TOPIC_KEYS.iter().find(|(inert, _)| *inert == key) {
+        let fits = match TopicSettings::inert_keys(version).find(|(inert, _)| *inert == key) {
+            Some((TIMESTAMP_DIFFERENCE, default)) if text != default => {
+                return invalid("Trial has only message.timestamp.before.max.ms and message.timestamp.after.max.ms");
+            }
+            Some(("message.format.version", _)) => matches!(text.split_once('.'), Some(("0" | "1" | "2" | "3", _))),
             // The default tells the type.
             Some((_, "")) => items().all(is_replica) || items().collect::<String>() == "*",
-            Some((_, "false")) => text.to_ascii_lowercase().parse::<bool>().is_ok(),
+            Some((_, "false" | "true")) => text.to_ascii_lowercase().parse::<bool>().is_ok(),
             Some(_) => text
                 .parse::<i64>()
                 .is_ok_and(|value| (key, value) != ("compression.gzip.level", 0)),

@@ -15,6 +15,8 @@ pub enum KafkaVersion {
     V4_1,
     /// Kafka 4.4.0.
     V4_4,
+    /// Kafka 3.9.2, in KRaft mode.
+    V3_9,
 }
 
 macro_rules! differences {
@@ -73,6 +75,31 @@ differences! {
     DecompressedSizeLimit since V4_4;
     /// The host of an ACL is validated, and can be a range of addresses in CIDR notation.
     AclHostRanges since V4_4;
+    /// Eligible leader replicas can be enabled, and are in new clusters (KIP-966).
+    EligibleLeaderReplicas since V4_1;
+    /// Transaction version 2 can be enabled, and is in new clusters (KIP-890).
+    TransactionVersion2 since V4_1;
+    /// Groups of the consumer protocol (KIP-848), and configs of groups.
+    ConsumerProtocol since V4_1;
+    /// The group coordinator of KIP-848 serves classic groups too. It batches its records, holds back more responses
+    /// until those are replicated, and has other errors.
+    NewGroupCoordinator since V4_1;
+    /// A voter asks whether it would be elected before it starts a new epoch (KIP-996).
+    PreVote since V4_1;
+    /// A broker's session outlasts its fencing, so after a controlled shutdown it cannot register again at once.
+    SessionsOfFencedBrokers since V4_1;
+    /// The controller looks for expired sessions periodically, and not at the moment when one expires.
+    PeriodicFencing since V4_1;
+    /// Producers linger for 5 ms, timestamps may be at most an hour ahead, and segments have at least 1 MiB (KIP-1030).
+    RevisedDefaults since V4_1;
+    /// A producer with more than five requests in flight must turn idempotence off itself.
+    ExplicitIdempotence since V4_1;
+    /// The API versions from before Kafka 2.1 are refused (KIP-896).
+    OldApiVersionsRemoved since V4_1;
+    /// The API versions that Kafka 4.0 and 4.1 added.
+    NewerApiVersions since V4_1;
+    /// Topics no longer have the [`DEPRECATED_TOPIC_KEYS`](super::DEPRECATED_TOPIC_KEYS).
+    DeprecatedConfigsRemoved since V4_1;
 }
 
 impl Difference {
@@ -91,8 +118,15 @@ impl Difference {
     pub fn of_setting(key: &str) -> Option<Difference> {
         const OF_SHARE_GROUPS: [&str; 3] = ["group.share.", "share.", "errors.deadletterqueue."];
         match key {
+            "eligible.leader.replicas.version" => Some(Difference::EligibleLeaderReplicas),
+            "transaction.version" => Some(Difference::TransactionVersion2),
+            "group.coordinator.append.linger.ms" => Some(Difference::NewGroupCoordinator),
+            "group.consumer.regex.refresh.interval.ms"
+            | "consumer.session.timeout.ms"
+            | "consumer.heartbeat.interval.ms" => Some(Difference::ConsumerProtocol),
             "max.decompressed.message.bytes" => Some(Difference::DecompressedSizeLimit),
             "consumer.assignor.offload.enable" => Some(Difference::AssignmentInterval),
+            _ if key.starts_with("add.partitions.to.txn.") => Some(Difference::TransactionVersion2),
             _ if key.ends_with(".assignment.interval.ms") => Some(Difference::AssignmentInterval),
             _ if OF_SHARE_GROUPS.iter().any(|prefix| key.starts_with(prefix)) => Some(Difference::ShareGroups),
             _ => None,
@@ -102,16 +136,26 @@ impl Difference {
 
 impl KafkaVersion {
     /// Every version, oldest first.
-    pub const ALL: &[KafkaVersion] = &[KafkaVersion::V4_1, KafkaVersion::V4_4];
+    pub const ALL: &[KafkaVersion] = &[KafkaVersion::V3_9, KafkaVersion::V4_1, KafkaVersion::V4_4];
     /// Their names, in the same order.
-    pub const NAMES: &[&str] = &["4.1", "4.4"];
+    pub const NAMES: &[&str] = &["3.9", "4.1", "4.4"];
     /// The newest version.
     pub const LATEST: KafkaVersion = KafkaVersion::V4_4;
 
     /// Whether it behaves as `difference` describes.
     #[must_use]
+    #[inline]
     pub const fn has(self, difference: Difference) -> bool {
-        self as u8 >= difference.since() as u8
+        self.index() >= difference.since().index()
+    }
+
+    /// Its index in [`KafkaVersion::ALL`]. The discriminants are in the order in which Trial gained the versions.
+    const fn index(self) -> usize {
+        match self {
+            KafkaVersion::V3_9 => 0,
+            KafkaVersion::V4_1 => 1,
+            KafkaVersion::V4_4 => 2,
+        }
     }
 
     /// Whether it has the API with this number, of those that Trial implements.
@@ -131,6 +175,7 @@ impl KafkaVersion {
     #[must_use]
     pub const fn metadata_version(self) -> i16 {
         match self {
+            KafkaVersion::V3_9 => 21,
             KafkaVersion::V4_1 => 27,
             KafkaVersion::V4_4 => 33,
         }
@@ -140,6 +185,7 @@ impl KafkaVersion {
     #[must_use]
     pub const fn release(self) -> &'static str {
         match self {
+            KafkaVersion::V3_9 => "3.9.2",
             KafkaVersion::V4_1 => "4.1.2",
             KafkaVersion::V4_4 => "4.4.0",
         }
@@ -148,13 +194,13 @@ impl KafkaVersion {
 
 impl fmt::Display for KafkaVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(KafkaVersion::NAMES[*self as usize])
+        f.write_str(KafkaVersion::NAMES[self.index()])
     }
 }
 
 /// Trial has no model of this version.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("Trial has no model of Kafka `{}`; use {}", .0, KafkaVersion::NAMES.join(" or "))]
+#[error("Trial has no model of Kafka `{}`; use one of {}", .0, KafkaVersion::NAMES.join(", "))]
 pub struct UnknownVersion(String);
 
 impl FromStr for KafkaVersion {

@@ -21,7 +21,7 @@ const PRODUCER_ID_BLOCK: u32 = 1000;
 ///
 /// - The same run of the process again (its first answer was lost): the registration that it has.
 /// - Another run, while the registered one is in session: DUPLICATE_BROKER_REGISTRATION. A broker that restarts quickly,
-///   even after a controlled shutdown, tries again until its old session has expired.
+///   since Kafka 4 even after a controlled shutdown, tries again until its old session has expired.
 /// - Another run otherwise: a new registration, and the old one's leaderships end with it. Unless the broker proves by its
 ///   previous epoch that it shut down cleanly, it is no longer eligible to lead (KIP-966).
 pub(super) fn register(

@@ -79,8 +79,9 @@ fn topic_records(
         name if !name.is_legal() => return Err((ErrorCode::InvalidTopic, None)),
         _ => {}
     }
-    TopicSettings::check_version(&request.changes, view.version).map_err(invalid)?;
-    let mut settings = before.changed(&request.changes, defaults).map_err(invalid)?;
+    let mut settings = before
+        .changed_in(view.version, &request.changes, defaults)
+        .map_err(invalid)?;
     let id = id.ok_or((ErrorCode::UnknownTopicOrPartition, None))?;
     let current = view.image.topics[&id].settings();
     // A topic that was created with a minimum of its own has that override in Kafka, so repeating it changes nothing.

@@ -32,7 +32,7 @@ use self::image::ClusterImage;
 use self::records::MetadataRecord;
 use self::sessions::Sessions;
 use self::view::View;
-use crate::config::{BrokerConfig, KafkaVersion, Quirks, TopicConfig, millis};
+use crate::config::{BrokerConfig, Difference, KafkaVersion, Quirks, TopicConfig, millis};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, Request, Response};
 use crate::quorum::{NotLeader, Quorum, QuorumFact};
@@ -177,7 +177,9 @@ impl Controller {
         };
         let decision = match &request {
             Request::BrokerRegistration(body) => {
-                let is_in_session = active.sessions.is_valid(body.broker, ctx.now);
+                let is_fenced = view.image.brokers.get(&body.broker).is_none_or(|broker| broker.fenced);
+                let is_in_session = active.sessions.is_valid(body.broker, ctx.now)
+                    && (!is_fenced || self.version.has(Difference::SessionsOfFencedBrokers));
                 brokers::register(&view, self.quirks, body, is_in_session, next_offset)
             }
             Request::BrokerHeartbeat(body) => active.sessions.heartbeat(ctx.now, &view, body, next_offset),
@@ -258,6 +260,9 @@ impl Controller {
             let records = match task {
                 Task::FenceStaleBroker => {
                     let Some(broker) = active.sessions.remove_expired(ctx.now) else {
+                        if !self.version.has(Difference::PeriodicFencing) {
+                            active.due[index] = active.due[index].min(active.sessions.next_expiry());
+                        }
                         continue;
                     };
                     active.due[index] = ctx.now + FOLLOW_UP;

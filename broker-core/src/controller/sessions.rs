@@ -46,6 +46,14 @@ impl Sessions {
         session.is_some_and(|session| now.since(session.last_contact) <= self.timeout)
     }
 
+    /// The first moment at which a session is no longer valid, unless it is renewed.
+    pub fn next_expiry(&self) -> Instant {
+        let oldest = self.sessions.values().map(|session| session.last_contact).min();
+        oldest.map_or(Instant::NEVER, |contact| {
+            contact + self.timeout + Duration::from_nanos(1)
+        })
+    }
+
     /// Ends one session that has expired, and returns its broker.
     pub fn remove_expired(&mut self, now: Instant) -> Option<NodeId> {
         let broker = self.sessions.keys().copied().find(|id| !self.is_valid(*id, now))?;

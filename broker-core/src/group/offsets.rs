@@ -244,6 +244,13 @@ impl Offsets {
         self.pending.range(key(i64::MIN)..=key(i64::MAX)).next().is_some()
     }
 
+    /// Whether the last change of a position is above the high watermark.
+    pub fn is_unreplicated(&self, group: &GroupId, partition: TopicPartition) -> bool {
+        self.replaced
+            .iter()
+            .any(|replaced| replaced.partition == partition && replaced.group == *group)
+    }
+
     /// The partitions in which a group has a position, committed or pending.
     pub fn partitions(&self, group: &GroupId) -> SortedSet<TopicPartition> {
         let committed = self.by_group.get(group).into_iter().flat_map(SortedMap::keys);

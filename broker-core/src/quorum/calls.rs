@@ -86,6 +86,7 @@ impl Quorum {
             Role::Prospective { ballot, .. } => {
                 (!ballot.has_answer_of(peer)).then_some((AT_ONCE, Call::Vote { pre_vote: true }))
             }
+            Role::Candidate { ballot } if ballot.backoff_end.is_some() => None,
             Role::Candidate { ballot } => {
                 (!ballot.has_answer_of(peer)).then_some((AT_ONCE, Call::Vote { pre_vote: false }))
             }

@@ -12,6 +12,9 @@ use crate::protocol::ErrorCode;
 use crate::trace::{self, Event, QuorumRole};
 use crate::types::{LeaderEpoch, NodeId, Offset};
 
+/// The unit of a candidate's backoff (`KafkaRaftClient.RETRY_BACKOFF_BASE_MS`).
+const BACKOFF_BASE_MS: u64 = 50;
+
 impl Quorum {
     /// Takes note of an epoch, and of its leader if the news has it. A higher epoch ends whatever this node was.
     pub(super) fn observe(&mut self, ctx: &mut Context<'_>, epoch: LeaderEpoch, leader: Option<NodeId>) {
@@ -50,6 +53,9 @@ impl Quorum {
             return;
         }
         match &self.role {
+            Role::Leader(_) => self.resign(ctx),
+            Role::Candidate { ballot } if !self.has_pre_vote && ballot.backoff_end.is_none() => self.back_off(ctx),
+            _ if !self.has_pre_vote && self.is_voter() => self.stand(ctx),
             Role::Unattached { .. } => self.ask_for_pre_votes(ctx, None),
             Role::Follower(follower) => {
                 let leader = follower.leader;
@@ -63,7 +69,6 @@ impl Quorum {
             }
             Role::Prospective { .. } => self.return_from_pre_votes(ctx),
             Role::Candidate { .. } => self.ask_for_pre_votes(ctx, None),
-            Role::Leader(_) => self.resign(ctx),
             Role::Resigned { .. } => {
                 let next = ElectionState {
                     epoch: LeaderEpoch(self.election.epoch.0 + 1),
@@ -85,10 +90,24 @@ impl Quorum {
                 self.return_from_pre_votes(ctx);
             }
         }
-        // A candidate that has lost waits for its election timeout, whose random length parts it from its rivals.
-        if matches!(&self.role, Role::Candidate { ballot } if ballot.is_won(voters)) {
-            self.lead(ctx);
+        // With pre-votes, a loser waits for its election timeout, whose random length parts it from its rivals.
+        if let Role::Candidate { ballot } = &self.role {
+            if ballot.is_won(voters) {
+                self.lead(ctx);
+            } else if !self.has_pre_vote && ballot.is_lost(voters) && ballot.backoff_end.is_none() {
+                self.back_off(ctx);
+            }
         }
+    }
+
+    /// Pauses between two elections (`RaftUtil.binaryExponentialElectionBackoffMs` of Kafka 3.9).
+    fn back_off(&mut self, ctx: &mut Context<'_>) {
+        let Role::Candidate { ballot } = &mut self.role else {
+            unreachable!("only a candidate backs off")
+        };
+        let drawn = Duration::from_millis(BACKOFF_BASE_MS * (1 + ctx.rng.below(2 << ballot.retries.min(10))));
+        let longest = self.timing.election_backoff_max + Duration::from_millis(ctx.rng.below(BACKOFF_BASE_MS));
+        ballot.backoff_end = Some(ctx.now + drawn.min(longest));
     }
 
     fn ask_for_pre_votes(&mut self, ctx: &mut Context<'_>, leader: Option<NodeId>) {
@@ -114,7 +133,10 @@ impl Quorum {
             epoch: LeaderEpoch(self.election.epoch.0 + 1),
             voted_for: Some(self.id),
         };
-        let ballot = Ballot::new(ctx.now + self.random_election_timeout(ctx));
+        let mut ballot = Ballot::new(ctx.now + self.random_election_timeout(ctx));
+        if let Role::Candidate { ballot: lost } = &self.role {
+            ballot.retries = lost.retries + 1;
+        }
         self.become_role(ctx, election, Role::Candidate { ballot });
     }
 
@@ -162,8 +184,9 @@ impl Quorum {
     pub(super) fn become_role(&mut self, ctx: &mut Context<'_>, election: ElectionState, role: Role) {
         let (from, to) = (self.role.kind(), role.kind());
         let epochs = election.epoch.cmp(&self.election.epoch);
+        let skips_pre_vote = !self.has_pre_vote && to == QuorumRole::Candidate && epochs.is_gt();
         assert!(
-            is_allowed(self.is_voter(), from, to, epochs),
+            skips_pre_vote || is_allowed(self.is_voter(), from, to, epochs),
             "no way from {from:?} in {:?} to {to:?} in {election:?}",
             self.election
         );
@@ -211,6 +234,8 @@ impl Quorum {
     pub(super) fn unattached(&self, ctx: &mut Context<'_>) -> Role {
         let rest = match &self.role {
             Role::Leader(_) | Role::Resigned { .. } => None,
+            Role::Follower(_) if !self.has_pre_vote => None,
+            Role::Candidate { ballot } => Some(ballot.timeout).filter(|timeout| *timeout > ctx.now),
             waiting => Some(waiting.timeout()).filter(|timeout| *timeout > ctx.now),
         };
         let election_timeout = match rest {

@@ -33,7 +33,7 @@ use self::calls::Peer;
 use self::leader::{Lingering, ParkedFetch};
 use self::role::Role;
 use self::stored::ElectionState;
-use crate::config::{BrokerConfig, Quirks, millis};
+use crate::config::{BrokerConfig, Difference, Quirks, millis};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use crate::log::{DiskProgress, FileRead, Log};
 use crate::machine::{Context, Instant, ReplyTo, RequestId};
@@ -58,6 +58,7 @@ pub struct Quorum {
     directory: DirectoryId,
     voters: Vec<NodeId>,
     timing: Timing,
+    has_pre_vote: bool,
     quirks: Quirks,
     log: Log,
     /// Epoch and vote. Durable once `storing` is empty.
@@ -163,6 +164,7 @@ impl Quorum {
             directory,
             peers: peers.collect(),
             voters,
+            has_pre_vote: config.version.has(Difference::PreVote),
             timing: Timing {
                 election_timeout: millis(config.controller_quorum_election_timeout_ms),
                 fetch_timeout: millis(config.controller_quorum_fetch_timeout_ms),

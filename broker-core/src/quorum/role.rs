@@ -51,6 +51,10 @@ pub(super) struct Follower {
 pub(super) struct Ballot {
     /// Lost unless won before.
     pub timeout: Instant,
+    /// Without pre-votes: how many elections in a row the candidate has lost before this one.
+    pub retries: u32,
+    /// Without pre-votes: when a candidate that has lost this election starts the next.
+    pub backoff_end: Option<Instant>,
     granted: SortedSet<NodeId>,
     rejected: SortedSet<NodeId>,
 }
@@ -59,6 +63,8 @@ impl Ballot {
     pub fn new(timeout: Instant) -> Ballot {
         Ballot {
             timeout,
+            retries: 0,
+            backoff_end: None,
             granted: SortedSet::new(),
             rejected: SortedSet::new(),
         }
@@ -106,7 +112,9 @@ impl Role {
         match self {
             Role::Unattached { election_timeout } | Role::Resigned { election_timeout, .. } => *election_timeout,
             Role::Follower(follower) => follower.fetch_timeout,
-            Role::Prospective { ballot, .. } | Role::Candidate { ballot } => ballot.timeout,
+            Role::Prospective { ballot, .. } | Role::Candidate { ballot } => {
+                ballot.backoff_end.unwrap_or(ballot.timeout)
+            }
             Role::Leader(leader) => leader.check_quorum_timeout(),
         }
     }

@@ -21,6 +21,8 @@ pub(crate) enum Change {
     LastEpochFenced,
     /// A move that does not lower the replication factor waits only for the replicas that it adds.
     MovesAwaitAddedReplicas,
+    /// A voter that has lost touch with the leader cannot depose it on its own.
+    PreVotes,
 }
 
 impl Change {
@@ -32,7 +34,8 @@ impl Change {
             | Change::OlderEpochCommits
             | Change::LateMarkersRefused
             | Change::LastEpochFenced
-            | Change::MovesAwaitAddedReplicas => config.version != KafkaVersion::V4_1,
+            | Change::MovesAwaitAddedReplicas => !matches!(config.version, KafkaVersion::V3_9 | KafkaVersion::V4_1),
+            Change::PreVotes => config.version != KafkaVersion::V3_9,
         }
     }
 }

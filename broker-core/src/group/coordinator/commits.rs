@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::answers;
-use super::shard::{Host, Shard};
+use super::shard::{Host, Shard, is_old};
 use crate::coordinator::by_name;
 use crate::group::offsets::Offsets;
 use crate::group::{GroupRecord, Topics};
@@ -25,6 +25,7 @@ impl Shard {
         {
             let error = match error {
                 ErrorCode::GroupIdNotFound if self.is_simple(&request.group) => ErrorCode::UnknownMemberId,
+                ErrorCode::GroupIdNotFound if is_old(host.config) => ErrorCode::IllegalGeneration,
                 error => error,
             };
             ctx.out.trace(refusal(request, error));
@@ -43,7 +44,8 @@ impl Shard {
         let response = OffsetCommitResponse {
             partitions: checked.answers,
         };
-        match self.append(ctx, host, &checked.records) {
+        let allowed = self.check_min_isr(host, &checked.records);
+        match allowed.and_then(|()| self.append(ctx, host, &checked.records)) {
             Ok(base_offset) => {
                 for fact in self.commit_facts(request, &checked.records, base_offset) {
                     ctx.out.trace(Event::OffsetCommitted(fact));
@@ -52,6 +54,14 @@ impl Shard {
             }
             Err(error) => ctx.out.respond(reply_to, answers::failed(response.into(), error)),
         }
+    }
+
+    /// The old coordinator appends with `acks=all`, which fails at once below `min.insync.replicas`.
+    pub(super) fn check_min_isr(&self, host: &Host<'_>, records: &[GroupRecord]) -> Result<(), ErrorCode> {
+        if is_old(host.config) && !records.is_empty() && !host.replicas.has_min_isr(self.log.partition) {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        Ok(())
     }
 
     /// The facts about a commit whose records were appended from `base_offset` on.
@@ -110,7 +120,9 @@ impl Shard {
         let must_be_stable = request.require_stable && !host.quirks.unstable_offset_ignored;
         for (index, (partition, position)) in found.into_iter().enumerate() {
             let asked = request.partitions.as_ref().map_or(partition, |asked| asked[index]);
-            if must_be_stable && self.offsets.is_pending(&request.group, partition) {
+            let is_pending = self.offsets.is_pending(&request.group, partition)
+                || is_old(host.config) && self.offsets.is_unreplicated(&request.group, partition);
+            if must_be_stable && is_pending {
                 response.unstable.push(asked);
             } else {
                 fact.partitions

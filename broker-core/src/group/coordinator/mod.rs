@@ -20,7 +20,7 @@ mod transactions;
 use alloc::vec::Vec;
 
 use super::{Topics, consumer, share};
-use crate::config::{BrokerConfig, Quirks, millis};
+use crate::config::{BrokerConfig, Difference, Quirks, millis};
 use crate::coordinator::{self, Runtime, by_name, client_error};
 use crate::machine::{ConnectionId, Context, HaltReason, Instant, ReplyTo};
 use crate::protocol::{
@@ -31,7 +31,7 @@ use crate::share_state::Persister;
 use crate::types::{ClientId, GroupId, PartitionIndex, TopicId, TopicPartition};
 
 pub(crate) use shard::CompletionId;
-use shard::{Shard, Shared, Waiter};
+use shard::{Shard, Shared, Waiter, is_old};
 use share_jobs::Job;
 
 /// All coordinators of one broker.
@@ -118,6 +118,9 @@ impl GroupCoordinator {
         let session_timeouts =
             millis(config.group_min_session_timeout_ms)..=millis(config.group_max_session_timeout_ms);
         match request {
+            Request::ConsumerGroupHeartbeat(_) if !config.version.has(Difference::ConsumerProtocol) => {
+                Err(ErrorCode::UnsupportedVersion)
+            }
             Request::ConsumerGroupHeartbeat(body) => consumer::check_heartbeat(body),
             Request::ShareGroupHeartbeat(body) => share::check_heartbeat(body),
             Request::DescribeShareGroupOffsets(_) => Ok(()),
@@ -128,9 +131,27 @@ impl GroupCoordinator {
             | Request::DeleteGroups(_) => Ok(()),
             _ if group.0.is_empty() => Err(ErrorCode::InvalidGroupId),
             Request::JoinGroup(body) if !session_timeouts.contains(&body.session_timeout) => {
-                Err(ErrorCode::InvalidSessionTimeout)
+                Err(self.early_refusal(group).unwrap_or(ErrorCode::InvalidSessionTimeout))
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Why the old coordinator refuses a request before it validates it, where the new one does so afterwards.
+    fn early_refusal(&self, group: &GroupId) -> Option<ErrorCode> {
+        if !is_old(&self.runtime.config) {
+            return None;
+        }
+        let partition = self.partition_of(group);
+        match self
+            .runtime
+            .shards()
+            .values()
+            .find(|shard| Some(shard.log.partition) == partition)
+        {
+            Some(shard) if shard.answers() => None,
+            Some(_) => Some(ErrorCode::CoordinatorLoadInProgress),
+            None => Some(ErrorCode::NotCoordinator),
         }
     }
 
@@ -144,11 +165,12 @@ impl GroupCoordinator {
     ) -> Option<TopicPartition> {
         let mut partitions = request.partitions.iter();
         let is_useless = partitions.all(|(partition, _)| by_name(topics, *partition).is_none());
-        let error = match self.partition_of(&request.group) {
+        let error = match (self.early_refusal(&request.group), self.partition_of(&request.group)) {
             _ if is_useless => ErrorCode::UnknownTopicOrPartition,
             _ if request.group.0.is_empty() => ErrorCode::InvalidGroupId,
-            None => ErrorCode::CoordinatorNotAvailable,
-            partition => return partition,
+            (Some(error), _) => error,
+            (None, None) => ErrorCode::CoordinatorNotAvailable,
+            (None, partition) => return partition,
         };
         refuse_transactional(ctx, topics, reply_to, request, error);
         None
@@ -165,7 +187,12 @@ impl GroupCoordinator {
         verified: Result<Option<VerificationGuard>, ErrorCode>,
     ) {
         let partition = self.partition_of(&request.group);
-        let outcome = self.runtime.with_shard(replicas, topics, partition, |shard, host| {
+        let outcome = self.runtime.with_shard(replicas, topics, partition, |mut shard, host| {
+            if is_old(host.config)
+                && let Some(shard) = &mut shard
+            {
+                shard.named.insert(request.group.clone());
+            }
             match (verified, shard) {
                 // Clients retry this without looking for another coordinator.
                 (Err(ErrorCode::NetworkException), _) => Err(ErrorCode::CoordinatorLoadInProgress),

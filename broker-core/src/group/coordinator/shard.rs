@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use super::answers;
 use super::share_jobs::{Job, Jobs};
-use crate::config::millis;
+use crate::config::{BrokerConfig, Difference, millis};
 use crate::coordinator::{self, Election, StateLog, client_error};
 use crate::group::offsets::Offsets;
 use crate::group::share::ShareGroup;
@@ -29,6 +29,11 @@ pub(super) const TIMER_RETRY: Duration = Duration::from_millis(500);
 const LONG_LOAD: Duration = Duration::from_secs(5);
 
 pub(super) type Host<'a> = coordinator::Host<'a, Shared>;
+
+/// Whether it responds as the coordinator that Kafka had before 4.0.
+pub(super) fn is_old(config: &BrokerConfig) -> bool {
+    !config.version.has(Difference::NewGroupCoordinator)
+}
 
 /// The groups of one partition, led here in one epoch. Lives as long as that leadership.
 pub(super) struct Shard {
@@ -121,7 +126,7 @@ impl Shard {
         request: Request,
     ) {
         if !self.answers() {
-            return ctx.out.respond(reply_to, while_loading(&request));
+            return ctx.out.respond(reply_to, while_loading(&request, host.config));
         }
         if self.on_share_request(ctx, host, reply_to, client, &request) {
             return;
@@ -201,6 +206,11 @@ impl Shard {
                 Ok(_) if decision.records.is_empty() && answers::is_immediate(&response) => {
                     ctx.out.respond(reply_to, response)
                 }
+                Ok(_)
+                    if is_old(host.config) && matches!(response, Response::Heartbeat(_) | Response::LeaveGroup(_)) =>
+                {
+                    ctx.out.respond(reply_to, response)
+                }
                 Ok(_) => self.reply(ctx, host, reply_to, response, None),
                 Err(error) => ctx.out.respond(reply_to, answers::failed(response, error)),
             }
@@ -269,8 +279,13 @@ impl coordinator::Shard for Shard {
             partition: election.partition,
             leader_epoch: election.leader_epoch,
         }));
+        let linger_ms = if is_old(host.config) {
+            0
+        } else {
+            host.config.group_coordinator_append_linger_ms
+        };
         let mut shard = Shard {
-            log: StateLog::new(election, millis(host.config.group_coordinator_append_linger_ms)),
+            log: StateLog::new(election, millis(linger_ms)),
             groups: Groups::new(host.config, host.quirks),
             offsets: Offsets::new(election.high_watermark),
             share_groups: BTreeMap::new(),
@@ -336,6 +351,13 @@ impl coordinator::Shard for Shard {
     fn complete(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, waiter: Waiter, outcome: Result<(), ErrorCode>) {
         match (waiter, outcome) {
             (Waiter::Reply(reply), Ok(())) => reply.send(ctx),
+            (Waiter::Reply(reply), Err(error @ ErrorCode::RequestTimedOut)) if is_old(host.config) => {
+                match reply.response {
+                    Response::OffsetCommit(_) | Response::TxnOffsetCommit(_) => reply.fail(ctx, error),
+                    Response::SyncGroup(_) => reply.fail(ctx, ErrorCode::RebalanceInProgress),
+                    _ => reply.fail(ctx, client_error(error)),
+                }
+            }
             (Waiter::Reply(reply), Err(error)) => reply.fail(ctx, client_error(error)),
             (Waiter::ShareJob(job), Ok(())) => host.shared.share_jobs.push(*job),
             (Waiter::ShareJob(job), Err(error)) => job.fail(ctx, client_error(error)),
@@ -399,9 +421,10 @@ impl Reply {
 
 /// "I am loading": as in Kafka, a heartbeat is taken for good meanwhile, since its member can do nothing better than
 /// to go on.
-fn while_loading(request: &Request) -> Response {
+fn while_loading(request: &Request, config: &BrokerConfig) -> Response {
     match request {
         Request::Heartbeat(_) => HeartbeatResponse { error: ErrorCode::None }.into(),
+        Request::SyncGroup(_) if is_old(config) => request.error_response(ErrorCode::RebalanceInProgress),
         request => request.error_response(ErrorCode::CoordinatorLoadInProgress),
     }
 }

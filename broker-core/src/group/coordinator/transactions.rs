@@ -53,6 +53,7 @@ impl Shard {
         self.named.insert(commit.group.clone());
         let max_metadata = host.config.offset_metadata_max_bytes as usize;
         let checked = Offsets::check(&commit, host.topics, ctx.wall, max_metadata);
+        self.check_min_isr(host, &checked.records)?;
         if !checked.records.is_empty() {
             let appended = self.append_transactional(ctx, host, request, &checked.records, guard);
             let base_offset = appended.map_err(client_error)?;

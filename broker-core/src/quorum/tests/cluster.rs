@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::disk::Disk;
 use super::rules::Rules;
-use crate::config::{BrokerConfig, Quirks};
+use crate::config::{BrokerConfig, KafkaVersion, Quirks};
 use crate::disk::{FileName, OpId};
 use crate::log::{Log, LogConfig};
 use crate::machine::{ConnectionId, Context, Instant, Now, Outbox, Output, Peers, ReplyTo, RequestId};
@@ -29,6 +29,8 @@ pub(super) struct Cluster {
     log_config: LogConfig,
     /// `controller.quorum.append.linger.ms` of the nodes that start from now on.
     pub linger_ms: u64,
+    /// Their version of Kafka.
+    pub version: KafkaVersion,
     queue: BTreeMap<(Instant, u64), Queued>,
     sequence: u64,
     rng: Random,
@@ -116,6 +118,7 @@ impl Cluster {
             nodes: SortedMap::new(),
             voters: (1..=voters).map(NodeId).collect(),
             linger_ms: 0,
+            version: KafkaVersion::default(),
             log_config,
             queue: BTreeMap::new(),
             sequence: 0,
@@ -170,7 +173,7 @@ impl Cluster {
         let stored = node.disk.content(FileName::QuorumState);
         let config = BrokerConfig {
             controller_quorum_append_linger_ms: self.linger_ms,
-            ..BrokerConfig::default()
+            ..BrokerConfig::of(self.version)
         };
         let own = ReplicaKey {
             id,

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::cluster::Cluster;
+use crate::config::KafkaVersion;
 use crate::trace::QuorumRole;
 use crate::types::{LeaderEpoch, NodeId, Offset};
 
@@ -177,6 +178,30 @@ fn a_voter_that_was_cut_off_disturbs_nobody() {
     cluster.heal();
     cluster.run_until(10, Cluster::is_settled);
     assert_eq!((leader_of(&cluster), cluster.quorum(leader).epoch()), (leader, epoch));
+}
+
+#[test]
+fn without_pre_votes_a_voter_that_was_cut_off_forces_an_election() {
+    let mut cluster = Cluster::new(3, 0, 7);
+    cluster.version = KafkaVersion::V3_9;
+    for id in cluster.ids() {
+        cluster.kill(id);
+        cluster.start(id);
+    }
+    cluster.run_until(10, Cluster::is_settled);
+    let leader = leader_of(&cluster);
+    let cut_off = *cluster.ids().iter().find(|id| **id != leader).expect("a follower");
+    cluster.isolate(cut_off);
+    cluster.run_for(Duration::from_secs(60));
+    let raised = cluster.quorum(cut_off).epoch();
+    // Each election takes one to two seconds, and the backoff up to one more.
+    assert!(
+        (19..=58).contains(&(raised.0 - cluster.quorum(leader).epoch().0)),
+        "{raised}"
+    );
+    cluster.heal();
+    cluster.run_until(20, Cluster::is_settled);
+    assert!(cluster.quorum(leader_of(&cluster)).epoch() >= raised);
 }
 
 #[test]

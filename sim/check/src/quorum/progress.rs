@@ -7,6 +7,7 @@ use broker_core::types::NodeId;
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{Entry, Environment, SimTime, What};
+use crate::kafka::Change;
 use crate::model::{Model, Quorum, Scene, Watermark};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
@@ -22,7 +23,9 @@ impl Rule for StableLeadership {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn before_fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        if matches!(event, Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Candidate) {
+        if matches!(event, Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Candidate)
+            && Change::PreVotes.applies(&model.config)
+        {
             check_pre_vote(scene, &model.quorum);
         }
     }

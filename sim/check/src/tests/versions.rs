@@ -1,4 +1,4 @@
-//! What the rules expect of Kafka 4.4 and not of 4.1.
+//! What the rules expect of only some versions of Kafka.
 
 use broker_core::config::KafkaVersion;
 
@@ -87,4 +87,15 @@ faults = [
 ]"#;
     let near_misses = [(Altered::Scenario("= 10000", "= 500"), "not aborted after its timeout")];
     assert_found(scenario, &near_misses);
+}
+
+#[test]
+fn only_in_kafka_3_9_may_a_voter_stand_while_the_others_hear_the_leader() {
+    const STEPS: &str = "meta 1 appends 1; meta 2 follower 1 1; meta 2 copies 1; meta 3 follower 1 1; \
+        meta 3 copies 1; wait 3; meta 3 asks 1; meta 3 leader 2";
+    let older = Contract {
+        release: KafkaVersion::V3_9,
+        ..PLAIN
+    };
+    assert_eq!(violations(STEPS, older, Check::L11), [false, true]);
 }

@@ -257,3 +257,17 @@ fn an_older_member_epoch_cannot_commit_for_a_recreated_topic() {
     desk.set_orders(Some(TopicId(102)));
     assert_eq!(desk.ask(commit).errors(), [ErrorCode::StaleMemberEpoch]);
 }
+
+#[test]
+fn in_kafka_3_9_an_unreplicated_commit_times_out() {
+    let mut desk = Desk::idle(
+        BrokerConfig::of(KafkaVersion::V3_9),
+        Quirks::NONE,
+        TopicConfig::default(),
+    );
+    desk.lead(&[1, 2], &[1, 2]);
+    let commit = desk.send(commit_of(GROUP, &[(orders(0), OffsetAndMetadata::at(Offset(1)))]));
+    assert_eq!(desk.log_end(), 1, "it does not linger");
+    desk.pass(Duration::from_secs(6));
+    assert_eq!(desk.answers[&commit].errors(), [ErrorCode::RequestTimedOut]);
+}
