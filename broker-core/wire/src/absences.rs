@@ -95,8 +95,10 @@ fn need(_: KafkaVersion, _: Bytes) -> Option<(Vec<u8>, Need)> {
 impl fmt::Display for Absence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const LACKING: &str = "which Trial does not have";
-        let latest = KafkaVersion::LATEST;
-        let upgrade = format!("`version = \"{latest}\"` in `[cluster]`, or `trial serve --kafka-version {latest}`");
+        let select = |version: KafkaVersion| {
+            format!("`version = \"{version}\"` in `[cluster]`, or `trial serve --kafka-version {version}`")
+        };
+        let upgrade = select(KafkaVersion::LATEST);
         match &self.absent {
             Absent::ShareGroups => write!(f, "a client asked for share groups, which need {upgrade}"),
             Absent::StreamsGroups => write!(
@@ -107,11 +109,31 @@ impl fmt::Display for Absence {
             Absent::Setting(key) => write!(f, "a client set `{key}`, which needs {upgrade}"),
             Absent::Api(name) => write!(f, "a client asked for {name}, {LACKING}"),
             Absent::ApiVersion(name, version) => write!(f, "a client asked for version {version} of {name}, {LACKING}"),
+            Absent::ConsumerProtocol => {
+                write!(f, "a client asked for `group.protocol=consumer`, which needs {upgrade}")
+            }
+            Absent::NewerVersion(name, version) => write!(
+                f,
+                "a client asked for version {version} of {name}, which needs {upgrade}"
+            ),
+            Absent::RemovedVersion(name, version) => write!(
+                f,
+                "a client asked for version {version} of {name}, which Kafka 4 has removed; it needs {}",
+                select(KafkaVersion::V3_9)
+            ),
+            Absent::RecordFormat(name, version) => write!(
+                f,
+                "a client asked for version {version} of {name} and so for a record format before v2, {LACKING}; \
+                 configure it for Kafka 0.11 or later"
+            ),
             Absent::GroupProtocol(group) => {
                 write!(
                     f,
                     "a client looked up the coordinator of group {group}, but neither used it nor fetched; it may want "
                 )?;
+                if !self.version.has(Difference::ConsumerProtocol) {
+                    write!(f, "the consumer protocol or ")?;
+                }
                 if !self.version.has(Difference::ShareGroups) {
                     write!(f, "share groups (use {upgrade}) or ")?;
                 }

@@ -20,6 +20,8 @@ mod catalog;
 #[cfg(feature = "apis")]
 pub mod messages;
 mod need;
+#[cfg(feature = "apis")]
+mod old_versions;
 mod plan;
 mod session;
 #[cfg(test)]
@@ -27,9 +29,11 @@ mod tests;
 
 pub use absences::{Absence, Absences};
 #[cfg(feature = "apis")]
-pub use apis::APIS;
+pub use apis::{APIS, served_versions};
 #[cfg(feature = "apis")]
 pub use bounded::MAX_FIELDS;
 pub use catalog::Catalog;
+#[cfg(feature = "apis")]
+pub use old_versions::OldVersion;
 pub use plan::{Context, MAX_KEYS, Refusal};
 pub use session::{Action, Session};

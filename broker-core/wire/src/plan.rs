@@ -56,13 +56,19 @@ fn unsupported(key: i16, version: i16) -> String {
         return format!("version {version} of API {key} is not supported");
     };
     let oldest = api.version().min_version;
-    if (0..oldest).contains(&version) {
-        format!(
-            "Trial follows Kafka 4, which removed version {version} of {api:?}; \
-             upgrade or configure the client to use version {oldest} or later"
-        )
-    } else {
-        format!("version {version} of {api:?} (API {key}) is not supported")
+    if !(0..oldest).contains(&version) || *api == core::ApiKey::WriteTxnMarkers {
+        return format!("version {version} of {api:?} (API {key}) is not supported");
+    }
+    let way_out = format!("upgrade or configure the client to use version {oldest} or later");
+    match api {
+        core::ApiKey::Produce | core::ApiKey::Fetch => format!(
+            "version {version} of {api:?} has the record formats from before Kafka 0.11, which Trial does not have; \
+             {way_out}"
+        ),
+        _ => format!(
+            "the cluster follows Kafka 4, which removed version {version} of {api:?}; \
+             set `version = \"3.9\"` in `[cluster]`, or {way_out}"
+        ),
     }
 }
 
@@ -70,6 +76,8 @@ fn unsupported(key: i16, version: i16) -> String {
 #[derive(Clone, Copy)]
 pub(crate) struct Call {
     pub version: i16,
+    /// The version in which the bodies are decoded and encoded. It is a later one if Kafka 4 has removed `version`.
+    pub encoding: i16,
     /// The broker that it was sent to.
     pub broker: NodeId,
     /// No other call of the trial has the same.

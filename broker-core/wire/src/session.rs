@@ -130,6 +130,7 @@ impl Session {
         {
             let call = Call {
                 version: 0,
+                encoding: 0,
                 broker: self.broker,
                 unique: (self.number, self.requests),
             };

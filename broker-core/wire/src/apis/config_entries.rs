@@ -1,8 +1,8 @@
 //! The entries of DescribeConfigs: each config with its value, where that comes from, and the values that it hides.
 
 use broker_core::config::{
-    BrokerConfig, BrokerConfigs, ConfiguredTopic, Difference, DynamicKey, GroupConfig, INERT_TOPIC_KEYS, Setting,
-    SettingType, ShareGroupConfig, TOPIC_SYNONYMS, TopicConfig, TopicSettings,
+    BrokerConfig, BrokerConfigs, ConfiguredTopic, Difference, DynamicKey, GroupConfig, Setting, SettingType,
+    ShareGroupConfig, TOPIC_SYNONYMS, TopicConfig, TopicSettings,
 };
 use broker_core::types::{NodeId, TopicName};
 use kafka_protocol::messages::describe_configs_response::{
@@ -70,10 +70,11 @@ impl<'a> Sources<'a> {
         let in_effect = values(&self.dynamic.topic_config(self.broker, topic, &defaults));
         let modelled = self.of_this_version(TopicConfig::SETTINGS);
         let modelled = modelled.map(|setting| entry(setting, &in_effect[setting.key]));
-        let inert = INERT_TOPIC_KEYS.iter().map(|(key, default)| {
-            let config_type = match *default {
+        let inert = TopicSettings::inert_keys(self.cx.config.version).map(|(key, default)| {
+            let config_type = match default {
                 "" => LIST,
-                "false" => BOOLEAN,
+                "false" | "true" => BOOLEAN,
+                _ if key.ends_with(".version") => STRING,
                 _ if key.ends_with(".level") => INT,
                 _ => LONG,
             };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use broker_core::config::ConfigChange;
+use broker_core::config::{ConfigChange, Difference};
 use broker_core::protocol::{self as core, ErrorCode};
 use broker_core::types::acl::Operation;
 use broker_core::types::{NodeId, TopicName};
@@ -24,6 +24,11 @@ const GROUP: i8 = 32;
 const RESOURCE_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 type Failure = (ErrorCode, Option<StrBytes>);
+
+fn is_known(cx: Context<'_>, resource_type: i8) -> bool {
+    RESOURCE_TYPES.contains(&resource_type)
+        && (resource_type != GROUP || cx.config.version.has(Difference::ConsumerProtocol))
+}
 
 fn invalid(message: &str) -> Failure {
     (ErrorCode::InvalidRequest, error_text(message))
@@ -78,7 +83,7 @@ pub(super) fn list_resources(
 }
 
 pub(super) fn describe(
-    _: Context<'_>,
+    cx: Context<'_>,
     call: Call,
     mut asked: kafka::DescribeConfigsRequest,
 ) -> Plan<kafka::DescribeConfigsResponse> {
@@ -103,10 +108,7 @@ pub(super) fn describe(
         let topic = wanted.resource_name.as_str().into();
         Some(core::DescribeConfigsRequest { resource, topic })
     });
-    let has_unknown_type = asked
-        .resources
-        .iter()
-        .any(|of| !RESOURCE_TYPES.contains(&of.resource_type));
+    let has_unknown_type = asked.resources.iter().any(|of| !is_known(cx, of.resource_type));
     Plan::ask_all(requests.collect::<Vec<_>>(), move |cx, mut answers| {
         let results = asked.resources.into_iter().map(|resource| {
             let entries = match resource.resource_type {
@@ -151,7 +153,7 @@ pub(super) fn describe(
 type Resource = (i8, StrBytes, Vec<(StrBytes, i8, Option<StrBytes>)>);
 
 pub(super) fn replace(
-    _: Context<'_>,
+    cx: Context<'_>,
     call: Call,
     asked: kafka::AlterConfigsRequest,
 ) -> Plan<kafka::AlterConfigsResponse> {
@@ -162,7 +164,7 @@ pub(super) fn replace(
             .map(|config| (config.name, 0, config.value));
         (resource.resource_type, resource.resource_name, configs.collect())
     });
-    change(call, resources.collect(), true, asked.validate_only).and_then(|results| {
+    change(cx, call, resources.collect(), true, asked.validate_only).and_then(|results| {
         let results = results.into_iter().map(|(kind, name, (error, message))| {
             alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_resource_type(kind)
@@ -175,7 +177,7 @@ pub(super) fn replace(
 }
 
 pub(super) fn alter(
-    _: Context<'_>,
+    cx: Context<'_>,
     call: Call,
     asked: kafka::IncrementalAlterConfigsRequest,
 ) -> Plan<kafka::IncrementalAlterConfigsResponse> {
@@ -186,7 +188,7 @@ pub(super) fn alter(
             .map(|config| (config.name, config.config_operation, config.value));
         (resource.resource_type, resource.resource_name, configs.collect())
     });
-    change(call, resources.collect(), false, asked.validate_only).and_then(|results| {
+    change(cx, call, resources.collect(), false, asked.validate_only).and_then(|results| {
         let results = results.into_iter().map(|(kind, name, (error, message))| {
             incremental_alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_resource_type(kind)
@@ -200,6 +202,7 @@ pub(super) fn alter(
 
 /// Changes each resource, and returns it with its error code and message.
 fn change(
+    cx: Context<'_>,
     call: Call,
     mut resources: Vec<Resource>,
     replaces_all: bool,
@@ -216,6 +219,7 @@ fn change(
         let resource = match *kind {
             TOPIC => core::ConfigResource::Topic,
             BROKER => core::ConfigResource::Broker(named_broker(call, name)?),
+            GROUP if !is_known(cx, GROUP) => return Err(invalid("Unknown resource type 32")),
             GROUP => core::ConfigResource::Group,
             _ => {
                 return Err(invalid(

@@ -6,27 +6,29 @@ use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, Suppo
 
 use super::convert::text;
 
-/// The level of `metadata.version` that Kafka calls 3.3-IV3.
-const OLDEST_METADATA_VERSION: i16 = 7;
-
 /// Adds the supported range and the finalized level of each feature that Trial has.
 pub(super) fn listed(response: ApiVersionsResponse, config: &BrokerConfig, version: i16) -> ApiVersionsResponse {
     let metadata_version = config.version.metadata_version();
+    // Kafka calls these levels 3.3-IV3 and 3.0-IV1.
+    let oldest = if config.version.has(Difference::OldApiVersionsRemoved) {
+        7
+    } else {
+        1
+    };
     let mut features = vec![
-        (
-            "metadata.version",
-            (OLDEST_METADATA_VERSION, metadata_version),
-            metadata_version,
-        ),
+        ("metadata.version", (oldest, metadata_version), metadata_version),
         ("kraft.version", (0, 1), config.kraft_version as i16),
-        ("transaction.version", (0, 2), config.transaction_version as i16),
-        ("group.version", (0, 1), 1),
-        (
-            "eligible.leader.replicas.version",
-            (0, 1),
-            config.eligible_leader_replicas_version as i16,
-        ),
     ];
+    if config.version.has(Difference::TransactionVersion2) {
+        features.push(("transaction.version", (0, 2), config.transaction_version as i16));
+    }
+    if config.version.has(Difference::ConsumerProtocol) {
+        features.push(("group.version", (0, 1), 1));
+    }
+    if config.version.has(Difference::EligibleLeaderReplicas) {
+        let level = config.eligible_leader_replicas_version as i16;
+        features.push(("eligible.leader.replicas.version", (0, 1), level));
+    }
     if config.version.has(Difference::ShareGroups) {
         features.push(("share.version", (0, 2), 2));
     }

@@ -1,5 +1,6 @@
 //! Listing, describing and deleting groups.
 
+use broker_core::config::Difference;
 use broker_core::protocol::{self as core, ErrorCode, GroupDescription, MemberDescription, MemberDetails};
 use broker_core::types::TopicPartition;
 use broker_core::types::acl::ResourceType;
@@ -130,6 +131,10 @@ pub(super) fn describe_consumer(
     Plan::ask_all(describe(&mut asked.group_ids), move |cx, answers| {
         let groups = asked.group_ids.into_iter().zip(answers).map(|(id, answer)| {
             let described = match of_protocol(answer, true) {
+                // Admin clients then fall back on DescribeGroups.
+                _ if !cx.config.version.has(Difference::ConsumerProtocol) => {
+                    consumer::DescribedGroup::default().with_error_code(ErrorCode::UnsupportedVersion as i16)
+                }
                 _ if id.is_empty() => {
                     consumer::DescribedGroup::default().with_error_code(ErrorCode::InvalidGroupId as i16)
                 }

@@ -1,5 +1,6 @@
 //! Finding a coordinator, and being a member of a group under either protocol.
 
+use broker_core::config::Difference;
 use broker_core::protocol::{self as core, ErrorCode};
 use broker_core::types::{GroupEpoch, GroupId, MemberId};
 use kafka_protocol::messages as kafka;
@@ -222,6 +223,10 @@ pub(super) fn consumer_heartbeat(
     call: Call,
     asked: kafka::ConsumerGroupHeartbeatRequest,
 ) -> Plan<kafka::ConsumerGroupHeartbeatResponse> {
+    if !cx.config.version.has(Difference::ConsumerProtocol) {
+        let error = ErrorCode::UnsupportedVersion;
+        return Plan::respond(kafka::ConsumerGroupHeartbeatResponse::default().with_error_code(error as i16));
+    }
     if asked
         .subscribed_topic_names
         .as_ref()

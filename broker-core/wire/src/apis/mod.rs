@@ -26,6 +26,9 @@ mod topics;
 mod transaction_admin;
 mod transactions;
 
+use std::ops::RangeInclusive;
+
+use broker_core::config::{Difference, KafkaVersion};
 use broker_core::protocol::{self as core, ErrorCode};
 use broker_core::types::ClientId;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -33,8 +36,8 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{self as kafka, ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 
-use crate::bounded;
 use crate::plan::{Call, Context, Plan, Refusal, ping};
+use crate::{OldVersion, bounded};
 pub(crate) use needs::need;
 
 /// The first and last version of an API: as the core declares them, or as given for one that the core does not have.
@@ -50,20 +53,17 @@ macro_rules! versions {
 
 macro_rules! apis {
     ($($api:ident $($min:literal..=$max:literal)? => $handler:path,)*) => {
-        /// The key and the first and last version of each API that is served in some version of Kafka.
+        /// The key and the first and last version of each API that is served in some version of Kafka 4.
         pub const APIS: &[(i16, i16, i16)] = &[$({
             let (min, max) = versions!($api $($min $max)?);
             (ApiKey::$api as i16, min, max)
         },)*];
 
         fn dispatch(cx: Context<'_>, call: Call, key: ApiKey, header: &RequestHeader, body: Bytes) -> Plan<Bytes> {
-            let is_served = |(min, max): (i16, i16)| {
-                (min..=max).contains(&call.version) && cx.config.version.has_api(key as i16)
-            };
+            let versions = served_versions(cx.config.version, key as i16);
+            let is_served = versions.is_some_and(|versions| versions.contains(&call.version));
             match (key, call.version) {
-                $((ApiKey::$api, _) if is_served(versions!($api $($min $max)?)) => {
-                    handle(cx, call, header.correlation_id, body, $handler)
-                })*
+                $((ApiKey::$api, _) if is_served => handle(cx, call, header.correlation_id, body, $handler),)*
                 (ApiKey::ApiVersions, _) => {
                     let id = header.correlation_id;
                     let offer = offer(cx, ErrorCode::UnsupportedVersion);
@@ -147,6 +147,34 @@ apis! {
     DeleteShareGroupOffsets => share_groups::delete_offsets,
 }
 
+/// The versions of an API that a cluster of this release serves, if any.
+#[must_use]
+pub fn served_versions(release: KafkaVersion, key: i16) -> Option<RangeInclusive<i16>> {
+    let &(_, mut min, mut max) = APIS
+        .iter()
+        .find(|(served, ..)| *served == key && release.has_api(key))?;
+    if !release.has(Difference::OldApiVersionsRemoved) && OldVersion::of(key, 0).is_some() {
+        min = 0;
+    }
+    if !release.has(Difference::NewerApiVersions) {
+        max = match key.try_into().ok()? {
+            ApiKey::Produce => 11,
+            ApiKey::Fetch => 17,
+            ApiKey::ListOffsets => 9,
+            ApiKey::Metadata => 12,
+            ApiKey::DescribeGroups => 5,
+            ApiKey::EndTxn | ApiKey::TxnOffsetCommit => 4,
+            ApiKey::DescribeCluster | ApiKey::ListTransactions => 1,
+            ApiKey::AlterPartitionReassignments
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ListConfigResources => 0,
+            _ => max,
+        };
+    }
+    Some(min..=max)
+}
+
 /// Plans the response to a frame, and notes its `client.id`.
 pub(crate) fn serve(cx: Context<'_>, call: Call, mut frame: Bytes, client_id: &mut Option<ClientId>) -> Plan<Bytes> {
     let Some(&[key_0, key_1, version_0, version_1]) = frame.first_chunk() else {
@@ -165,7 +193,27 @@ pub(crate) fn serve(cx: Context<'_>, call: Call, mut frame: Bytes, client_id: &m
     if client_id.as_ref().map(|id| &*id.0) != header.client_id.as_deref() {
         *client_id = header.client_id.as_deref().map(ClientId::from);
     }
-    dispatch(cx, Call { version, ..call }, api, &header, frame)
+    let mut call = Call {
+        version,
+        encoding: version,
+        ..call
+    };
+    let Some(old) = OldVersion::of(key, version) else {
+        return dispatch(cx, call, api, &header, frame);
+    };
+    if cx.config.version.has(Difference::OldApiVersionsRemoved) {
+        return Plan::Refuse(Refusal::Unsupported { key, version });
+    }
+    let Some(body) = old.upgrade_request(&frame) else {
+        return Plan::Refuse(Refusal::Malformed);
+    };
+    call.encoding = old.successor;
+    dispatch(cx, call, api, &header, body).and_then(move |response| {
+        // The size and the correlation id precede the body.
+        let body = old.downgrade_response(&response[8..]).expect("Trial has encoded it");
+        let size = (4 + body.len() as u32).to_be_bytes();
+        Plan::Done([&size, &response[4..8], &body].concat().into())
+    })
 }
 
 fn handle<Q: Decodable, R: Encodable + HeaderVersion + 'static>(
@@ -175,8 +223,8 @@ fn handle<Q: Decodable, R: Encodable + HeaderVersion + 'static>(
     mut body: Bytes,
     handler: fn(Context<'_>, Call, Q) -> Plan<R>,
 ) -> Plan<Bytes> {
-    match bounded::decode(&mut body, call.version) {
-        Some(request) => handler(cx, call, request).and_then(move |body| encode(correlation_id, call.version, &body)),
+    match bounded::decode(&mut body, call.encoding) {
+        Some(request) => handler(cx, call, request).and_then(move |body| encode(correlation_id, call.encoding, &body)),
         None => Plan::Refuse(Refusal::Malformed),
     }
 }
@@ -216,15 +264,22 @@ fn api_versions(_: Context<'_>, call: Call, request: kafka::ApiVersionsRequest) 
 
 fn offer(cx: Context<'_>, error: ErrorCode) -> kafka::ApiVersionsResponse {
     let offered = APIS.iter().filter(|(key, ..)| match error {
-        ErrorCode::None => cx.config.version.has_api(*key),
+        ErrorCode::None => true,
         ErrorCode::UnsupportedVersion => *key == ApiKey::ApiVersions as i16,
         _ => false,
     });
-    let offered = offered.map(|&(key, min, max)| {
-        // Kafka offers Produce from version 0 and refuses 0 to 2, because librdkafka would not compress otherwise.
-        let min = if key == ApiKey::Produce as i16 { 0 } else { min };
+    let release = cx.config.version;
+    let offered = offered.filter_map(|&(key, ..)| {
+        let (min, max) = served_versions(release, key)?.into_inner();
+        let min = match key.try_into().ok()? {
+            // Kafka offers Produce from version 0 and refuses 0 to 2, because librdkafka would not compress otherwise.
+            ApiKey::Produce => 0,
+            // Clients infer features from this range, too. One that needs an old record format gets a clear refusal.
+            ApiKey::Fetch if !release.has(Difference::OldApiVersionsRemoved) => 0,
+            _ => min,
+        };
         let api = ApiVersion::default().with_api_key(key);
-        api.with_min_version(min).with_max_version(max)
+        Some(api.with_min_version(min).with_max_version(max))
     });
     let response = kafka::ApiVersionsResponse::default().with_error_code(error as i16);
     response.with_api_keys(offered.collect())

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::{self as kafka, ApiKey, RequestHeader};
 use kafka_protocol::protocol::StrBytes;
 
-use super::APIS;
+use super::served_versions;
+use crate::OldVersion;
 use crate::bounded::decode;
 use crate::need::{Absent, Need};
 
@@ -17,12 +18,16 @@ const MAX_NAME: usize = 255;
 /// The `client.id` of a frame, and what it shows of that client's needs.
 pub(crate) fn need(kafka_version: KafkaVersion, mut frame: Bytes) -> Option<(Vec<u8>, Need)> {
     let key = i16::from_be_bytes(*frame.first_chunk()?);
-    let version = i16::from_be_bytes(*frame[2..].first_chunk()?);
+    let mut version = i16::from_be_bytes(*frame[2..].first_chunk()?);
     if let Some(absent) = absent_api(kafka_version, key, version) {
         return Some((Vec::new(), Need::Absent(absent)));
     }
     let api = ApiKey::try_from(key).ok()?;
     let header: RequestHeader = decode(&mut frame, api.request_header_version(version))?;
+    if let Some(old) = OldVersion::of(key, version) {
+        frame = old.upgrade_request(&frame)?;
+        version = old.successor;
+    }
     let setting =
         |key: &str, value: &Option<StrBytes>| absent_setting(kafka_version, key, value.as_deref()?).map(Need::Absent);
     let need = match api {
@@ -68,12 +73,22 @@ pub(crate) fn need(kafka_version: KafkaVersion, mut frame: Bytes) -> Option<(Vec
 
 fn absent_api(kafka_version: KafkaVersion, key: i16, version: i16) -> Option<Absent> {
     let name = || ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |api| format!("{api:?}"));
-    match APIS.iter().find(|(served, ..)| *served == key) {
+    let is_served_by = |release| served_versions(release, key).is_some_and(|served| served.contains(&version));
+    let has_records = key == ApiKey::Produce as i16 || key == ApiKey::Fetch as i16;
+    match served_versions(kafka_version, key) {
         // A client starts with the newest version that it knows, and the refusal tells it which to use.
         _ if key == ApiKey::ApiVersions as i16 => None,
         _ if !kafka_version.has_api(key) => Some(Absent::ShareGroups),
         _ if STREAMS_GROUP_APIS.contains(&key) => Some(Absent::StreamsGroups),
-        Some((_, min, max)) if (*min..=*max).contains(&version) => None,
+        _ if key == ApiKey::ConsumerGroupHeartbeat as i16 && !kafka_version.has(Difference::ConsumerProtocol) => {
+            Some(Absent::ConsumerProtocol)
+        }
+        Some(served) if served.contains(&version) => None,
+        Some(served) if has_records && (0..*served.start()).contains(&version) => {
+            Some(Absent::RecordFormat(name(), version))
+        }
+        Some(_) if is_served_by(KafkaVersion::V3_9) => Some(Absent::RemovedVersion(name(), version)),
+        Some(_) if is_served_by(KafkaVersion::LATEST) => Some(Absent::NewerVersion(name(), version)),
         Some(_) => Some(Absent::ApiVersion(name(), version)),
         None => Some(Absent::Api(name())),
     }

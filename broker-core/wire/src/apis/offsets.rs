@@ -15,13 +15,20 @@ use kafka_protocol::messages::{self as kafka, TopicName};
 use super::convert::{Layout, UNKNOWN_PARTITION, by_name, by_topic, dedup, optional, position, text};
 use crate::plan::{Call, Context, Plan};
 
+/// This version of OffsetCommit and OffsetFetch keeps offsets in ZooKeeper. A KRaft broker offers it, and fails it.
+const IN_ZOOKEEPER: i16 = 0;
+
 pub(super) fn commit(
     cx: Context<'_>,
     call: Call,
     asked: kafka::OffsetCommitRequest,
 ) -> Plan<kafka::OffsetCommitResponse> {
     let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
-    let (layout, known) = Layout::resolve(cx, topics, |commit| commit.partition_index);
+    let (layout, mut known) = Layout::resolve(cx, topics, |commit| commit.partition_index);
+    let needs_zookeeper = call.version == IN_ZOOKEEPER && !known.is_empty();
+    if needs_zookeeper {
+        known.clear();
+    }
     let partitions = known.into_iter().map(|(partition, commit)| {
         (
             partition,
@@ -47,6 +54,7 @@ pub(super) fn commit(
             |index, error| {
                 let partition = OffsetCommitResponsePartition::default().with_partition_index(index);
                 partition.with_error_code(match error {
+                    _ if needs_zookeeper => ErrorCode::UnsupportedVersion as i16,
                     Some(ErrorCode::GroupIdNotFound) if call.version < 9 => ErrorCode::IllegalGeneration as i16,
                     _ => error.copied().map_or(UNKNOWN_PARTITION, by_name),
                 })
@@ -103,6 +111,10 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchReques
                 .map(|((id, layout), mut answer): (_, core::OffsetFetchResponse)| {
                     if repeated.contains(&id) {
                         answer.error = ErrorCode::InvalidRequest;
+                    }
+                    if call.version == IN_ZOOKEEPER {
+                        answer.error = ErrorCode::UnsupportedVersion;
+                        answer.partitions.clear();
                     }
                     group_offsets(cx, call, layout, answer).with_group_id(id)
                 });

@@ -1,6 +1,6 @@
 //! The warnings about what clients ask for in vain.
 
-use broker_core::config::KafkaVersion::{self, V4_1, V4_4};
+use broker_core::config::KafkaVersion::{self, V3_9, V4_1, V4_4};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
 use super::*;
@@ -35,6 +35,12 @@ fn what_is_absent_is_named() {
         (V4_4, api(88, 0), Some("streams groups")),
         (V4_4, api(57, 0), Some("UpdateFeatures")),
         (V4_4, api(2, 11), Some("version 11 of ListOffsets")),
+        (V4_4, api(8, 1), Some("removed; it needs `version = \"3.9\"`")),
+        (V3_9, api(8, 1), None),
+        (V3_9, api(0, 2), Some("a record format before v2")),
+        (V4_1, api(1, 3), Some("a record format before v2")),
+        (V3_9, api(0, 12), Some("version 12 of Produce, which needs")),
+        (V3_9, api(68, 0), Some("`group.protocol=consumer`")),
         (V4_4, api(18, 5), None),
         (V4_4, api(76, 1).slice(..3), None),
         (

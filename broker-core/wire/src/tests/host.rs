@@ -68,6 +68,10 @@ fn context<'a>(catalog: &'a Catalog, config: &'a BrokerConfig) -> Context<'a> {
 impl Host {
     /// A broker that is ready, and has no topics.
     pub fn new() -> Host {
+        Host::of(KafkaVersion::LATEST)
+    }
+
+    pub fn of(version: KafkaVersion) -> Host {
         let config = BrokerConfig {
             offsets_topic_num_partitions: 1,
             offsets_topic_replication_factor: 1,
@@ -80,7 +84,7 @@ impl Host {
             share_coordinator_state_topic_num_partitions: 1,
             share_coordinator_state_topic_replication_factor: 1,
             share_coordinator_state_topic_min_isr: 1,
-            ..BrokerConfig::of(KafkaVersion::LATEST)
+            ..BrokerConfig::of(version)
         };
         let listeners = [Listener::Broker, Listener::Controller].map(|of| (of, endpoint(BROKER, 9092 + of as u16)));
         let server = Server {

@@ -18,6 +18,7 @@ mod fuzz;
 mod host;
 mod limits;
 mod offsets_topic;
+mod old_versions;
 mod pipelining;
 mod quotas;
 mod requests;

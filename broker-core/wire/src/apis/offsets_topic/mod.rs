@@ -7,6 +7,7 @@ mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::config::Difference;
 use broker_core::group::{
     GroupRecord, MemberState, ShareGroupRecord, StoredClassicGroup, StoredConsumerMember, StoredCurrentAssignment,
     StoredSharePartitions,
@@ -79,7 +80,7 @@ fn encode(cx: Context<'_>, record: GroupRecord) -> (Writer, Option<Writer>) {
             key(OFFSET_COMMIT, group)
                 .string(cx.topic_name(partition.topic).as_str())
                 .int32(partition.partition.0),
-            value.map(|(committed, at)| offset_commit(committed, at)),
+            value.map(|(committed, at)| offset_commit(cx, committed, at)),
         ),
         GroupRecord::ClassicGroup { group, value } => (key(GROUP_METADATA, group), value.map(classic_group)),
         GroupRecord::ConsumerGroup { group, value } => (
@@ -172,13 +173,19 @@ fn flexible(version: i16) -> Writer {
 }
 
 /// The schema has a tagged field for the topic id, which Kafka 4.1 leaves out.
-fn offset_commit(committed: OffsetAndMetadata, at: Timestamp) -> Writer {
-    flexible(4)
-        .int64(committed.offset.0)
-        .int32(committed.leader_epoch.map_or(-1, |epoch| epoch.0))
-        .string(committed.metadata)
-        .int64(at.0)
-        .untagged()
+fn offset_commit(cx: Context<'_>, committed: OffsetAndMetadata, at: Timestamp) -> Writer {
+    let fields = |value: Writer| {
+        value
+            .int64(committed.offset.0)
+            .int32(committed.leader_epoch.map_or(-1, |epoch| epoch.0))
+            .string(committed.metadata)
+            .int64(at.0)
+    };
+    if cx.config.version.has(Difference::NewGroupCoordinator) {
+        fields(flexible(4)).untagged()
+    } else {
+        fields(Writer::fixed().int16(3))
+    }
 }
 
 fn classic_group(group: StoredClassicGroup) -> Writer {
