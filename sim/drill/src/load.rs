@@ -63,7 +63,12 @@ pub(crate) fn add_missing_producers(scenario: &mut Scenario) -> Vec<String> {
     let topics = scenario.topics.iter().map(|topic| topic.name.clone());
     let missing = Vec::from_iter(topics.filter(|topic| !written.contains(topic.as_str())));
     for topic in &missing {
-        add_producer(scenario, format!("drill-{topic}"), topic, ProducerConfig::default());
+        add_producer(
+            scenario,
+            format!("drill-{topic}"),
+            topic,
+            ProducerConfig::of(scenario.cluster.config.version),
+        );
     }
     missing
 }
@@ -78,7 +83,7 @@ fn add_producer(scenario: &mut Scenario, name: String, topic: &str, config: Prod
         rate: TOPIC_RATE,
         keys: Keys::Uniform { count: 1_000 }.into(),
         config,
-        ..ProducerGroup::blank(&[])
+        ..ProducerGroup::blank(&[], scenario.cluster.config.version)
     });
 }
 

@@ -125,7 +125,7 @@ impl Records {
                 set_ids(&mut producer, choices.first().map_or(&[], Vec::as_slice));
             }
         }
-        let mut table = producer.write(&[]);
+        let mut table = producer.write(&[], Default::default());
         table.omit("tombstones");
         // JSON is easier to edit without escaped quotes.
         table.omit("value");

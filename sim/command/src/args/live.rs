@@ -18,7 +18,7 @@ use crate::overrides::Overrides;
 pub struct ServeArgs {
     /// The scenario: its cluster, topics, faults and simulated clients [default: three brokers without hardware costs]
     pub file: Option<PathBuf>,
-    /// The release of Kafka to follow without a file: 4.1 or 4.4. A file has `version` in `[cluster]` [default: 4.1]
+    /// The release of Kafka to follow without a file: 3.9, 4.1 or 4.4. A file has `version` in `[cluster]` [default: 4.1]
     #[arg(long, value_name = "VERSION", conflicts_with = "file")]
     pub kafka_version: Option<KafkaVersion>,
     /// The port of the schema registry, on loopback. 0 picks a free one

@@ -91,7 +91,7 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["ZooKeeper", "zk"],
-        consequence: "clusters use KRaft, as all of Kafka 4 does",
+        consequence: "clusters use KRaft, also those of Kafka 3.9",
     },
     Absent {
         names: &["version upgrades", "mixed versions", "metadata.version"],

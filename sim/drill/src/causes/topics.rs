@@ -1,6 +1,6 @@
 //! Causes in a topic's settings and in its producers.
 
-use broker_core::config::{AcksSetting, ProducerConfig};
+use broker_core::config::{AcksSetting, Difference, ProducerConfig};
 use sim_scenario::scenario::Topic;
 
 use super::Inquiry;
@@ -83,16 +83,29 @@ impl Inquiry<'_> {
                 topic.config.min_insync_replicas = 2
             })
             .price("no writes while all followers lag"),
-            Kind::LagAndDiskLoss if self.scenario.cluster.config.eligible_leader_replicas_version == 0 => Cure::cause(
-                "eligible.leader.replicas.version",
-                "the last replica in the ISR leads again although it is empty",
-            )
-            .by("eligible.leader.replicas.version=1", |scenario| {
-                scenario.cluster.config.eligible_leader_replicas_version = 1;
-            }),
+            Kind::LagAndDiskLoss if self.scenario.cluster.config.eligible_leader_replicas_version == 0 => {
+                self.no_eligible_replicas()
+            }
             _ => return Vec::new(),
         };
         vec![cure]
+    }
+
+    fn no_eligible_replicas(self) -> Cure {
+        let mut version = self.scenario.cluster.config.version;
+        let mut change = "eligible.leader.replicas.version=1".to_owned();
+        if !version.has(Difference::EligibleLeaderReplicas) {
+            version = Difference::EligibleLeaderReplicas.since();
+            change = format!("Kafka {version} with {change}");
+        }
+        Cure::cause(
+            "eligible.leader.replicas.version",
+            "the last replica in the ISR leads again although it is empty",
+        )
+        .by(change, move |scenario| {
+            scenario.cluster.config.version = version;
+            scenario.cluster.config.eligible_leader_replicas_version = 1;
+        })
     }
 
     fn delivery_cause(self, name: &str, config: &ProducerConfig) -> Option<Cure> {

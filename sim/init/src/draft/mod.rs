@@ -163,7 +163,7 @@ impl Draft {
                 rate: self.rate(),
                 start: self.start(),
                 stop,
-                ..ProducerGroup::blank(&[])
+                ..ProducerGroup::blank(&[], Default::default())
             };
             tables.push(self.records.table(producer).concise_item());
         }

@@ -2,7 +2,9 @@
 
 use core::time::Duration;
 
-use broker_core::config::{BrokerConfig, ConfigChange, DynamicKey, TopicConfig, TopicSettings, change_broker_configs};
+use broker_core::config::{
+    BrokerConfig, ConfigChange, DynamicKey, TopicConfig, TopicSettings, change_broker_configs_in,
+};
 use broker_core::types::NodeId;
 
 use super::kind_keys::{kind, weight};
@@ -171,8 +173,7 @@ impl FaultKind for AlterConfig {
         let mut found = Objection::of("alter_config.topic", scenario.topic_exists(&self.topic));
         let defaults = TopicConfig::default();
         let changes = changes(&self.config);
-        let changed = TopicSettings::check_version(&changes, scenario.version)
-            .and_then(|()| TopicSettings::new(defaults.clone()).changed(&changes, &defaults));
+        let changed = TopicSettings::new(defaults.clone()).changed_in(scenario.version, &changes, &defaults);
         if let Err(why) = changed {
             found.push(refused("alter_config.config", &why));
         }
@@ -271,7 +272,12 @@ impl FaultKind for AlterBrokerConfig {
         let keys = set.chain(deleted.map(|key| ("alter_config.delete".to_owned(), key)));
         found.extend(keys.filter_map(|(path, key)| self.objection(&path, key, scenario)));
         if found.is_empty()
-            && let Err(why) = change_broker_configs(self.broker.map(NodeId), Vec::new(), &changes(&self.config))
+            && let Err(why) = change_broker_configs_in(
+                scenario.version,
+                self.broker.map(NodeId),
+                Vec::new(),
+                &changes(&self.config),
+            )
         {
             found.push(refused("alter_config.broker_config", &why));
         }

@@ -263,12 +263,17 @@ section! {
             "the Avro, Protobuf and JSON schemas that the schema registry holds at the start; at most 256 KiB");
     /// The same, once they are registered.
     registry: Registry => derived(Registry::default());
-    producers: Vec<ProducerGroup> =>
-        tables(|table| Some(ProducerGroup::read(table, &topics)), |group| group.write(&topics)),
+    producers: Vec<ProducerGroup> => tables(
+        |table| Some(ProducerGroup::read(table, &topics, cluster.config.version)),
+        |group| group.write(&topics, cluster.config.version),
+    ),
         key("producers", Tables(&producers::PRODUCER), Value("[]"), "groups of identical producers");
     consumers: Vec<ConsumerGroup> => tables(|table| Some(ConsumerGroup::read(table)), ConsumerGroup::write),
         key("consumers", Tables(&consumers::CONSUMER), Value("[]"), "groups of identical consumers");
-    workers: Vec<WorkerGroup> => tables(|table| Some(WorkerGroup::read(table, &topics)), |group| group.write(&topics)),
+    workers: Vec<WorkerGroup> => tables(
+        |table| Some(WorkerGroup::read(table, &topics, cluster.config.version)),
+        |group| group.write(&topics, cluster.config.version),
+    ),
         key("workers", Tables(&workers::WORKER), Value("[]"),
             "groups of identical simulated applications, which join a consumer group or a share group");
     groups: Vec<GroupSettings> => tables(|table| Some(GroupSettings::read(table)), GroupSettings::write),

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::ProducerConfig;
+use broker_core::config::{KafkaVersion, ProducerConfig};
 use sim_schemas::Serializer;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
@@ -20,7 +20,7 @@ use crate::toml_file::writer::{Written, float, list, quoted, text, texts};
 
 section! {
     /// Equal producers.
-    pub struct ProducerGroup(all: &[Topic]) is PRODUCER {
+    pub struct ProducerGroup(all: &[Topic], version: KafkaVersion) is PRODUCER {
         name: "producers",
         meaning: "a group of identical producers",
         rules: &[
@@ -118,7 +118,7 @@ section! {
         key("start", Duration, Value("\"0s\""), "when they begin");
     stop: Option<Duration>,
         key("stop", Duration, Words("the end of the scenario's duration"), "when they stop");
-    config: ProducerConfig => settings(ProducerConfig::default()),
+    config: ProducerConfig => settings(ProducerConfig::of(version)),
         key("config", Settings(&PRODUCER_SETTINGS), Value("{}"), "their settings");
     /// Present exactly if they have a `transactional.id`.
     transactions: Option<Transactions> => transactions::binding(false, config.transactional_id.is_some()),

@@ -11,6 +11,7 @@ mod requests;
 mod security;
 mod share;
 mod transactions;
+mod version;
 mod workers;
 mod zones;
 
@@ -18,7 +19,7 @@ use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use broker_core::config::{KafkaVersion, ProducerConfig};
+use broker_core::config::ProducerConfig;
 
 use super::{ConsumerGroup, Keys, Scenario, schedule};
 use crate::faults::{Surroundings, valid_topic_name};
@@ -26,7 +27,6 @@ use crate::nearest::nearest;
 use crate::toml_file::error::Problem;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::reader::Marks;
-use crate::toml_file::remark::Remark;
 use crate::toml_file::settings;
 use crate::units::{show_count, show_duration};
 
@@ -102,21 +102,6 @@ impl Judge<'_> {
     fn add(&mut self, path: &str, message: impl Into<String>, hint: impl Into<String>) {
         self.found
             .push(Problem::new(place(self.marks, path), message).hint(hint));
-    }
-
-    fn version(&mut self) {
-        let version = self.scenario.cluster.config.version;
-        if version == KafkaVersion::LATEST {
-            return;
-        }
-        for setting in Remark::Newer.all(self.marks) {
-            let message = format!("`{}` cannot be set to this in Kafka {version}", setting.name);
-            let hint = format!(
-                "set `version = \"{}\"` in `[cluster]`, or remove it",
-                KafkaVersion::LATEST
-            );
-            self.found.push(Problem::new(setting.span, message).hint(hint));
-        }
     }
 
     fn cluster(&mut self) {

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{AcknowledgementMode, ConsumerConfig, IsolationLevel, ProducerConfig};
+use broker_core::config::{AcknowledgementMode, ConsumerConfig, IsolationLevel, KafkaVersion, ProducerConfig};
 use broker_core::topic_pattern::TopicPattern;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
@@ -31,7 +31,7 @@ const WORKER_CONSUMER_SETTINGS: Settings = Settings {
 
 section! {
     /// Equal application programs that share the partitions of some topics as one consumer group.
-    pub struct WorkerGroup(existing: &[Topic]) is WORKER {
+    pub struct WorkerGroup(existing: &[Topic], version: KafkaVersion) is WORKER {
         name: "workers",
         meaning: "a group of identical simulated applications that share the partitions of some topics",
         rules: &[
@@ -134,7 +134,7 @@ section! {
         key("consumer", Settings(&WORKER_CONSUMER_SETTINGS), Value("{ \"auto.offset.reset\" = \"earliest\" }"),
             "settings of their consumers; each static member has its number appended to `group.instance.id`, and \
              `transaction` defaults to `read_committed`");
-    producer: ProducerConfig => settings(default_producer(commit, &name)),
+    producer: ProducerConfig => settings(default_producer(commit, &name, version)),
         key("producer", Settings(&PRODUCER_SETTINGS), Value("{}"),
             "settings of their producers; with `transaction`, `transactional.id` defaults to their name");
 }
@@ -197,10 +197,10 @@ fn default_consumer(commit: CommitMode, is_share: bool) -> ConsumerConfig {
     config
 }
 
-fn default_producer(commit: CommitMode, name: &str) -> ProducerConfig {
+fn default_producer(commit: CommitMode, name: &str, version: KafkaVersion) -> ProducerConfig {
     ProducerConfig {
         transactional_id: (commit == CommitMode::Transaction).then(|| name.to_owned()),
-        ..ProducerConfig::default()
+        ..ProducerConfig::of(version)
     }
 }
 

@@ -60,6 +60,11 @@ pub const VALUES: &[NamedValue] = &[
         "virtual",
         "programs run on the trial's clock, and the seed repeats a trial",
     ),
+    value(
+        "cluster.version",
+        "3.9",
+        "Apache Kafka 3.9.2 in KRaft mode, which serves older clients",
+    ),
     value("cluster.version", "4.1", "Apache Kafka 4.1.2"),
     value("cluster.version", "4.4", "Apache Kafka 4.4.0, which has share groups"),
     value("security.protocol", "SASL_SSL", "clients log in with SASL, over TLS"),

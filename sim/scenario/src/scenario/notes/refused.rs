@@ -1,6 +1,6 @@
 //! Settings that Trial accepts and Kafka refuses.
 
-use broker_core::config::{BrokerConfig, ProducerConfig};
+use broker_core::config::{BrokerConfig, Difference, KafkaVersion, ProducerConfig};
 
 use crate::scenario::Scenario;
 use crate::scenario::validate::place;
@@ -91,6 +91,7 @@ const ORDERED: &[(&str, &str)] = &[
 
 pub(super) fn settings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let mut refused = Refused {
+        version: scenario.cluster.config.version,
         marks,
         found: Vec::new(),
     };
@@ -119,6 +120,7 @@ pub(super) fn settings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
 }
 
 struct Refused<'a> {
+    version: KafkaVersion,
     marks: &'a Marks,
     found: Vec<Problem>,
 }
@@ -140,6 +142,11 @@ impl Refused<'_> {
         let settings = toml::Table::try_from(config).expect("settings are numbers, strings and booleans");
         let number = |key: &str| settings.get(key).and_then(toml::Value::as_integer);
         for key in settings.keys() {
+            if matches!(key.as_str(), "segment.bytes" | "log.segment.bytes")
+                && !self.version.has(Difference::RevisedDefaults)
+            {
+                continue;
+            }
             let range = KAFKA.get(kind, key).and_then(|it| it.range.as_ref());
             if let Some(value) = number(key).filter(|value| range.is_some_and(|range| !range.contains(value))) {
                 let message = format!("Kafka refuses `{key}` = {value}");
@@ -173,7 +180,7 @@ impl Refused<'_> {
                 config.share_coordinator_state_topic_segment_bytes,
             ),
         ] {
-            if bytes < 1 << 20 {
+            if bytes < 1 << 20 && self.version.has(Difference::RevisedDefaults) {
                 let message = format!("Kafka cannot create its internal topic with `{key}` = {bytes}");
                 self.add_if_given(
                     &format!("{CLUSTER}.{key}"),
@@ -234,7 +241,10 @@ impl Refused<'_> {
         let has = |path: String| self.marks.contains_key(&path);
         let is_off_by_choice =
             has(format!("{path}.enable.idempotence")) || has(Remark::Librdkafka.path(path, Kind::Producer.name()));
-        if config.max_in_flight_requests_per_connection > 5 && !is_off_by_choice {
+        if config.max_in_flight_requests_per_connection > 5
+            && !is_off_by_choice
+            && self.version.has(Difference::ExplicitIdempotence)
+        {
             self.add(
                 &format!("{path}.{KEY}"),
                 format!("Kafka refuses a `{KEY}` above 5 unless idempotence is turned off"),

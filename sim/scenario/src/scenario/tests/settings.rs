@@ -288,3 +288,40 @@ fn newer_settings_need_the_newer_version() {
         assert_eq!(config.group_coordinator_append_linger_ms, 0);
     }
 }
+
+#[test]
+fn kafka_3_9_refuses_the_features_of_kafka_4() {
+    for rest in [
+        "config = { 'eligible.leader.replicas.version' = 1 }",
+        "config = { 'transaction.version' = 2 }",
+        "[[groups]]\nname = 'g'\nconfig = { 'consumer.session.timeout.ms' = 50000 }",
+        "[[topics]]\nname = 't'\n[[workers]]\nname = 'w'\ntopics = ['t']\nconsumer = { 'group.protocol' = 'consumer' }",
+    ] {
+        let read = |version: &str| {
+            parse(
+                "test",
+                "test.toml",
+                &format!("[cluster]\nversion = '{version}'\n{rest}"),
+            )
+        };
+        let error = read("3.9").map(drop).unwrap_err().render(false);
+        assert!(
+            error.contains("Kafka 3.9 has no") && error.contains("`version = \"4.1\"`"),
+            "{error}"
+        );
+        assert!(read("4.1").is_ok(), "{rest}");
+    }
+}
+
+#[test]
+fn kafka_3_9_has_its_own_defaults_also_in_a_written_file() {
+    let text = "cluster.version = '3.9'\ntopics = [{ name = 't' }]\nproducers = [\
+        { name = 'a', topic = 't', rate = 1 }, { name = 'b', topic = 't', rate = 1, config = { 'linger.ms' = 5 } }]";
+    let read = |text: &str| parse("test", "test.toml", text).unwrap().scenario;
+    let scenario = read(&crate::scenario::write::to_toml(&read(text)));
+    assert_eq!([0, 1].map(|index| scenario.producers[index].config.linger_ms), [0, 5]);
+    assert_eq!(
+        scenario.topics[0].config.message_timestamp_after_max_ms,
+        i64::MAX as u64
+    );
+}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use broker_core::config::{BrokerConfig, ConfigChange, KafkaVersion, change_group_configs};
+use broker_core::config::{BrokerConfig, ConfigChange, Difference, KafkaVersion, change_group_configs};
 
 use super::Judge;
 use crate::scenario::GroupSettings;
@@ -32,6 +32,10 @@ impl Judge<'_> {
 
     fn group_config(&mut self, path: &str, group: &GroupSettings) {
         let broker = &self.scenario.cluster.config;
+        // `version` has refused the whole table.
+        if !broker.version.has(Difference::ConsumerProtocol) {
+            return;
+        }
         let changes = group.changes();
         let Some(reason) = refusal(broker, &changes) else {
             return;

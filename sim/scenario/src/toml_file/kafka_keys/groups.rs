@@ -65,6 +65,11 @@ const GROUPS: &[Group] = &[
     ),
     group(
         Effect::Major,
+        "a scenario sets `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`",
+        "*message.timestamp.difference.max.ms",
+    ),
+    group(
+        Effect::Major,
         "a trial cannot run plugins",
         "*.policy.class.name group.consumer.assignors",
     ),
@@ -72,14 +77,16 @@ const GROUPS: &[Group] = &[
         Effect::Major,
         "a trial always has Kafka's default",
         "delete.topic.enable internal.* topic.blacklist queuing.strategy enable.gapless.guarantee offset.store.method \
-         cordoned.log.dirs controller.quorum.auto.join.enable",
+         cordoned.log.dirs controller.quorum.auto.join.enable eligible.leader.replicas.enable \
+         group.coordinator.new.enable",
     ),
     group(
         Effect::None,
         SECURITY,
         "ssl.* sasl.* security.* https.* enable.ssl.* enable.sasl.* listener.name.* listener.security.protocol.map \
          delegation.token.* authorizer.class.name principal.builder.class super.users allow.everyone.if.no.acl.found \
-         connections.max.reauth.ms connection.failed.authentication.delay.ms basic.auth.* schema.registry.basic.*",
+         connections.max.reauth.ms connection.failed.authentication.delay.ms basic.auth.* schema.registry.basic.* \
+         password.encoder.*",
     ),
     group(
         Effect::None,
@@ -98,7 +105,7 @@ const GROUPS: &[Group] = &[
         Effect::None,
         "a trial has its own metrics and logs",
         "metric* kafka.metrics.* enable.metrics.push telemetry.max.bytes controller.performance.* debug log_level \
-         log.queue log.thread.name log.connection.close statistics.interval.ms enabled_events",
+         log.queue log.thread.name log.connection.close statistics.interval.ms enabled_events auto.include.jmx.reporter",
     ),
     group(
         Effect::None,
@@ -123,10 +130,10 @@ const GROUPS: &[Group] = &[
     ),
     group(
         Effect::None,
-        "Kafka 4.1 no longer has it",
+        "Trial has neither ZooKeeper nor the record formats before Kafka 0.11",
         "zookeeper.* broker.id.generation.enable reserved.broker.max.id control.plane.listener.name \
-         inter.broker.protocol.version log.message.format.version log.message.downconversion.enable \
-         leader.imbalance.per.broker.percentage offsets.commit.required.acks",
+         inter.broker.protocol.version *message.format.version *message.downconversion.enable \
+         leader.imbalance.per.broker.percentage controlled.shutdown.*",
     ),
     group(
         Effect::None,
@@ -169,6 +176,6 @@ const GROUPS: &[Group] = &[
          server.max.startup.time.ms unstable.* log.cleaner.threads log.dir.failure.timeout.ms *.checkpoint.interval.ms \
          log.roll.jitter.* offsets.topic.compression.codec group.coordinator.rebalance.protocols \
          allow.auto.create.topics check.crcs controller.quorum.fetch.* *.assignor.offload.enable config.providers \
-         buffer.memory.allocation.strategy partitioner.rack.aware errors.deadletterqueue.*",
+         buffer.memory.allocation.strategy partitioner.rack.aware errors.deadletterqueue.* offsets.commit.required.acks",
     ),
 ];
