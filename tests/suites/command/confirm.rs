@@ -89,7 +89,8 @@ fn what_is_missing_for_kafka_is_named(place: &Place) {
     place.scenario("shop", "passes", "");
     refused(place, "").prints("KAFKA_HOME");
     refused(place, "--kafka scenarios").prints("`scenarios` has no libs/kafka_*.jar");
-    refused(place, "--kafka 3.9.1").prints("Kafka 3.9.1 is too old");
+    refused(place, "--kafka 3.8.1").prints("Kafka 3.8.1 is not supported");
+    refused(place, "--kafka 4.0.0").prints("use 3.9, or 4.1 or later");
     refused(place, "--kafka 4.4.0").prints("Java 17 or later, and `java` cannot be run");
     install(place, "java", "echo openjdk 11.0.2");
     refused(place, "--kafka 4.4.0").prints("`java` is older");

@@ -127,7 +127,7 @@ impl<'a> Confirmation<'a> {
         };
         let fetching = |version: &str| announce(format!("fetching Kafka {version} with Maven"));
         let kafka = Installation::find(args.kafka.as_deref(), &cache, fetching).map_err(refusal)?;
-        if let Some(obstacle) = obstacles::too_old(&loaded.scenario, &kafka) {
+        if let Some(obstacle) = obstacles::wrong_release(&loaded.scenario, &kafka) {
             return Err(refusal(obstacle));
         }
         let mut versions = seeds

@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use broker_core::broker::Roles;
-use broker_core::config::{BrokerConfig, ConfigChange};
+use broker_core::config::{BrokerConfig, ConfigChange, KafkaVersion};
 use broker_core::trace::TopicCreated;
 use broker_core::types::{NodeId, TopicName};
 use sim_scenario::scenario::Scenario;
@@ -34,6 +34,10 @@ const SMALL_NODE: [(&str, &str); 4] = [
 /// For a distribution, which logs with Log4j. The jars that Maven fetches log with `slf4j-simple`.
 const LOG4J: &str = "rootLogger=INFO,out\nappender.out.type=Console\nappender.out.name=out\n\
     appender.out.layout.type=PatternLayout\nappender.out.layout.pattern=%d{HH:mm:ss.SSS} %p %c{1} - %m%n\n";
+/// The same for Kafka 3.9, which has Log4j 1.
+const LOG4J_1: &str = "log4j.rootLogger=INFO,out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n\
+    log4j.appender.out.layout=org.apache.log4j.PatternLayout\n\
+    log4j.appender.out.layout.ConversionPattern=%d{HH:mm:ss.SSS} %p %c{1} - %m%n\n";
 const SIMPLE_LOGGER: [&str; 4] = [
     "showDateTime=true",
     "dateTimeFormat=HH:mm:ss.SSS",
@@ -93,6 +97,7 @@ impl Cluster {
             &segment_sizes::raised(config),
             &BrokerConfig::of(config.version),
         ));
+        common.retain(|key, _| !FEATURES.contains(&key.as_str()) || config.version.has_setting(key));
         let features = FEATURES
             .iter()
             .filter_map(|name| Some(format!("{name}={}", common.remove(*name)?)));
@@ -144,7 +149,7 @@ impl Cluster {
         let is_declared = self.layout.placement.contains_key(&topic.name);
         let inherited = (!is_declared).then_some(topic.config.segment_bytes);
         let bytes = segment_sizes::of_internal_topic(&self.config, &topic.name).or(inherited)?;
-        let value = segment_sizes::internal_value(bytes)?;
+        let value = segment_sizes::internal_value(self.config.version, bytes)?;
         Some((segment_sizes::INTERNAL_KEY.to_owned(), ConfigChange::Set(value)))
     }
 
@@ -160,16 +165,14 @@ impl Cluster {
         );
         let file = format!("{}.properties", node.host_name());
         fs::write(folder.join(&file), settings::properties(&settings))?;
-        fs::write(folder.join("log4j2.properties"), LOG4J)?;
+        let (log_option, log_file, log_config) = match self.config.version {
+            KafkaVersion::V3_9 => ("-Dlog4j.configuration=file:", "log4j.properties", LOG4J_1),
+            _ => ("-Dlog4j2.configurationFile=", "log4j2.properties", LOG4J),
+        };
+        fs::write(folder.join(log_file), log_config)?;
         let mut argv = self.jvm.clone();
         argv.extend(SIMPLE_LOGGER.map(|option| format!("-Dorg.slf4j.simpleLogger.{option}").into()));
-        argv.push(
-            format!(
-                "-Dlog4j2.configurationFile={}",
-                seen_as.join("log4j2.properties").display()
-            )
-            .into(),
-        );
+        argv.push(format!("{log_option}{}", seen_as.join(log_file).display()).into());
         argv.extend([
             "-Duser.timezone=UTC".into(),
             "kafka.Kafka".into(),

@@ -9,8 +9,6 @@ use broker_core::config::KafkaVersion;
 use broker_core::digest::digest_of;
 use reports::escape::terminal;
 
-/// Simulated clients use the API versions of this release.
-const OLDEST_KAFKA: [u32; 2] = [4, 1];
 const OLDEST_JAVA: u32 = 17;
 /// How many of a failed tool's last lines are shown.
 const SHOWN_LINES: usize = 12;
@@ -31,7 +29,7 @@ pub enum Error {
          as 4.4.0"
     )]
     NoJars(String),
-    #[error("Kafka {0} is too old\n  hint: use 4.1.0 or later, such as `--kafka 4.4.0`")]
+    #[error("Kafka {0} is not supported\n  hint: use 3.9, or 4.1 or later, such as `--kafka 4.4.0`")]
     OldKafka(String),
     #[error(
         "Kafka needs Java {OLDEST_JAVA} or later, and {0}\n  hint: install it (on Debian, `apt install \
@@ -193,7 +191,8 @@ fn numbers(version: &str) -> impl Iterator<Item = u32> {
 }
 
 fn check_version(version: &str) -> Result<(), Error> {
-    if numbers(version).lt(OLDEST_KAFKA) {
+    // Simulated clients use the API versions of one of these two releases.
+    if numbers(version).lt([4, 1]) && numbers(version).take(2).ne([3, 9]) {
         Err(Error::OldKafka(terminal(version)))
     } else {
         Ok(())

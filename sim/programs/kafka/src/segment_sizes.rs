@@ -1,19 +1,26 @@
 //! Segments below Kafka's minimum size. Only the topic config `internal.segment.bytes`, which Kafka has for its own
 //! tests, allows them. It overrides `segment.bytes`, and has no default among the broker's settings.
 
-use broker_core::config::{BrokerConfig, ConfigChange};
+use broker_core::config::{BrokerConfig, ConfigChange, Difference, KafkaVersion};
 use broker_core::types::TopicName;
 use sim_scenario::scenario::Scenario;
 
 pub(crate) const KEY: &str = "segment.bytes";
 pub(crate) const INTERNAL_KEY: &str = "internal.segment.bytes";
-const MINIMUM: u64 = 1 << 20;
+
+fn minimum(version: KafkaVersion) -> u64 {
+    if version.has(Difference::RevisedDefaults) {
+        1 << 20
+    } else {
+        14
+    }
+}
 
 /// Raises each segment size to one that Kafka accepts. The nodes get the smaller ones in another way.
 pub fn raise_segment_sizes(scenario: &mut Scenario) {
     scenario.cluster.config = raised(&scenario.cluster.config);
     for topic in &mut scenario.topics {
-        topic.config.segment_bytes = topic.config.segment_bytes.max(MINIMUM);
+        topic.config.segment_bytes = topic.config.segment_bytes.max(minimum(scenario.cluster.config.version));
     }
 }
 
@@ -25,7 +32,7 @@ pub(crate) fn raised(config: &BrokerConfig) -> BrokerConfig {
         &mut config.transaction_state_log_segment_bytes,
         &mut config.share_coordinator_state_topic_segment_bytes,
     ] {
-        *bytes = MINIMUM.max(*bytes);
+        *bytes = minimum(config.version).max(*bytes);
     }
     config
 }
@@ -40,14 +47,21 @@ pub(crate) fn of_internal_topic(config: &BrokerConfig, topic: &TopicName) -> Opt
 }
 
 /// The value of `internal.segment.bytes` for segments of this size, if they need one.
-pub(crate) fn internal_value(bytes: u64) -> Option<String> {
-    (bytes < MINIMUM).then(|| bytes.to_string())
+pub(crate) fn internal_value(version: KafkaVersion, bytes: u64) -> Option<String> {
+    (bytes < minimum(version)).then(|| bytes.to_string())
 }
 
 /// The change of `internal.segment.bytes` without which a change of `segment.bytes` would have no effect.
-pub(crate) fn internal_change(changes: &[(String, ConfigChange)], default: u64) -> Option<(String, ConfigChange)> {
+pub(crate) fn internal_change(
+    version: KafkaVersion,
+    changes: &[(String, ConfigChange)],
+    default: u64,
+) -> Option<(String, ConfigChange)> {
+    if !version.has(Difference::RevisedDefaults) {
+        return None;
+    }
     let (_, change) = changes.iter().find(|(key, _)| key == KEY)?;
-    let value = internal_value(default).filter(|_| *change == ConfigChange::Delete);
+    let value = internal_value(version, default).filter(|_| *change == ConfigChange::Delete);
     Some((
         INTERNAL_KEY.to_owned(),
         value.map_or(ConfigChange::Delete, ConfigChange::Set),

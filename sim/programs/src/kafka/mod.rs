@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use broker_core::config::KafkaVersion;
 use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::{NodeId, TopicId, TopicName};
 use sim_engine::load::files;
@@ -34,7 +35,11 @@ impl OnKafka {
     pub fn warm_up(&self, begins: impl FnOnce()) -> io::Result<()> {
         self.kafka.archive_classes(|kafka| {
             begins();
-            let loaded = files::text_for_real_clients("warm-up", include_str!("warm-up.toml"));
+            let mut text = include_str!("warm-up.toml").to_owned();
+            if !kafka.is_at_least(KafkaVersion::V4_1) {
+                text = text.replace("[cluster]", "[cluster]\nversion = \"3.9\"");
+            }
+            let loaded = files::text_for_real_clients("warm-up", &text);
             let scenario = loaded.expect("the built-in scenario is valid").scenario;
             let executor = OnKafka {
                 kafka,

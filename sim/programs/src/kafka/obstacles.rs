@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use broker_core::config::{ANONYMOUS, Difference, ShareGroupConfig};
+use broker_core::config::{ANONYMOUS, Difference, KafkaVersion, ShareGroupConfig};
 use sim_kafka::{Installation, raise_segment_sizes};
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::faults::trigger::Counted;
@@ -77,8 +77,17 @@ fn has_anonymous_client(case: &Scenario) -> bool {
         .any(|name| name != EXTERNAL && Authorization::user_of(name) == ANONYMOUS)
 }
 
-/// Why this release cannot run the scenario's share groups, if it cannot.
-pub fn too_old(scenario: &Scenario, kafka: &Installation) -> Option<String> {
+/// Why this release cannot run the scenario, if it cannot.
+pub fn wrong_release(scenario: &Scenario, kafka: &Installation) -> Option<String> {
+    // The checks would expect the features of one major version from nodes of the other.
+    let version = scenario.cluster.config.version;
+    if (version == KafkaVersion::V3_9) == kafka.is_at_least(KafkaVersion::V4_1) {
+        return Some(format!(
+            "the scenario follows Kafka {version}, but the jars are of another major version\n  \
+             hint: use `--kafka {}`, or change `version` in `[cluster]`",
+            version.release()
+        ));
+    }
     let needed = Difference::ShareGroups.since();
     (!share_groups(scenario).is_empty() && !kafka.is_at_least(needed)).then(|| {
         format!(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use broker_core::config::{ConfigChange, Properties, TopicConfig, TopicSettings};
+use broker_core::config::{ConfigChange, KafkaVersion, Properties, TopicConfig, TopicSettings};
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::{self, Event, PartitionChanged, QuorumRole};
 use broker_core::types::{
@@ -288,8 +288,15 @@ impl Metadata {
             settings.config.segment_bytes = bytes.parse().ok()?;
         }
         let change = (key, value.map_or(ConfigChange::Delete, ConfigChange::Set));
-        // No check depends on a config that only a later Kafka has.
-        if let Ok(changed) = settings.clone().changed(&[change], &self.topic_defaults) {
+        // The node has accepted it, so any version's bounds will do. No check depends on a config that none has.
+        let changes = [change];
+        let apply = |version: &KafkaVersion| {
+            settings
+                .clone()
+                .changed_in(*version, &changes, &self.topic_defaults)
+                .ok()
+        };
+        if let Some(changed) = KafkaVersion::ALL.iter().find_map(apply) {
             *settings = changed;
         }
         if let Some((_, Event::TopicCreated(created))) = self.out.last_mut()

@@ -49,7 +49,7 @@ impl Translate for core::CreateTopicsRequest {
 impl Topics {
     fn creatable(&self, topic: &NewTopic) -> CreatableTopic {
         let mut configs = settings::changed(&topic.config, &self.defaults);
-        if let Some(bytes) = segment_sizes::internal_value(topic.config.segment_bytes) {
+        if let Some(bytes) = segment_sizes::internal_value(self.version, topic.config.segment_bytes) {
             configs.remove(segment_sizes::KEY);
             configs.insert(segment_sizes::INTERNAL_KEY.to_owned(), bytes);
         }
@@ -169,7 +169,7 @@ impl Translate for core::IncrementalAlterConfigsRequest {
             ConfigResource::Broker(broker) => (4, broker.map(text).unwrap_or_default()),
             ConfigResource::Group => (32, text(&self.topic)),
         };
-        let internal = segment_sizes::internal_change(&self.changes, topics.defaults.segment_bytes);
+        let internal = segment_sizes::internal_change(topics.version, &self.changes, topics.defaults.segment_bytes);
         let configs = self.changes.iter().chain(&internal).map(|(key, change)| {
             let (operation, value) = match change {
                 ConfigChange::Set(value) => (0, Some(value)),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker_core::config::TopicConfig;
+use broker_core::config::{KafkaVersion, TopicConfig};
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicId, TopicPartition};
 use kafka_protocol::messages::{BrokerId, TopicName};
@@ -24,6 +24,7 @@ pub(super) trait Translate {
 }
 
 pub(super) struct Topics {
+    pub version: KafkaVersion,
     pub catalog: Catalog,
     pub defaults: TopicConfig,
     pub placement: Placement,

@@ -1,8 +1,8 @@
 //! The client's side of Kafka's protocol: from the core's requests to frames, and from frames to the core's responses.
 //!
 //! A simulated client's request is encoded in the version that the Java client of Kafka 4.1 would choose, or that of
-//! 4.4 for share groups. A real client has its own bytes forwarded, and the core's messages only describe them to faults
-//! and checks.
+//! 4.4 for share groups, but in none that the nodes lack. A real client has its own bytes forwarded, and the core's
+//! messages only describe them to faults and checks.
 
 mod acls;
 mod admin;
@@ -14,14 +14,14 @@ mod share;
 mod tests;
 mod transactions;
 
-use broker_core::config::{BrokerConfig, KafkaVersion, TopicConfig};
+use broker_core::config::{BrokerConfig, KafkaVersion};
 use broker_core::protocol::{self as core, ApiKey, ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{self as kafka, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self, Decodable, Encodable, HeaderVersion};
-use wire::{Action, Catalog, Context, Session};
+use wire::{Action, Catalog, Context, OldVersion, Session};
 
 use crate::authorizer::{MECHANISM, PASSWORD};
 use crate::cluster::{Cluster, Placement};
@@ -111,14 +111,19 @@ impl Codec {
     /// The codec of a cluster that has no topics yet.
     #[must_use]
     pub fn new(cluster: &Cluster) -> Codec {
-        Codec::with(cluster.config.topic_defaults(), cluster.layout.placement.clone())
+        Codec::with(&cluster.config, cluster.layout.placement.clone())
     }
 
-    fn with(defaults: TopicConfig, placement: Placement) -> Codec {
+    fn with(config: &BrokerConfig, placement: Placement) -> Codec {
         Codec {
             topics: Topics {
                 catalog: Catalog::default(),
-                defaults,
+                // The jars may be of any release of Kafka 4, whichever the scenario names.
+                version: match config.version {
+                    KafkaVersion::V3_9 => KafkaVersion::V3_9,
+                    _ => KafkaVersion::LATEST,
+                },
+                defaults: config.topic_defaults(),
                 placement,
             },
         }
@@ -143,7 +148,7 @@ impl Codec {
     /// and one that the core does not have by ApiVersions.
     #[must_use]
     pub fn describe(&self, broker: NodeId, frame: Bytes) -> Request {
-        let config = BrokerConfig::of(KafkaVersion::LATEST);
+        let config = BrokerConfig::of(self.topics.version);
         let mut session = Session::new(broker, 0);
         session.on_frame(
             Context {
@@ -194,7 +199,12 @@ impl Codec {
 
 fn encode<T: Translate>(request: &T, topics: &Topics, client_id: Option<&ClientId>) -> Result<Bytes, String> {
     let (version, body) = request.request(topics);
-    write_request(&body, version, client_id)
+    let served = wire::served_versions(topics.version, <T::Kafka as protocol::Request>::KEY);
+    write_request(
+        &body,
+        served.map_or(version, |served| version.min(*served.end())),
+        client_id,
+    )
 }
 
 fn write_request<R: protocol::Request>(body: &R, version: i16, client_id: Option<&ClientId>) -> Result<Bytes, String> {
@@ -206,6 +216,11 @@ fn write_request<R: protocol::Request>(body: &R, version: i16, client_id: Option
 }
 
 fn decode<T: Translate>(request: &T, topics: &Topics, frame: &Bytes, version: i16) -> Result<Response, String> {
+    if let Some(old) = OldVersion::of(<T::Kafka as protocol::Request>::KEY, version) {
+        let (header, body) = frame.split_at_checked(SIZE + 4).ok_or("it has no header")?;
+        let body = old.upgrade_response(body).ok_or("it is malformed")?;
+        return decode(request, topics, &[header, &body].concat().into(), old.successor);
+    }
     Ok(request.response(topics, read_response(frame, version)?.1))
 }
 

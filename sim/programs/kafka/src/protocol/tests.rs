@@ -13,7 +13,7 @@ use super::*;
 const ORDERS: TopicId = TopicId(7);
 
 fn codec() -> Codec {
-    let mut codec = Codec::with(TopicConfig::default(), Placement::new());
+    let mut codec = Codec::with(&BrokerConfig::default(), Placement::new());
     codec.observe(&Event::TopicCreated(TopicCreated {
         offset: Offset(1),
         name: "orders".into(),
