@@ -117,7 +117,7 @@ def test_a_service_waits_for_the_health_check(tmp_path: Path) -> None:
     assert "api/1 was not ready" in messages
 
 
-def test_an_old_deployment_keeps_its_topic_and_is_told_of_kafka_4(tmp_path: Path) -> None:
+def test_an_old_deployment_keeps_its_topic_and_its_api_versions(tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(
         """services:
           kafka: { image: "confluentinc/cp-kafka:5.5.1" }
@@ -129,8 +129,9 @@ broker.sendall(struct.pack(">ihhihii", 18, 19, 0, 1, -1, 0, 5000))
 time.sleep(600)"""
     scenario, messages = init(tmp_path, "--from=compose.yml", "--", sys.executable, "-c", client)
     assert [(topic["name"], topic["partitions"]) for topic in scenario["topics"]] == [("orders", 7)]
-    assert "runs Kafka 2.5, but Trial follows Kafka 4" in messages
-    assert "removed version 0 of CreateTopics" in messages
+    assert scenario["cluster"]["version"] == "3.9"
+    assert "runs Kafka 2.5, so the scenario follows Kafka 3.9" in messages
+    assert "version 0 of CreateTopics" not in messages
 
 
 def test_a_replica_without_a_partition_becomes_ready(tmp_path: Path) -> None:

@@ -12,11 +12,11 @@ use crate::source::ConfiguredBy;
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-pub(crate) fn of(cluster: &Cluster, placement: &Placement, files: &[File]) -> Vec<String> {
+pub(crate) fn of(version: KafkaVersion, cluster: &Cluster, placement: &Placement, files: &[File]) -> Vec<String> {
     [
         of_clients(files),
         of_topics(cluster, files),
-        of_nodes(cluster, placement),
+        of_nodes(version, cluster, placement),
     ]
     .concat()
 }
@@ -66,8 +66,7 @@ fn of_topics(cluster: &Cluster, files: &[File]) -> Vec<String> {
     assumed
 }
 
-fn of_nodes(cluster: &Cluster, placement: &Placement) -> Vec<String> {
-    let version = KafkaVersion::LATEST;
+fn of_nodes(version: KafkaVersion, cluster: &Cluster, placement: &Placement) -> Vec<String> {
     let mut assumed = vec![format!(
         "brokers run Kafka {version}, with its defaults where no file shows a setting"
     )];

@@ -5,8 +5,8 @@
 //!
 //! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose and
 //! `describe` for the output of Kafka's tools. `file` decides which settings are kept, `cluster` counts the nodes,
-//! `placement` finds their ids and zones, `security` chooses a listener, `assumptions` lists what no file says, and
-//! `text` writes the scenario.
+//! `placement` finds their ids and zones, `security` chooses a listener and `version` a release, `assumptions` lists
+//! what no file says, and `text` writes the scenario.
 //! [`compose`] is public for `sim-init`, which reads the other services of Compose files.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
@@ -30,6 +30,7 @@ mod owner;
 mod placeholders;
 mod placement;
 mod properties;
+mod release;
 mod replicas;
 mod security;
 mod source;
@@ -40,6 +41,7 @@ mod summary;
 mod syntax;
 mod text;
 mod variables;
+mod version;
 mod yaml;
 
 #[cfg(test)]
@@ -92,6 +94,7 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
     let placement = Placement::of(&mut cluster, &mut files, &mut found);
     let security = security::read(&mut files, &mut found);
     security::warn_of_authorizer(&files, &mut found);
+    let version = version::choose(&mut found);
     let mut summary = found.notes;
     summary.extend(summary::lines(&files));
     let mut warnings = distinct(found.left_out.iter().chain(summary::left_out(&files)));
@@ -110,9 +113,17 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
     }
     let (key, voters) = cluster.voters;
     summary.push(format!("nodes: `brokers = {}`, `{key} = {voters}`", cluster.brokers));
-    let assumed = [assumptions::of(&cluster, &placement, &files), found.assumed].concat();
+    let assumed = [assumptions::of(version, &cluster, &placement, &files), found.assumed].concat();
     summary.extend(assumed.iter().map(|sentence| format!("assumed: {sentence}")));
-    let text = Text::of(&cluster, &placement, security.as_ref(), &mut files, &warnings, &assumed);
+    let text = Text::of(
+        version,
+        &cluster,
+        &placement,
+        security.as_ref(),
+        &mut files,
+        &warnings,
+        &assumed,
+    );
     warnings.extend(found.misread);
 
     let message = |problem: Problem| {

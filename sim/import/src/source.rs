@@ -8,6 +8,7 @@ use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 
 use super::message::Message;
 use super::properties::Property;
+use super::release::Release;
 
 /// A file with settings.
 #[derive(Clone, Debug)]
@@ -129,6 +130,8 @@ pub struct Found {
     nodes: u32,
     /// The names of users that are declared outside of Kafka's settings.
     pub(crate) users: Vec<String>,
+    /// What the brokers run, and where that is stated.
+    pub(crate) releases: Vec<(String, Release)>,
     /// Lines for the summary.
     pub notes: Vec<String>,
     /// What may change the outcome on a real cluster.
@@ -159,6 +162,11 @@ impl Found {
             ));
         }
         Ok(())
+    }
+
+    pub(crate) fn note_release(&mut self, location: &str, release: Option<Release>) {
+        self.releases
+            .extend(release.map(|release| (location.to_owned(), release)));
     }
 
     /// Adds a warning.

@@ -35,7 +35,7 @@ impl<'a> Stack<'a> {
         let mut project = Project::new(Syntax::ComposeWithStandIns, shell, options);
         let mut found = Found::default();
         let members = load(&files, &given, programs, &mut project, &mut found)?;
-        let kafka = Kafka::of(&files[0].0.path, &members, &project, &mut found);
+        let kafka = Kafka::of(&files[0].0.path, &members, &mut found);
         Ok(Stack {
             project,
             members,

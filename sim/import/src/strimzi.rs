@@ -7,6 +7,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::message::Message;
 use super::properties::Property;
+use super::release::Release;
 use super::security::NO_AUTHORIZER;
 use super::source::{Found, Settings, Size, Source, count};
 use super::yaml::Node;
@@ -222,7 +223,23 @@ fn warn(resource: &Node, found: &mut Found) {
             found.leave_out(&node.location(), &format!("`{path}`"), why);
         }
     }
+    let paths = [
+        "spec.kafka.version",
+        "status.kafkaVersion",
+        "spec.kafka.metadataVersion",
+    ];
+    let release = paths
+        .iter()
+        .find_map(|path| Release::of_version(resource.text_at(path)?));
+    let release = release.or_else(|| {
+        resource
+            .get("spec.zookeeper")
+            .map(|_| Release::before_4("`spec.zookeeper` shows"))
+    });
+    let is_older = matches!(release, Some(Release::Older(_)));
+    found.note_release(&resource.location(), release);
     if let Some(version) = resource.get("spec.kafka.version")
+        && !is_older
         && !version
             .text()
             .unwrap_or_default()

@@ -6,6 +6,7 @@ mod described;
 mod placement;
 mod security;
 mod stacks;
+mod versions;
 
 use broker_core::config::{AcksSetting, AutoOffsetReset, CleanupPolicy, Partitioner};
 use proptest::prelude::*;

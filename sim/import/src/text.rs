@@ -46,6 +46,7 @@ pub(crate) struct Text {
 
 impl Text {
     pub fn of(
+        version: KafkaVersion,
         cluster: &Cluster,
         placement: &Placement,
         security: Option<&Security>,
@@ -72,7 +73,7 @@ impl Text {
             ));
         }
         let (key, voters) = cluster.voters;
-        text.line(&format!("\n[cluster]\nversion = \"{}\"", KafkaVersion::LATEST));
+        text.line(&format!("\n[cluster]\nversion = \"{version}\""));
         text.line(&format!("brokers = {}\n{key} = {voters}", cluster.brokers));
         text.placement(placement);
         text.settings("cluster.config", None, &cluster.config);

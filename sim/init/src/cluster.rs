@@ -1,5 +1,6 @@
 //! The cluster of a draft.
 
+use broker_core::config::KafkaVersion;
 use sim_scenario::toml_file::writer::texts;
 
 use crate::deployment::TopicSettings;
@@ -16,7 +17,8 @@ const QUICK: [(&str, u32); 6] = [
 
 /// The `[cluster]` table, with its settings.
 pub(super) fn table(hosts: &Hosts, settings: &TopicSettings, has_share_groups: bool) -> String {
-    let mut lines = vec!["[cluster]\nversion = \"4.4\"\nbrokers = 3".to_owned()];
+    let version = settings.version.unwrap_or(KafkaVersion::LATEST);
+    let mut lines = vec![format!("[cluster]\nversion = \"{version}\"\nbrokers = 3")];
     lines.extend(
         hosts
             .broker_aliases()

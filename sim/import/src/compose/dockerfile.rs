@@ -11,6 +11,8 @@ use crate::properties;
 pub struct Dockerfile {
     /// The repository of the image that it starts from.
     pub base: String,
+    /// That image, with its tag.
+    pub base_image: String,
     pub env: Vec<(String, String)>,
     /// The files and folders that it copies, each with its target.
     pub copies: Vec<(PathBuf, String)>,
@@ -44,6 +46,7 @@ impl Dockerfile {
                 ("FROM", [image, ..]) => {
                     file = Dockerfile {
                         base: split_image(image.split(":$").next().unwrap_or_default()).0.to_owned(),
+                        base_image: image.clone(),
                         ..Dockerfile::default()
                     };
                 }

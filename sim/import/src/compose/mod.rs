@@ -21,6 +21,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 
 use crate::message::Message;
 use crate::placeholders::Syntax;
+use crate::release::Release;
 use crate::source::{Options, Source};
 use crate::variables;
 use container::Container;
@@ -116,6 +117,12 @@ pub(crate) fn load(
             let mut settings = Container::new(member, &variables, project).settings(found)?;
             settings.size.instances = Some(instances);
             found.settings.push(settings);
+            let image = match member.dockerfile.base_image.as_str() {
+                "" => project.texts(&member.service, "image").pop().unwrap_or_default(),
+                base => base.to_owned(),
+            };
+            let (repository, tag) = project::split_image(&image);
+            found.note_release(&files[0].0.path, Release::of_image(repository, tag));
         }
     }
     if is_wanted(Kind::Topic) {

@@ -6,6 +6,7 @@ use sim_scenario::toml_file::kafka_keys::definitions::KAFKA;
 use super::description::{Config, Description};
 use super::line::{COPY_AGAIN, Line};
 use crate::message::Message;
+use crate::release::Release;
 use crate::source::Found;
 
 const SENSITIVE: &str = " sensitive=";
@@ -51,6 +52,11 @@ pub(super) fn read<'a>(
                 read_entry(line, owner, config)?;
             }
             entries += 1;
+            // Kafka 4 lists a leftover setting too, but as sensitive, because it does not know its type.
+            if line.text.contains(" sensitive=false") {
+                let name = line.text.split('=').next().unwrap_or_default();
+                found.note_release(&line.location(), Release::of_setting(name));
+            }
             if let Owner::Broker(id) = owner
                 && heading.text.starts_with("All")
             {

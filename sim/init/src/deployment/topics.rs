@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::config::KafkaVersion;
 use sim_import::compose::{Kafka, StatedTopic};
 use sim_scenario::scenario::{Cluster, Topic};
 
@@ -11,6 +12,8 @@ const MIN_ISR: &str = "min.insync.replicas";
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicSettings {
     stated: BTreeMap<String, StatedTopic>,
+    /// `None` without Compose files.
+    pub version: Option<KafkaVersion>,
     /// The brokers' settings, which include the defaults of topics.
     pub broker_config: toml::Table,
     /// Whether the brokers have `auto.create.topics.enable=false`.
@@ -29,6 +32,7 @@ impl TopicSettings {
         TopicSettings {
             stated: kafka.topics,
             forbids_auto_creation: kafka.config.get("auto.create.topics.enable") == Some(&false.into()),
+            version: kafka.version,
             broker_config: kafka.config,
             unpartitioned: BTreeSet::new(),
             internal: kafka.internal_topics,
