@@ -30,11 +30,12 @@ from confluent_kafka.admin import AdminClient
 from harness import INSTALLED, PATIENCE, ROOT, Outcome, Server, eventually
 from proxy import CLIENTS, Proxies, Rule
 
-KAFKA_VERSIONS = ("4.1.2", "4.4.0")
+KAFKA_VERSIONS = ("4.1.2", "4.4.0", "3.9.2")
 KAFKA_VERSION = os.environ.get("KAFKA_VERSION", KAFKA_VERSIONS[0])
 """The release that is compared. `compare` sets it."""
 MODEL_VERSION = KAFKA_VERSION.rpartition(".")[0]
 """Its name as a scenario's `cluster.version`."""
+IS_KAFKA_3 = KAFKA_VERSION.startswith("3.")
 KAFKA_HOME = (INSTALLED / f"kafka-{KAFKA_VERSION}").resolve()
 CLASS_PATH = f"{KAFKA_HOME}/libs/*"
 CLASS_ARCHIVE = KAFKA_HOME / "broker.jsa"

@@ -14,6 +14,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::{self as kafka, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use serde_json::Value;
+use wire::OldVersion;
 
 use crate::tree::{self, int, items, string};
 
@@ -31,6 +32,11 @@ const SHARE_KEY: i8 = 2;
 
 /// The first and last version of each API, by its key.
 pub type Versions = BTreeMap<i16, (i16, i16)>;
+
+/// Whether these are the versions of Kafka 3.9.
+pub(crate) fn is_older(versions: &Versions) -> bool {
+    versions[&(kafka::ApiKey::CreateTopics as i16)].0 == 0
+}
 
 pub(crate) fn text<T: From<StrBytes>>(text: impl ToString) -> T {
     StrBytes::from_string(text.to_string()).into()
@@ -57,8 +63,13 @@ pub(crate) fn frame<R: Request>(version: i16, request: &R) -> Vec<u8> {
         .with_client_id(Some(text(CLIENT_ID)));
     let mut frame = Vec::new();
     let encoded = header.encode(&mut frame, R::header_version(nearest));
+    let header_size = frame.len();
     let encoded = encoded.and_then(|()| request.encode(&mut frame, nearest));
     encoded.unwrap_or_else(|error| panic!("failed to encode version {version} of API {}: {error}", R::KEY));
+    if let Some(old) = OldVersion::of(R::KEY, version) {
+        let body = frame.split_off(header_size);
+        frame.extend(old.downgrade_request(&body).expect("it was just encoded"));
+    }
     frame
 }
 
@@ -90,7 +101,7 @@ impl Connection {
     }
 
     /// The next response as an object, or a string that says why there is none.
-    pub fn receive<R: Request<Response: std::fmt::Debug>>(&mut self, version: i16) -> Value {
+    pub fn receive<R: Request<Response: std::fmt::Debug>>(&mut self, mut version: i16) -> Value {
         let mut frame = match self.receive_frame() {
             Ok(frame) => frame,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
@@ -99,6 +110,10 @@ impl Connection {
             Err(_) => return "closed".into(),
         };
         let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version));
+        if let Some(old) = OldVersion::of(R::KEY, version) {
+            frame = old.upgrade_response(&frame).unwrap_or_default();
+            version = old.successor;
+        }
         match header.and_then(|_| R::Response::decode(&mut frame, version)) {
             Ok(response) if !frame.has_remaining() => tree::of(&response),
             _ => "undecodable".into(),

@@ -7,8 +7,10 @@ use kafka_protocol::messages::ApiKey;
 use rayon::prelude::*;
 use serde_json::Value;
 
+use crate::cluster::is_older;
 use crate::normalize::walk;
 use crate::recording::{self, Observed};
+use crate::run::first_with_record_batches;
 use crate::{Exchange, Sequence, Versions};
 
 /// The table of what differs.
@@ -159,7 +161,11 @@ impl Tally {
     pub fn missing(&self, advertised: &Versions) -> Vec<(String, i16)> {
         let all = advertised.iter().flat_map(|(key, (min, max))| {
             let api = ApiKey::try_from(*key).map_or_else(|_| key.to_string(), |api| format!("{api:?}"));
-            (*min..=*max).map(move |version| (api.clone(), version))
+            let first = match ApiKey::try_from(*key) {
+                Ok(api) if is_older(advertised) => first_with_record_batches(api),
+                _ => 0,
+            };
+            (first.max(*min)..=*max).map(move |version| (api.clone(), version))
         });
         all.filter(|version| !version.0.starts_with("Sasl") && !self.versions.contains(version))
             .collect()

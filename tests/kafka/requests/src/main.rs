@@ -113,8 +113,16 @@ fn main() -> ExitCode {
     if pair.trial.has_share_groups() && !arguments.transactions {
         seeds.extend((Sequence::FIRST_SHARE_SEED + arguments.first..).take(arguments.share_sequences));
     }
-    let seeds = Vec::from_iter(seeds);
-    let outcomes = in_parallel(&seeds, |seed| (*seed, pair.run(&Sequence::new(*seed))));
+    seeds.retain(|seed| Sequence::new(*seed).applies_to(&pair.versions));
+    // In Kafka 3.9, the deletion of a topic affects the groups of other sequences.
+    let (with_groups, others): (Vec<u64>, Vec<u64>) = seeds
+        .iter()
+        .partition(|seed| Sequence::new(**seed).has_classic_members());
+    let mut outcomes = Vec::new();
+    for seeds in [with_groups, others] {
+        outcomes.extend(in_parallel(&seeds, |seed| (*seed, pair.run(&Sequence::new(*seed)))));
+    }
+    outcomes.sort_by_key(|(seed, _)| *seed);
 
     let mut tally = Tally::default();
     let mut by_field: BTreeMap<&str, Vec<(u64, &Outcome, &Difference)>> = BTreeMap::new();

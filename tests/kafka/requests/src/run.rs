@@ -26,6 +26,15 @@ pub(crate) const TRANSACTIONS: [&str; 3] = ["txn-Aa", "txn-BB", "txn-C#"];
 /// Topic configs of Kafka 4.4 that any response with a topic's configs lists.
 const TIERED_CONFIGS: [&str; 2] = ["remote.copy.lag.bytes", "remote.copy.lag.ms"];
 
+/// Trial refuses the versions before this one, although Kafka 3.9 serves them (`old-record-formats`).
+pub(crate) fn first_with_record_batches(api: ApiKey) -> i16 {
+    match api {
+        ApiKey::Produce => 3,
+        ApiKey::Fetch => 4,
+        _ => 0,
+    }
+}
+
 /// A request and its response.
 #[derive(Clone, Debug)]
 pub struct Exchange {
@@ -190,7 +199,10 @@ impl<'a> Run<'a> {
 
     /// Any advertised version, with a bias towards the last.
     pub fn version(&self, dice: &Dice, api: ApiKey) -> i16 {
-        let (min, max) = self.versions[&(api as i16)];
+        let (mut min, max) = self.versions[&(api as i16)];
+        if self.is_older() {
+            min = min.max(first_with_record_batches(api));
+        }
         dice.mostly(max, 80, &Vec::from_iter(min..=max))
     }
 
@@ -255,6 +267,17 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Whether the clusters follow Kafka 3.9.
+    pub fn is_older(&self) -> bool {
+        cluster::is_older(self.versions)
+    }
+
+    /// When any topic is deleted, Kafka 3.9 forgets all empty groups without offsets (`old-coordinator`). So sequences
+    /// with groups delete none there, and run apart from the others.
+    pub fn may_delete_topics(&self) -> bool {
+        !self.is_older() || self.classic.is_empty()
+    }
+
     /// Lets the last response differ, and ends the sequence.
     pub fn diverge(&mut self, row: &'static str) {
         self.accept(row, "");
@@ -301,7 +324,7 @@ impl<'a> Run<'a> {
             let close = kafka::FetchRequest::default().with_session_id(id);
             self.connection(To::Broker(broker)).call(12, &close);
         }
-        if !self.topics.is_empty() {
+        if !self.topics.is_empty() && self.may_delete_topics() {
             let names = self.topics.keys().map(|name| self.name(name)).collect();
             let request = kafka::DeleteTopicsRequest::default().with_topic_names(names);
             self.connection(To::Broker(1)).call(5, &request.with_timeout_ms(60_000));

@@ -42,7 +42,7 @@ fn describe(run: &mut Run<'_>) -> (String, Vec<String>) {
     let request = kafka::DescribeGroupsRequest::default().with_groups(vec![run.name(GROUPS[0])]);
     let response = run.connection(To::Coordinator).call(5, &request);
     let mut members = items(&response["groups"][0]["members"]).to_vec();
-    if !run.consumers.is_empty() {
+    if !run.consumers.is_empty() && !run.is_older() {
         let request = kafka::ConsumerGroupDescribeRequest::default().with_group_ids(request.groups);
         let response = run.connection(To::Coordinator).call(1, &request);
         let all = items(&response["groups"][0]["members"]).iter();

@@ -150,7 +150,11 @@ pub(super) fn in_session(run: &mut Run<'_>, dice: &Dice) {
 
 pub(super) fn list_offsets(run: &mut Run<'_>, dice: &Dice) {
     let version = run.version(dice, ApiKey::ListOffsets);
-    let (broker, topics) = run.partitions(dice);
+    let (broker, topics) = if version == 0 {
+        run.distinct_partitions(dice)
+    } else {
+        run.partitions(dice)
+    };
     let partition = |index: &i32| {
         let time = run.symbols.origin + dice.below(110) as i64;
         ListOffsetsPartition::default()
@@ -169,6 +173,9 @@ pub(super) fn list_offsets(run: &mut Run<'_>, dice: &Dice) {
         .with_topics(topics.collect());
     run.call(To::Broker(broker), version, &request);
     let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    if version == 0 && partitions.clone().any(|partition| partition.timestamp >= 0) {
+        run.accept("oldest-requests", "offset");
+    }
     if run.has_deleted_records && partitions.any(|partition| partition.timestamp == MAX_TIMESTAMP) {
         for field in ["offset", "timestamp", "leader_epoch"] {
             run.accept("max-timestamp", field);

@@ -56,6 +56,8 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
     for key in 0..=LAST_API_KEY {
         if !run.versions.contains_key(&key) {
             run.accept("other-apis", &format!("key {key}"));
+        } else if run.is_older() && key == ApiKey::WriteTxnMarkers as i16 {
+            run.accept("oldest-requests", &format!("key {key}"));
         } else if has_share_groups && NEGOTIATED_DOWN.contains(&key) {
             run.accept("older-api-versions", &format!("key {key}"));
         }

@@ -21,7 +21,7 @@ mod transactions;
 
 use std::ops::Range;
 
-use crate::cluster::{BROKERS, Cluster, Versions};
+use crate::cluster::{BROKERS, Cluster, Versions, is_older};
 use crate::dice::Dice;
 use crate::normalize::PLACED;
 use crate::run::{ASSIGNED, Exchange, GROUPS, Member, Run, To};
@@ -255,6 +255,18 @@ impl Sequence {
     #[must_use]
     pub fn has_transactions(seed: u64) -> bool {
         seed as usize % THEMES.len() >= THEMES.len() - TRANSACTIONAL_THEMES
+    }
+
+    /// Whether it has members of a classic group.
+    #[must_use]
+    pub fn has_classic_members(&self) -> bool {
+        self.classic_members > 0
+    }
+
+    /// Kafka 3.9 refuses all members of the consumer protocol, so it gets no sequence that has only those.
+    #[must_use]
+    pub fn applies_to(&self, versions: &Versions) -> bool {
+        !is_older(versions) || self.consumer_members == 0 || self.has_classic_members()
     }
 
     /// Runs it under names that no other run uses, in the versions that Trial advertises.

@@ -184,7 +184,11 @@ fn offset_value(mut record: &[u8]) -> Value {
     let size = usize::from(record.get_u8() / 2);
     let mut value = &record[..size];
     let (version, offset, leader_epoch) = (value.get_i16(), value.get_i64(), value.get_i32());
-    let length = value.get_u8().saturating_sub(1);
+    let length = if version < 4 {
+        value.get_u16()
+    } else {
+        value.get_u8().saturating_sub(1).into()
+    };
     let (metadata, timestamp) = (value.copy_to_bytes(length.into()), value.get_i64());
     json!({
         "version": version,

@@ -75,6 +75,9 @@ pub(super) fn create_assigned(run: &mut Run<'_>, dice: &Dice) {
 }
 
 pub(super) fn recreate(run: &mut Run<'_>, dice: &Dice) {
+    if !run.may_delete_topics() {
+        return;
+    }
     let request = kafka::DeleteTopicsRequest::default().with_topic_names(vec![run.name(ASSIGNED[0])]);
     run.call(any_broker(dice), 5, &request.with_timeout_ms(TIMEOUT_MS));
     run.has_stale_session = !run.sessions.is_empty();

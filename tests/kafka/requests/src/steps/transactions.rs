@@ -82,7 +82,11 @@ impl Identity {
         // Produce is advertised from version 0, and served from 3.
         let min = if api == ApiKey::Produce { 3 } else { min };
         let is_v2 = run.transactional[self.producer].is_v2 != dice.percent(8);
-        let versions = if is_v2 { first_v2..=max } else { min..=first_v2 - 1 };
+        let versions = if is_v2 && first_v2 <= max {
+            first_v2..=max
+        } else {
+            min..=first_v2 - 1
+        };
         dice.mostly(*versions.end(), 70, &Vec::from_iter(versions))
     }
 }
