@@ -21,8 +21,13 @@ pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> 
     if asked.states_filter.len() + asked.types_filter.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    Plan::ask(core::ListGroupsRequest, move |_, answer: core::ListGroupsResponse| {
-        let states: Vec<&str> = asked.states_filter.iter().map(|state| state.trim()).collect();
+    Plan::ask(core::ListGroupsRequest, move |cx, answer: core::ListGroupsResponse| {
+        let trims = cx.config.version.has(Difference::NewGroupCoordinator);
+        let states: Vec<&str> = asked
+            .states_filter
+            .iter()
+            .map(|state| if trims { state.trim() } else { state.as_str() })
+            .collect();
         let types: Vec<&str> = asked.types_filter.iter().map(StrBytes::as_str).collect();
         let passes = |filter: &[&str], value: &str| {
             filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))

@@ -57,6 +57,14 @@ pub(super) fn find_coordinator(
                         .with_port(port)
                         .with_error_message(None)
                 }
+                // Kafka 3.9 knows the key type of share partitions, and has no coordinator for it.
+                Some(answer)
+                    if answer.error == ErrorCode::InvalidRequest
+                        && !cx.config.version.has(Difference::NewerApiVersions) =>
+                {
+                    none.with_error_code(ErrorCode::CoordinatorNotAvailable as i16)
+                        .with_error_message(None)
+                }
                 Some(answer) => none.with_error_code(answer.error as i16).with_error_message(None),
                 None => none
                     .with_error_code(ErrorCode::InvalidRequest as i16)

@@ -1,5 +1,6 @@
 //! The permissions behind those parts of a response that the core has no part in, such as topics that do not exist.
 
+use broker_core::config::Difference;
 use broker_core::protocol::ErrorCode;
 use broker_core::types::acl::{CLUSTER_NAME, Operation, ResourceType};
 
@@ -36,7 +37,16 @@ impl Context<'_> {
             return i32::MIN;
         }
         let is_allowed = |operation: &Operation| self.denial(*operation, resource_type, name).is_none();
-        let allowed = resource_type.operations().iter().copied().filter(is_allowed);
+        let has_configs = resource_type != ResourceType::Group || self.config.version.has(Difference::ConsumerProtocol);
+        let exists = |operation: &Operation| {
+            has_configs || !matches!(operation, Operation::DescribeConfigs | Operation::AlterConfigs)
+        };
+        let allowed = resource_type
+            .operations()
+            .iter()
+            .copied()
+            .filter(exists)
+            .filter(is_allowed);
         allowed
             .filter(|_| is_allowed(&Operation::Describe))
             .map(|operation| 1 << operation as i32)
