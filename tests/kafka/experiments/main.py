@@ -10,7 +10,7 @@ from dataclasses import replace
 from fnmatch import fnmatch
 
 import differences
-from cluster import KAFKA_VERSION, OUTPUT, Cluster, Kafka, Trial
+from cluster import IS_KAFKA_3, KAFKA_VERSION, OUTPUT, Cluster, Kafka, Trial
 from differences import Difference
 from script import ScriptError
 from suite import Experiment, Result, Suite
@@ -87,7 +87,9 @@ def main() -> int:
             continue
         selected = [e for e in selected if e.short or not arguments.short]
         suite = replace(whole, experiments=[e.with_seed(arguments.seed) for e in selected])
-        if whole.versions[0] != KAFKA_VERSION:
+        if IS_KAFKA_3:
+            suite = suite.for_kafka_3()
+        elif whole.versions[0] != KAFKA_VERSION:
             # Scripts that also run on Kafka 4.1 expect each assignment at once.
             suite = replace(suite, settings={**suite.settings, "group.consumer.assignment.interval.ms": 0})
         if arguments.stored:

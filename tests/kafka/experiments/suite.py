@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import re
 import time
 import tomllib
 from dataclasses import asdict, dataclass, field, replace
@@ -16,6 +17,8 @@ HERE = Path(__file__).resolve().parent
 FORMAT = 1
 START_INTERVAL = 1
 """Seconds between the starts of concurrent experiments. A burst of first requests would distort their timers."""
+NEEDS_KAFKA_4 = re.compile(r"\b(beat|protocol=consumer|elr|keep_factor|group.coordinator.append.linger.ms)\b")
+"""The steps, options and timers of what Kafka 3.9 lacks."""
 
 
 @dataclass(frozen=True)
@@ -25,8 +28,12 @@ class Experiment:
     rounds: int = 1
     short: bool = False
     """Whether the short form of the comparison runs it."""
+    needs_kafka_4: bool = False
+    """Whether it makes no sense on Kafka 3.9, although that has all of its steps."""
     differs: dict[str, str] = field(default_factory=dict)
     """For each observation that is known to differ, the row of docs/kafka.md."""
+    differs_in_kafka_3: dict[str, str] = field(default_factory=dict)
+    """More of them, for Kafka 3.9 alone."""
     draw: dict[str, list[int]] = field(default_factory=dict)
     """The lowest and the highest value of each variable that is drawn."""
     drawn: dict[str, int] = field(default_factory=dict)
@@ -120,6 +127,13 @@ class Suite:
         if file["format"] != FORMAT:
             raise ValueError(f"{self._path} has format {file['format']}, not {FORMAT}: delete it and record it again")
         return {name: Result(**result) for name, result in file["experiments"].items()}
+
+    def for_kafka_3(self) -> Self:
+        """The suite without what needs Kafka 4."""
+        prepare = "\n".join(line for line in self.prepare.splitlines() if not NEEDS_KAFKA_4.search(line))
+        applicable = [e for e in self.experiments if not e.needs_kafka_4 and not NEEDS_KAFKA_4.search(e.script)]
+        experiments = [replace(e, differs=e.differs | e.differs_in_kafka_3) for e in applicable]
+        return replace(self, prepare=prepare, experiments=experiments)
 
     def as_stored(self) -> Self:
         """The suite with the drawn values for which Kafka's results are stored."""

@@ -9,12 +9,12 @@ from collections import defaultdict
 from functools import cache
 from typing import Any
 
-from cluster import KAFKA_HOME, KAFKA_VERSION, OUTPUT, Cluster
+from cluster import IS_KAFKA_3, KAFKA_HOME, KAFKA_VERSION, OUTPUT, Cluster
 from proxy import read_frame
 
 VERSIONS = {
     "AlterClientQuotas": 1,
-    "AlterPartitionReassignments": 1,
+    "AlterPartitionReassignments": 0 if IS_KAFKA_3 else 1,
     "ApiVersions": 0,
     "ConsumerGroupHeartbeat": 1,
     "CreateTopics": 5,

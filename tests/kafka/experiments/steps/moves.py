@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from typing import Any
+
 from context import Call, listed, step
 from wire import check
 
@@ -9,11 +11,13 @@ TIMEOUT_MS = 30_000
 
 
 async def alter_reassignment(call: Call, replicas: list[int] | None) -> None:
+    # Kafka 3.9 lacks the field.
+    options: dict[str, Any] = {"allow_replication_factor_change": False} if "keep_factor" in call.options else {}
     response = await call.ask(
         "AlterPartitionReassignments",
         timeout_ms=TIMEOUT_MS,
-        allow_replication_factor_change="keep_factor" not in call.options,
         topics=[{"name": call.topic, "partitions": [{"partition_index": 0, "replicas": replicas}]}],
+        **options,
     )
     check(response.error_code)
     check(response.responses[0].partitions[0].error_code)
