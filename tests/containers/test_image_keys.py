@@ -320,3 +320,23 @@ def test_the_secrets_of_an_image_and_of_a_stub_are_in_no_file() -> None:
     assert log("app-1") == "[redacted]\n"
     written = b"".join(path.read_bytes() for path in Path("out").rglob("*") if path.is_file())
     assert b"${secret:ACCESS_TOKEN}" in written and b"made-up" not in written
+
+
+def spinning_server(keys: str, then: str = "wait") -> str:
+    script = f"spin() {{ echo spinning; while :; do :; done; }}; trap spin TERM; httpd -f -p 0.0.0.0:6379 & {then}"
+    output = run('limits.busy = "1s"\n' + program("musl", f'command = "{script}"\nready.port = 6379\n{keys}'))
+    assert "spinning" in log("app-1")
+    return output
+
+
+@pytest.mark.parametrize("keys", ["", "cache_first_start = true", '[[faults]]\nat = "1s"\nstop = "client app/1"'])
+def test_a_database_that_spins_while_it_stops_is_killed(keys: str) -> None:
+    output = spinning_server(f'database = "redis"\n{keys}')
+    assert output.endswith("exit 0")
+    assert ("so it was killed" in output) == ("faults" in keys)
+
+
+@pytest.mark.parametrize(("keys", "then"), [("", "wait"), ('database = "redis"', "sleep 2; spin")])
+def test_a_stopping_application_or_a_running_database_must_not_spin(keys: str, then: str) -> None:
+    output = spinning_server(keys, then)
+    assert "is in a busy loop" in output and output.endswith("exit 2")

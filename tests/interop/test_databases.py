@@ -117,3 +117,21 @@ def test_real_time_needs_a_free_port(tmp_path: Path) -> None:
         with socket.create_server(("127.0.0.1", port)):
             assert "another `port`" in execute(tmp_path, keys, "true", "--real-time", code=64).stderr
         execute(tmp_path, keys, f"psql -X -h 127.0.0.1 -p {port} -U postgres -c 'SELECT 1'", "--real-time")
+
+
+REPLICA_SET_CLIENT = """
+import pymongo, time
+pymongo.MongoClient("db", directConnection=True).admin.command("replSetInitiate")
+orders = pymongo.MongoClient("db", replicaSet="rs0").shop.orders
+orders.insert_one({})
+time.sleep(10)
+assert orders.count_documents({}) == 1
+"""
+
+
+def test_a_replica_set_repeats_although_its_oplog_thread_spins_in_a_shutdown(tmp_path: Path) -> None:
+    keys = 'database = { kind = "mongodb", args = ["--replSet=rs0"] }\n'
+    keys += '[[faults]]\nat = "5s"\nfor = "1s"\nstop = "client db/1"'
+    (tmp_path / "client.py").write_text(REPLICA_SET_CLIENT)
+    first, second = (json.loads(execute(tmp_path, keys, f"{sys.executable} client.py").stdout) for _ in range(2))
+    assert first["faults_fired"] == 1 and first["digest"] == second["digest"]

@@ -113,6 +113,7 @@ pub fn commands(
         redacted: redacted.clone(),
         container: None,
         wants_snapshot: false,
+        is_database: false,
         cores: 1,
         plan: None,
         secrets: None,
@@ -136,8 +137,9 @@ pub fn commands(
                 _ => Watch::Failure,
             };
             let mut command = of(name, log, &group.command, watch);
+            command.is_database = group.database.is_some();
             // A database opens its files at once.
-            command.wants_snapshot = group.database.is_none();
+            command.wants_snapshot = !command.is_database;
             command.cores = group.cores.unwrap_or(1);
             command.env.clone_from(&group.env);
             if let Some((_, server)) = servers.iter().find(|(name, _)| *name == group.name) {
@@ -193,6 +195,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         redacted: Vec::new(),
         container: None,
         wants_snapshot: true,
+        is_database: false,
         cores: 1,
         plan: None,
         secrets: None,

@@ -49,6 +49,8 @@ pub struct Command {
     pub redacted: Vec<String>,
     /// Whether it starts from a snapshot in a trial that has snapshots.
     pub wants_snapshot: bool,
+    /// Whether it is a database server, whose own code is not under test.
+    pub is_database: bool,
     /// How many cores it sees in virtual time.
     pub cores: u32,
     /// For one of Trial's own hosts, the standard input of each run.

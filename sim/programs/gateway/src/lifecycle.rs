@@ -24,6 +24,9 @@ pub(crate) trait Backend {
     /// Returns the ends of the run's standard output and standard error.
     fn start(&mut self, client: usize, run: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]>;
     fn terminate(&mut self, client: usize);
+    fn terminate_database(&mut self, client: usize, _is_last: bool) {
+        self.terminate(client);
+    }
     fn set_paused(&mut self, client: usize, is_paused: bool);
     /// Ends whatever is left of the run.
     fn kill(&mut self, client: usize);
@@ -117,11 +120,18 @@ impl Lifecycle {
         match (order, running) {
             (Order::Start, _) => self.start(client, number, now, backend),
             // An exit that has not been noticed yet is no answer to this order, and may be a failure.
-            (Order::Stop, Some(_)) if backend.exit_status(client).is_some() => {}
-            (Order::Stop, Some(run)) => {
+            (Order::Stop | Order::LastStop, Some(_)) if backend.exit_status(client).is_some() => {}
+            (Order::Stop | Order::LastStop, Some(run)) => {
                 run.stop_by
                     .get_or_insert(now + if is_node { NODE_GRACE } else { GRACE });
-                backend.terminate(client);
+                if self.commands[client]
+                    .as_ref()
+                    .is_some_and(|command| command.is_database)
+                {
+                    backend.terminate_database(client, order == Order::LastStop);
+                } else {
+                    backend.terminate(client);
+                }
             }
             (Order::Pause | Order::Resume, Some(_)) => backend.set_paused(client, order == Order::Pause),
             (Order::Kill, Some(_)) => drop(self.end(client, backend)),

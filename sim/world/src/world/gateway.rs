@@ -212,6 +212,8 @@ pub enum Order {
     Start,
     /// Ask it to shut down.
     Stop,
+    /// The same, at the end of the trial.
+    LastStop,
     /// End it at once. Its exit is not reported.
     Kill,
     /// Suspend it.

@@ -48,6 +48,7 @@ fn start(backend: &mut Scripted) -> Lifecycle {
         redacted: Vec::new(),
         container: None,
         wants_snapshot: false,
+        is_database: false,
         cores: 1,
         plan: None,
         secrets: None,

@@ -90,6 +90,7 @@ impl Brokers {
                 redacted: Vec::new(),
                 container: None,
                 wants_snapshot: false,
+                is_database: false,
                 cores: 1,
                 plan: None,
                 secrets: None,
@@ -164,7 +165,7 @@ impl Brokers {
                 self.links.retain(|_, link| link.broker != node);
                 self.facts.ended(node)?;
             }
-            Order::Stop | Order::Pause | Order::Resume => {}
+            Order::Stop | Order::LastStop | Order::Pause | Order::Resume => {}
         }
         self.take_facts();
         Ok(())

@@ -58,7 +58,7 @@ impl FirstStart {
             wait_until_ready(&mut session, has_probe)?;
             let settled = session.now() + SETTLING;
             while next(&mut session, settled)?.is_some() {}
-            order(&mut session, SERVER, Order::Stop);
+            order(&mut session, SERVER, Order::LastStop);
             while let Some((_, arrival)) = session.next(SimTime::after(LEAD)) {
                 match arrival {
                     Arrival::Exited { client: SERVER, .. } => break,

@@ -246,6 +246,11 @@ impl Backend for Programs {
         self.supervisor.terminate(self.running[&client].program);
     }
 
+    fn terminate_database(&mut self, client: usize, is_last: bool) {
+        self.supervisor
+            .terminate_database(self.running[&client].program, is_last);
+    }
+
     fn set_paused(&mut self, client: usize, is_paused: bool) {
         self.supervisor.set_paused(self.running[&client].program, is_paused);
     }

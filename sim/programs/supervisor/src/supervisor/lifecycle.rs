@@ -49,6 +49,8 @@ pub(super) struct Program {
     pub is_paused: bool,
     /// It has been sent SIGTERM.
     pub is_stopping: bool,
+    /// Set once it is stopped, if it is a database.
+    pub database_stop: Option<DatabaseStop>,
     pub last_refused: LastRefused,
     /// Its `TMPDIR`.
     pub temporary: Option<PathBuf>,
@@ -95,6 +97,12 @@ pub(super) struct Thread {
     pub last_calls: LastCalls,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct DatabaseStop {
+    pub at: Nanos,
+    pub is_last: bool,
+}
+
 impl Supervisor {
     /// Sends SIGTERM to every process of a program, which then ends with the last of them. In a container, only the
     /// first process gets a signal, which is [`Root::stop_signal`](crate::Root::stop_signal).
@@ -112,6 +120,16 @@ impl Supervisor {
             let _ = sys::kill(self.processes[&process].leader.0, stop_signal);
             self.notice_signals(process);
         }
+    }
+
+    /// Like [`Supervisor::terminate`], but a busy loop from now on ends only the program, as its grace period would.
+    /// That gets a warning, unless this stop `is_last`.
+    ///
+    /// While a MongoDB replica set shuts down, its oplog thread throws and catches exceptions until another thread sets
+    /// a flag. That loop makes no call, and is too long to be parked at a fixed point.
+    pub fn terminate_database(&mut self, program: ProgramId, is_last: bool) {
+        self.programs[program.0].database_stop = Some(DatabaseStop { at: self.now, is_last });
+        self.terminate(program);
     }
 
     /// Ends a program at once. Its exit is not reported.

@@ -276,6 +276,7 @@ impl Supervisor {
             root: None,
             is_paused: false,
             is_stopping: false,
+            database_stop: None,
             last_refused: refusals::LastRefused::default(),
             temporary: launch.environment.get(OsStr::new("TMPDIR")).map(PathBuf::from),
         });

@@ -125,6 +125,9 @@ impl Supervisor {
         loop {
             let request = Request::Continue(std::mem::take(&mut signal));
             match self.watchdog.interruptible(|| self.tracer.resume(tracee, request)) {
+                (Stop::Signal(libc::SIGSTOP), Some(sample)) if self.gives_up_on(caller, sample) => {
+                    signal = libc::SIGKILL
+                }
                 (Stop::Signal(libc::SIGSTOP), Some(sample)) if self.hold_if_calibrating(caller, sample) => return None,
                 (Stop::Signal(libc::SIGSTOP), Some(sample)) if self.park_if_spinning(caller, sample) => return None,
                 // There is no terminal, and so no job control.

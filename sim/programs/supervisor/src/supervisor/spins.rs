@@ -8,6 +8,7 @@
 //! A loop that counts its turns never repeats its state. It is parked if it keeps executing `pause`, or once it has
 //! reached the busy limit. Its count then differs between runs.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::call::Caller;
@@ -26,6 +27,8 @@ const CONFIRMING_STEPS: usize = 128;
 const PAUSING_SAMPLES: u32 = 3;
 /// A loop is taken for endless if its process ends after it has spun for this long.
 const ENDLESS_AT_EXIT: Nanos = 500 * MILLISECOND;
+/// The busy limit of a database that is stopping.
+const STOPPING_LIMIT: Duration = Duration::from_millis(500);
 /// Calibration loops rarely want their work to take longer.
 const CALIBRATION: Nanos = 2 * SECOND;
 
@@ -152,6 +155,26 @@ impl Supervisor {
         true
     }
 
+    /// Whether an interrupted thread is to be killed, because it keeps a database from stopping.
+    pub(super) fn gives_up_on(&mut self, caller: Caller, sample: Sample) -> bool {
+        (sample.is_overdue || sample.computed >= STOPPING_LIMIT) && self.excuse_loop(caller, self.now)
+    }
+
+    /// Returns whether a loop began while its database was stopping, and warns if the trial goes on after that.
+    fn excuse_loop(&mut self, caller: Caller, since: Nanos) -> bool {
+        let program = &self.programs[caller.program.0];
+        let Some(stop) = program.database_stop.filter(|stop| stop.at <= since) else {
+            return false;
+        };
+        if !stop.is_last {
+            self.warn(format!(
+                "{} entered a busy loop while it shut down, so it was killed, and may have lost buffered writes",
+                program.name
+            ));
+        }
+        true
+    }
+
     /// Gives a parked thread one turn of its loop, and returns false if it has left the loop or was not parked.
     pub(super) fn keeps_spinning(&mut self, caller: Caller) -> bool {
         let Some(parked) = self.thread(caller.thread).spinning.parked.take() else {
@@ -179,6 +202,9 @@ impl Supervisor {
 
     fn report_endless_loop(&mut self, thread: ThreadId) {
         let since = self.scheduler.spinning_since(thread);
+        if self.excuse_loop(self.threads[&thread].caller, since) {
+            return;
+        }
         let thread = &self.threads[&thread];
         let event = self.busy_loop(thread.caller, &thread.spinning.name, since);
         self.events.push_front(event);

@@ -78,7 +78,7 @@ impl World<'_> {
             self.note_everywhere(Environment::Stopping);
         }
         for client in wave {
-            self.order_process(self.node_of(client).expect("a program has a node"), Order::Stop);
+            self.order_process(self.node_of(client).expect("a program has a node"), Order::LastStop);
             if let Some(external) = &mut self.external {
                 external.stopped.insert(client);
             }
