@@ -181,3 +181,13 @@ def test_steps_run_from_the_images_of_their_services(user: User) -> None:
     user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     [log] = user.project.glob("run/**/seed2-1.log")
     assert log.read_text().count("green tea") == 1
+
+
+def test_a_deployment_of_images_gets_no_advice_to_use_real_time(user: User) -> None:
+    user.add_image("musl", "busybox")
+    service = '{ image: busybox, command: [sh, -c, "nc localhost 81; nc search 9200; exec sleep 1000"] }'
+    (user.project / "compose.yml").write_text(f"services: {{ app: {service} }}")
+    output = user.trial("init", "--exec", "--from", "compose.yml")
+    output += user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
+    assert "add that server to the Compose file" in output and "looked up the host name `search`" in output
+    assert "real time" not in output.replace("-", " ")

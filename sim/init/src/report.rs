@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use reports::escape::terminal;
 use sim_engine::observers::observation::Refused;
 use sim_engine::sweep::story;
+use sim_history::verdict::Word;
 
 use super::draft::Draft;
 use super::flow::{Kind, Place, Reason};
@@ -186,13 +187,17 @@ fn guesses(draft: &Draft) -> Vec<String> {
 fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
     let Knowledge { draft, topics, .. } = knowledge;
     let mut warnings = Vec::new();
+    let way_out = if draft.hosts.programs.iter().any(|program| program.image.is_some()) {
+        "add that server to the Compose file, or a `stub` for it to the scenario"
+    } else {
+        "start that server with `--program 'NAME=COMMAND'`, with its host as NAME, or use `--real-time`"
+    };
     for Refused {
         program, host, port, ..
     } in run.refusals()
     {
         warnings.push(format!(
-            "{} was refused at {}:{port}, where no program listens\n  \
-             hint: start that server with `--program 'NAME=COMMAND'`, with its host as NAME, or use `--real-time`",
+            "{} was refused at {}:{port}, where no program listens\n  hint: {way_out}",
             terminal(program),
             terminal(host)
         ));
@@ -359,6 +364,9 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
         // An inconclusive trial has its reason in the signature.
         let reason = match &outcome.judgement.signature {
             Some(signature) if outcome.judgement.evidence.is_empty() => terminal(signature),
+            Some(signature) if outcome.judgement.word == Word::Inconclusive => {
+                format!("{}: {}", terminal(signature), story::evidence(outcome))
+            }
             _ => story::evidence(outcome),
         };
         let word = outcome.judgement.word;

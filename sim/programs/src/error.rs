@@ -15,7 +15,7 @@ pub enum LoadError {
          scenario file", printable(.0))]
     Directory(String),
     /// A command or its folder cannot be written to a scenario file.
-    #[error("`{}` is not valid UTF-8\n  hint: rename it, or run the trial in real time", printable(.0))]
+    #[error("`{}` is not valid UTF-8\n  hint: rename it", printable(.0))]
     NotUnicode(String),
     /// The host lacks something that the programs need. The error has its own hint.
     #[error("{0}")]
