@@ -179,6 +179,28 @@ def test_seed_data_is_inserted_once_into_tables_that_appear_late(server: str, cl
     assert (tmp_path / "rows").read_text().split() == ["3"]
 
 
+def test_waits_for_replaced_services_succeed(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(
+        """services:
+          zookeeper: { image: zookeeper }
+          second: { image: confluentinc/cp-zookeeper, environment: [ZOOKEEPER_CLIENT_PORT=32181] }
+          registry:
+            image: confluentinc/cp-schema-registry
+            container_name: schemas
+            ports: ["18085:8085"]
+            environment: ["SCHEMA_REGISTRY_LISTENERS=http://0.0.0.0:8085"]"""
+    )
+    script = """exec >replies
+        ask() { exec 3<>/dev/tcp/$1; printf $2 >&3; sleep 1; echo $3 >&3; cat <&3; echo; }
+        ask zookeeper/2181 ru ok; ask second/32181 is ro; ask zookeeper/2181 du mp
+        for host in registry:8085 schemas:8085 localhost:18085; do curl --noproxy '*' -f $host/subjects; echo; done
+        curl --noproxy '*' -fI -o /dev/null registry:8085 && echo up
+        : </dev/tcp/second/2181 || echo refused; sleep 600"""
+    _, messages = init(tmp_path, "--from=compose.yml", "--", "bash", "-c", script)
+    assert (tmp_path / "replies").read_text().split() == ["imok", "rw", "[]", "[]", "[]", "up", "refused"]
+    assert "asked ZooKeeper for more than its health" in messages
+
+
 def test_a_job_calls_its_service_from_the_host(tmp_path: Path) -> None:
     (tmp_path / "connector.txt").write_text("name=orders")
     (tmp_path / "compose.yml").write_text(

@@ -24,6 +24,14 @@ pub(super) fn table(hosts: &Hosts, settings: &TopicSettings, has_share_groups: b
             .broker_aliases()
             .map(|aliases| format!("aliases = {}", texts(&aliases))),
     );
+    for (key, addresses) in [
+        ("registry_aliases", &hosts.replaced.registry),
+        ("zookeeper_aliases", &hosts.replaced.zookeeper),
+    ] {
+        if !addresses.is_empty() {
+            lines.push(format!("{key} = {}", texts(&Vec::from_iter(addresses.clone()))));
+        }
+    }
     lines.push("\n# Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.".to_owned());
     lines.push("[cluster.config]".to_owned());
     for (key, value) in QUICK {

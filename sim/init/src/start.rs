@@ -68,6 +68,7 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
         called_by_jobs: jobs.flat_map(|job| job.group.depends_on.clone()).collect(),
         idle: idle.map(|program| program.group.name.clone()).collect(),
         programs: programs.into_iter().map(|program| program.group).collect(),
+        replaced: deployment.replaced,
         ..Hosts::default()
     };
     for (host, port) in &deployment.brokers {

@@ -413,6 +413,8 @@ pub fn scenario(contract: Contract) -> Scenario {
         seeds: 0..1,
         cluster: Cluster {
             aliases: Vec::new(),
+            registry_aliases: Vec::new(),
+            zookeeper_aliases: Vec::new(),
             brokers: 3,
             spare_brokers: 0,
             broker_ids: Vec::new(),

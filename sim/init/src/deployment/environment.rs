@@ -58,10 +58,6 @@ impl Environment {
                 program.group.set_variable(name, &value);
             }
         }
-        if self.registries.iter().any(|url| member.mentions(&[url])) {
-            let why = "Trial's registry has another address; write `${SCHEMA_REGISTRY_URL}` there";
-            found.leave_out(&member.title, "the schema registry that its command names", why);
-        }
     }
 
     /// Replaces the host and port of each registry's URL, and keeps its path.

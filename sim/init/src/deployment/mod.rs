@@ -6,6 +6,7 @@ mod health;
 mod image;
 mod job;
 mod program;
+mod replaced;
 mod secrets;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ pub use crate::group::{is_docker_host, is_host_name};
 use environment::Environment;
 pub use environment::{escape, is_always_set};
 pub use program::Program;
+pub use replaced::Replaced;
 pub use topics::TopicSettings;
 
 /// Where the programs of a deployment come from.
@@ -44,6 +46,8 @@ pub struct Deployment {
     pub programs: Vec<Program>,
     /// The hosts and ports at which they find the brokers.
     pub brokers: BTreeSet<(String, u16)>,
+    /// Where they find the other parts of Kafka.
+    pub replaced: Replaced,
     /// The topics that the files create, or name in a variable.
     pub topics: BTreeSet<String>,
     /// Their partitions and configs.
@@ -88,6 +92,7 @@ fn read_with(
         found,
         deployment: Deployment {
             brokers: kafka.addresses.clone(),
+            replaced: Replaced::of(&members, origin != Origin::Images),
             topics: kafka.topics.keys().cloned().collect(),
             topic_settings: TopicSettings::of(kafka),
             ..Deployment::default()

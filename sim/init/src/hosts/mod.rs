@@ -8,7 +8,7 @@ use broker_core::protocol::ApiKey;
 use sim_scenario::scenario::{Command, Database, DatabaseKind, ProgramGroup, Ready, Restart, Stub, StubKind};
 use sim_scenario::toml_file::writer::commented;
 
-use crate::deployment::{is_docker_host, is_host_name};
+use crate::deployment::{Replaced, is_docker_host, is_host_name};
 use crate::group::GroupExt;
 pub(crate) use script::Script;
 
@@ -26,6 +26,7 @@ pub(super) struct Hosts {
     /// The programs that Compose's one-off jobs depend on.
     pub called_by_jobs: BTreeSet<String>,
     pub brokers: BTreeSet<(String, u16)>,
+    pub replaced: Replaced,
     /// The user's scripts for SQL databases.
     pub scripts: Vec<Script>,
     /// The addresses at which an HTTP stub stands in for an unknown server.

@@ -1,6 +1,6 @@
 //! The hosts of a trial in virtual time, in the order of the clients: the command, the instances and the queries.
 
-use sim_gateway::virtual_time::{Attachment, Host, HostId, Topology};
+use sim_gateway::virtual_time::{Attachment, Host, HostId, REGISTRY_PORT, Topology, ZOOKEEPER_PORT};
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{Query, Scenario};
 
@@ -29,6 +29,13 @@ pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology
         hosts.push(host("localhost".to_owned(), Vec::new(), attachment));
     }
     let aliases = scenario.cluster.alias_addresses();
+    let mut services = Vec::new();
+    for (name, port) in scenario.cluster.registry_addresses() {
+        services.push(((name.to_owned(), port), REGISTRY_PORT));
+    }
+    for (name, port) in scenario.cluster.zookeeper_addresses() {
+        services.push(((name.to_owned(), port), ZOOKEEPER_PORT));
+    }
     let published = scenario.programs.iter().flat_map(|group| {
         let ports = group.ports.iter();
         ports.map(|&(published, target)| (published, (group.host_name(), target)))
@@ -36,6 +43,7 @@ pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology
     Topology {
         hosts,
         forwarded: aliases.map(|(name, port)| (name.to_owned(), port)).collect(),
+        services,
         redirected: Vec::new(),
         published: published.collect(),
         resolves_any_name,

@@ -65,6 +65,12 @@ section! {
         => value(hosts::read_addresses, |aliases| (*aliases != DEFAULT_BROKER_ALIASES).then(|| texts(aliases))),
         key("aliases", List(&Form(&HOST_AND_PORT)), Value("[\"localhost:9092\", \"kafka:9092\"]"),
             "addresses at which programs in virtual time reach a broker, besides those in `KAFKA_BOOTSTRAP_SERVERS`");
+    registry_aliases: Vec<String> => value(hosts::read_addresses, |aliases| (!aliases.is_empty()).then(|| texts(aliases))),
+        key("registry_aliases", List(&Form(&HOST_AND_PORT)), Value("[]"),
+            "addresses at which programs in virtual time reach the schema registry, besides `SCHEMA_REGISTRY_URL`");
+    zookeeper_aliases: Vec<String> => value(hosts::read_addresses, |aliases| (!aliases.is_empty()).then(|| texts(aliases))),
+        key("zookeeper_aliases", List(&Form(&HOST_AND_PORT)), Value("[]"),
+            "addresses that accept connections and answer `ruok` in virtual time, for programs that wait for ZooKeeper");
     broker_ids: Vec<u32> => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| write_broker_ids(ids))),
         key("broker_ids", List(&Whole(0, 2_147_483_647)), Value("[]"),
             "the ids that brokers 1, 2, 3 and so on have in your cluster; only the `file` of a `reassign` uses them");
@@ -76,10 +82,26 @@ impl Cluster {
         self.aliases.iter().filter_map(|alias| hosts::split_address(alias))
     }
 
-    /// Whether the file gives other `aliases` than the default.
+    /// The host and the port of each of the `registry_aliases`.
+    pub fn registry_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
+        self.registry_aliases
+            .iter()
+            .filter_map(|alias| hosts::split_address(alias))
+    }
+
+    /// The host and the port of each of the `zookeeper_aliases`.
+    pub fn zookeeper_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
+        self.zookeeper_aliases
+            .iter()
+            .filter_map(|alias| hosts::split_address(alias))
+    }
+
+    /// Whether the file gives other aliases than the default.
     #[must_use]
     pub fn has_custom_aliases(&self) -> bool {
         self.aliases != DEFAULT_BROKER_ALIASES
+            || !self.registry_aliases.is_empty()
+            || !self.zookeeper_aliases.is_empty()
     }
 
     /// The zone of the broker with this id.

@@ -64,6 +64,8 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         seeds: 0..1,
         cluster: Cluster {
             aliases: Vec::new(),
+            registry_aliases: Vec::new(),
+            zookeeper_aliases: Vec::new(),
             brokers,
             spare_brokers: 0,
             broker_ids: Vec::new(),

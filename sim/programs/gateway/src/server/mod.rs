@@ -4,6 +4,8 @@ mod controls;
 mod endpoint;
 mod schemas;
 mod sockets;
+#[cfg(virtual_time)]
+mod zookeeper;
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -33,6 +35,8 @@ pub(crate) struct Server {
     pub sockets: Sockets,
     controls: Controls,
     schemas: Schemas,
+    #[cfg(virtual_time)]
+    pub zookeeper: Option<zookeeper::ZooKeeper>,
 }
 
 impl Server {
@@ -50,10 +54,19 @@ impl Server {
         Ok(Server {
             poll,
             schemas,
+            #[cfg(virtual_time)]
+            zookeeper: None,
             events: Events::with_capacity(256),
             sockets: Sockets::new(listeners, brokers),
             controls: Controls::new(control),
         })
+    }
+
+    #[cfg(virtual_time)]
+    pub fn add_zookeeper(&mut self, mut listener: Listener) -> io::Result<()> {
+        listener.set_open(true, self.poll.registry(), token(CONTROL, 0))?;
+        self.zookeeper = Some(zookeeper::ZooKeeper::new(listener));
+        Ok(())
     }
 
     /// Makes the control endpoint refuse requests without this token.
@@ -99,6 +112,10 @@ impl Server {
                 CONTROL => {
                     self.controls.serve(registry, now, arrivals);
                     self.schemas.serve(registry, now, arrivals);
+                    #[cfg(virtual_time)]
+                    if let Some(zookeeper) = &mut self.zookeeper {
+                        zookeeper.serve(registry);
+                    }
                 }
                 _ => {}
             }

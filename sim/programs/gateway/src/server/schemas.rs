@@ -23,6 +23,8 @@ const LIMITS: Limits = Limits {
 pub(crate) struct Schemas {
     pub(super) endpoint: Endpoint,
     api: Api,
+    /// Only a trial's programs can connect, so any host name will do.
+    pub is_private: bool,
 }
 
 impl Schemas {
@@ -30,12 +32,18 @@ impl Schemas {
         Schemas {
             endpoint: Endpoint::new(listener, LIMITS),
             api: Api::new(registry),
+            is_private: false,
         }
     }
 
     pub(super) fn serve(&mut self, poll: &mio::Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
-        for (number, request) in self.endpoint.receive(poll, now) {
-            let answer = match request.and_then(|request| refuse_web_pages(&request, None).map(|()| request)) {
+        for (number, mut request) in self.endpoint.receive(poll, now) {
+            if !self.is_private {
+                request = request.and_then(|request| refuse_web_pages(&request, None).map(|()| request));
+            }
+            let answer = match request {
+                // `wget --spider` and `curl -I` wait for a registry in this way.
+                Ok(request) if request.method == "HEAD" => self.api.call("GET", &request.target, &[]),
                 Ok(request) => self.api.call(&request.method, &request.target, &request.body),
                 Err((status, why)) => Err((status.into(), why)),
             };

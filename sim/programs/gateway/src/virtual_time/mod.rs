@@ -46,7 +46,10 @@ use streams::Streams;
 /// Each trial has all ports to itself. A client's ports for the brokers follow each other, a hundred for each client.
 const CONTROL_PORT: u16 = 20_000;
 const PORTS_PER_CLIENT: u16 = 100;
-const REGISTRY_PORT: u16 = CONTROL_PORT - 1;
+/// Where the schema registry listens.
+pub const REGISTRY_PORT: u16 = CONTROL_PORT - 1;
+/// Where the stand-in for ZooKeeper listens, if the topology leads there.
+pub const ZOOKEEPER_PORT: u16 = CONTROL_PORT - 2;
 /// How often the deadlines of connections and programs are looked at.
 const HOUSEKEEPING: Duration = Duration::from_millis(250);
 
@@ -159,6 +162,11 @@ impl Supervised {
         for (host, ports) in options.topology.hosts.iter_mut().zip(&addresses.ports) {
             host.forwards_to.clone_from(ports);
         }
+        let has_zookeeper = options
+            .topology
+            .services
+            .iter()
+            .any(|(_, port)| *port == ZOOKEEPER_PORT);
         supervisor.set_topology(options.topology);
         let mut bind = |port: &u16| {
             let name = [&[0], &supervisor.claim_port(*port)[..]].concat();
@@ -170,8 +178,12 @@ impl Supervised {
             .flatten()
             .map(&mut bind)
             .collect::<io::Result<_>>()?;
-        let schemas = Schemas::new(bind(&REGISTRY_PORT)?, options.registry);
+        let mut schemas = Schemas::new(bind(&REGISTRY_PORT)?, options.registry);
+        schemas.is_private = true;
         let mut server = Server::new(listeners, options.brokers, bind(&CONTROL_PORT)?, schemas)?;
+        if has_zookeeper {
+            server.add_zookeeper(bind(&ZOOKEEPER_PORT)?)?;
+        }
         if let Some(realm) = options.realm {
             realm.write_files(&supervisor.folder().join(CREDENTIALS))?;
             Secrets::share(
@@ -228,6 +240,9 @@ impl Supervised {
     pub fn finish(mut self, state: &Path) -> Account {
         let mut account = self.programs.supervisor.finish();
         account.warnings.extend(self.server.sockets.take_warnings());
+        account
+            .warnings
+            .extend(self.server.zookeeper.and_then(|zookeeper| zookeeper.warning()));
         account.warnings.extend(self.is_too_early.then(|| TOO_EARLY.to_owned()));
         // The verdict does not depend on it.
         let _ = fs::rename(self.programs.supervisor.folder().join(STATE), state);

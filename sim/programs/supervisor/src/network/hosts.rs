@@ -43,6 +43,8 @@ pub struct Topology {
     pub hosts: Vec<Host>,
     /// The host names and ports that lead to [`Host::forwards_to`], unless a program has listened there.
     pub forwarded: Vec<(String, u16)>,
+    /// Like `forwarded`, but each leads to one claimed port from every host.
+    pub services: Vec<((String, u16), u16)>,
     /// Ports of `localhost`, each of which leads to the port at the same index of [`Host::forwards_to`].
     pub redirected: Vec<u16>,
     /// Ports of `localhost` and `host.docker.internal`, each with the host name and the port that it leads to.
@@ -62,6 +64,7 @@ impl Default for Topology {
         Topology {
             hosts: vec![host],
             forwarded: Vec::new(),
+            services: Vec::new(),
             redirected: Vec::new(),
             published: Vec::new(),
             resolves_any_name: false,
@@ -89,7 +92,8 @@ impl Host {
 
 impl Hosts {
     pub fn new(topology: Topology) -> Hosts {
-        let forwarded = topology.forwarded.iter().map(|(name, _)| name);
+        let services = topology.services.iter().map(|(address, _)| address);
+        let forwarded = topology.forwarded.iter().chain(services).map(|(name, _)| name);
         let names = topology.hosts.iter().flat_map(Host::names).chain(forwarded);
         let mut names: Vec<String> = names.map(|name| name.to_ascii_lowercase()).collect();
         names.retain(|name| name != LOCALHOST && name.parse::<Ipv4Addr>().is_err());
@@ -159,12 +163,20 @@ impl Hosts {
 
     pub fn is_forwarded(&self, name: &str, port: u16) -> bool {
         let mut addresses = self.topology.forwarded.iter();
-        addresses.any(|(host, known_port)| {
-            let host = host
-                .parse()
-                .map_or_else(|_| host.to_ascii_lowercase(), |ip| self.name_of(ip));
-            *known_port == port && host == name
-        })
+        addresses.any(|address| self.is_same(address, name, port)) || self.service_port(name, port).is_some()
+    }
+
+    /// The claimed port behind one of the [`Topology::services`].
+    pub fn service_port(&self, name: &str, port: u16) -> Option<u16> {
+        let mut services = self.topology.services.iter();
+        services.find_map(|(address, claimed)| self.is_same(address, name, port).then_some(*claimed))
+    }
+
+    fn is_same(&self, (host, known_port): &(String, u16), name: &str, port: u16) -> bool {
+        let host = host
+            .parse()
+            .map_or_else(|_| host.to_ascii_lowercase(), |ip| self.name_of(ip));
+        *known_port == port && host == name
     }
 
     /// The text of `/etc/hosts`. It keeps the names that the `real` file has for loopback.

@@ -69,6 +69,9 @@ impl Network {
             self.socket(inode).peer = Some(SocketAddr::new(to.ip(), server_port));
             return self.open(socket, inode, from, Server::Host(host));
         }
+        if let Some(claimed) = self.hosts.service_port(&server, server_port) {
+            return self.connect_to_caller(socket, inode, &[claimed]);
+        }
         if self.hosts.is_forwarded(&server, server_port) {
             let mut ports = self.hosts.get(from).forwards_to.clone();
             let first = turn.checked_rem(ports.len()).unwrap_or(0);
