@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import tarfile
 import tempfile
+import time
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -191,3 +192,20 @@ def test_a_deployment_of_images_gets_no_advice_to_use_real_time(user: User) -> N
     output += user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     assert "add that server to the Compose file" in output and "looked up the host name `search`" in output
     assert "real time" not in output.replace("-", " ")
+
+
+def test_a_failed_init_leaves_its_draft_and_its_first_starts_to_the_next(user: User) -> None:
+    user.add_image("postgres", "postgres:17")
+    (user.project / "compose.yml").write_text(STEPS)
+    flags = ["--exec", "--from", "compose.yml"]
+    assert "running the first start" in user.trial("init", *flags, "--request", REQUEST, exit_code=64)
+    draft = tomllib.loads((user.project / "scenario.init/draft.toml").read_text())
+    time.sleep(max(0, draft["wall_clock"] / 1000 + 1 - time.time()))
+    assert "running the first start" not in user.trial("init", *flags)
+    assert tomllib.loads((user.project / "scenario.toml").read_text())["wall_clock"] > draft["wall_clock"]
+    assert "running the first start" not in user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
+
+    [date] = user.home.glob(".cache/trial/init/*")
+    date.write_text(str(draft["wall_clock"] - 4 * 3_600_000))
+    user.trial("init", "later.toml", *flags)
+    assert "first_start_clock" not in (user.project / "later.toml").read_text()

@@ -10,6 +10,7 @@ mod deployment;
 mod draft;
 mod error;
 mod fields;
+mod first_starts;
 mod flow;
 mod group;
 mod hosts;

@@ -19,7 +19,7 @@ use super::records::Records;
 use super::runs::{Journal, Run, Runner};
 use super::search::Search;
 use super::survey::Reception;
-use super::{Console, Inputs, report, start};
+use super::{Console, Inputs, first_starts, report, start};
 
 /// The text of the scenario that belongs at `file`. Setting `interrupted` ends the current run, and the search.
 pub fn infer(
@@ -35,6 +35,7 @@ pub fn infer(
         .and_then(fs::canonicalize)
         .map_err(failed("find", Path::new(".")))?;
     draft.directory = Some(path_text(&here)?);
+    first_starts::reuse(&mut draft, &here);
     draft.is_real_time = args.real_time || !virtual_time::IS_SUPPORTED;
     if let Some(path) = &args.records {
         draft.records = Records::read(path)?;

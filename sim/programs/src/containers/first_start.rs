@@ -31,6 +31,10 @@ pub(super) fn files(
     directory: &Path,
     wall_clock: u64,
 ) -> io::Result<PathBuf> {
+    // Nothing may be dated in the trial's future.
+    let wall_clock = group
+        .first_start_clock
+        .map_or(wall_clock, |millis| wall_clock.min(millis * 1_000_000));
     let variables = expand::variables(&[], &instance.env)?;
     let process = (&instance.container, &instance.argv, &instance.directory, variables);
     let recipe = format!("{:?}", (env!("CARGO_PKG_VERSION"), process, &group.ready, wall_clock));

@@ -67,6 +67,9 @@ section! {
         key("cache_first_start", Boolean, Words("yes for a `database` other than Redis, unless it has `depends_on`"),
             "whether the image is run once, alone, until it is `ready`, and every trial begins with the files that \
              it has written");
+    first_start_clock: Option<u64>,
+        key("first_start_clock", Whole(0, super::YEAR_2200_MS), Words("`wall_clock`"),
+            "an earlier `wall_clock` for the cached first start, so that scenarios of different dates share it");
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     restart: Option<Restart> => value(|value| Restart::read(value).map(Some), |restart| restart.map(Restart::write)),

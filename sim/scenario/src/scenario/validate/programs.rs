@@ -54,6 +54,7 @@ impl Judge<'_> {
                 ("working_dir", group.working_dir.is_some()),
                 ("volumes", !group.volumes.is_empty()),
                 ("cache_first_start", group.cache_first_start.is_some()),
+                ("first_start_clock", group.first_start_clock.is_some()),
             ];
             for (key, _) in keys.into_iter().filter(|(_, is_given)| *is_given) {
                 self.add(
