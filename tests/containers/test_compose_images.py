@@ -209,3 +209,14 @@ def test_a_failed_init_leaves_its_draft_and_its_first_starts_to_the_next(user: U
     date.write_text(str(draft["wall_clock"] - 4 * 3_600_000))
     user.trial("init", "later.toml", *flags)
     assert "first_start_clock" not in (user.project / "later.toml").read_text()
+
+
+def test_the_search_for_an_image_goes_on_past_a_docker_without_a_daemon(user: User) -> None:
+    shutil.copy(user.home / "bin/docker", user.home / "bin/podman")
+    (user.home / "bin/docker").write_text("#!/bin/sh\necho Cannot connect to the Docker daemon >&2; exit 1")
+    (user.project / "compose.yml").write_text("services: { api: { build: ., command: sleep 1000 } }")
+    output = user.trial("init", "--exec", "--from", "compose.yml", exit_code=64)
+    assert "Cannot connect to the Docker daemon" in output and "podman does not have it" in output
+    user.add_image("musl", "orders_api")
+    user.trial("init", "--exec", "--from", "compose.yml")
+    assert 'image = "orders_api"' in (user.project / "scenario.toml").read_text()

@@ -52,7 +52,9 @@ fn unpack(program: &mut Program) -> io::Result<()> {
     };
     let open = |name: &ImageName| containers::image(name, Path::new("."));
     let unpacked = match (open(image), program.other_image.take()) {
-        (Err(error), Some(name)) if error.kind() == ErrorKind::NotFound => open(&name).inspect(|_| *image = name),
+        (Err(error), Some(name)) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotConnected) => {
+            open(&name).inspect(|_| *image = name)
+        }
         (result, _) => result,
     }?;
     if program.needs_health_check

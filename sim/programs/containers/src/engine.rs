@@ -18,7 +18,7 @@ const MISSING: [&str; 4] = [
 
 /// The first engine that has the image, and the image's id there.
 pub(crate) fn find(name: &str) -> Result<(&'static str, String), Error> {
-    let mut refusal = None;
+    let mut refusals = Vec::new();
     for engine in ENGINES {
         let error = match run(
             engine,
@@ -44,9 +44,13 @@ pub(crate) fn find(name: &str) -> Result<(&'static str, String), Error> {
             }
             Err(error) => error,
         };
-        refusal.get_or_insert(error);
+        refusals.push(error);
     }
-    Err(refusal.unwrap_or_else(|| Error::NoEngine(name.to_owned())))
+    Err(match refusals.first() {
+        None => Error::NoEngine(name.to_owned()),
+        Some(Error::NotPulled { .. }) => refusals.remove(0),
+        Some(_) => Error::Unanswered(refusals),
+    })
 }
 
 /// Takes an id, since a name may have moved to another image meanwhile.

@@ -26,6 +26,9 @@ pub enum Error {
         "`{command}` failed: {message:?}\n  hint: make that command work, or write `image = \"docker-archive:FILE\"`"
     )]
     Engine { command: String, message: String },
+    /// An engine that may have the image could not say. These are the answers of all.
+    #[error("{}", Vec::from_iter(.0.iter().map(Error::to_string)).join("\n  "))]
+    Unanswered(Vec<Error>),
     #[error(
         "it has neither `index.json` nor `manifest.json`\n  hint: write it with `docker save`, not `docker export`"
     )]

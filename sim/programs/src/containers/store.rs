@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use reports::escape::terminal;
-use sim_containers::{Cache, Image, Limits};
+use sim_containers::{Cache, Error, Image, Limits};
 use sim_scenario::scenario::ImageName;
 
 const LIMIT_VARIABLE: &str = "TRIAL_CONTAINER_CACHE_GIB";
@@ -18,7 +18,7 @@ static IMAGES: Mutex<BTreeMap<(ImageName, PathBuf), Arc<Image>>> = Mutex::new(BT
 /// Unpacks an image unless the cache has it. Its path is relative to `directory`.
 ///
 /// # Errors
-/// Of the kind `NotFound` if it has yet to be pulled or built.
+/// Of the kind `NotFound` if it has yet to be pulled or built, and `NotConnected` if an engine could not be asked.
 pub fn image(name: &ImageName, directory: &Path) -> io::Result<Arc<Image>> {
     let mut images = IMAGES.lock().unwrap_or_else(PoisonError::into_inner);
     let key = (name.clone(), directory.to_owned());
@@ -36,6 +36,8 @@ pub fn image(name: &ImageName, directory: &Path) -> io::Result<Arc<Image>> {
     let image = opened.map_err(|cause| {
         let kind = if cause.is_missing() {
             io::ErrorKind::NotFound
+        } else if matches!(cause, Error::Unanswered(_)) {
+            io::ErrorKind::NotConnected
         } else {
             io::ErrorKind::Other
         };
