@@ -340,3 +340,18 @@ def test_a_database_that_spins_while_it_stops_is_killed(keys: str) -> None:
 def test_a_stopping_application_or_a_running_database_must_not_spin(keys: str, then: str) -> None:
     output = spinning_server(keys, then)
     assert "is in a busy loop" in output and output.endswith("exit 2")
+
+
+@pytest.mark.parametrize("tool", ["xz", "bzip2"])
+def test_an_installed_tool_decompresses_an_archive(tool: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    save("musl", "app.tar")
+    packed = subprocess.check_output([tool, "-1c", "app.tar"])
+    scenario = '[[programs]]\nname = "app"\nimage = "docker-archive:packed"\ncommand = "echo inside"'
+    Path("packed").write_bytes(packed)
+    run(scenario)
+    assert log("app-1") == "inside\n"
+    Path("packed").write_bytes(packed[:-4])
+    assert "it is damaged" in run(scenario)
+    Path("true").symlink_to("/bin/true")
+    monkeypatch.setenv("PATH", os.getcwd())
+    assert f"failed to run `{tool}`" in run(scenario)

@@ -3,16 +3,12 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Take};
+use std::io::{self, Read, Seek, SeekFrom, Take};
 use std::path::{Path, PathBuf};
-
-use flate2::bufread::MultiGzDecoder;
 
 use crate::error::Error;
 use crate::{digest, paths};
 
-const GZIP: &[u8] = &[0x1f, 0x8b];
-const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 pub(crate) const BUFFER: usize = 128 << 10;
 /// These three are read into memory.
 const LARGEST_DOCUMENT: u64 = 8 << 20;
@@ -102,25 +98,6 @@ impl Blobs {
         let document = serde_json::from_slice(&bytes).map_err(|cause| Error::Damaged(format!("{name:?}: {cause}")))?;
         Ok((document, digest))
     }
-}
-
-pub(crate) fn is_compressed(path: &Path) -> io::Result<bool> {
-    let mut reader = BufReader::new(File::open(path)?);
-    let start = reader.fill_buf()?;
-    Ok(start.starts_with(GZIP) || start.starts_with(ZSTD))
-}
-
-/// Goes by the first bytes, since the manifest of `docker save` has no media types.
-pub(crate) fn decompress<'a>(reader: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
-    let mut reader = BufReader::with_capacity(BUFFER, reader);
-    let start = reader.fill_buf()?;
-    Ok(if start.starts_with(GZIP) {
-        Box::new(MultiGzDecoder::new(reader))
-    } else if start.starts_with(ZSTD) {
-        Box::new(zstd::Decoder::with_buffer(reader)?)
-    } else {
-        Box::new(reader)
-    })
 }
 
 /// Fails once more than an allowance has been read. The `tar` crate would keep a header of any size in memory.

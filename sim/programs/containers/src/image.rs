@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
 
-use crate::blobs::{self, Blobs};
+use crate::blobs::Blobs;
 use crate::cache::{Cache, Entry};
 use crate::config::Config;
 use crate::error::Error;
 use crate::layers::Tree;
 use crate::users::{self, User};
-use crate::{digest, engine, manifest, paths};
+use crate::{compression, digest, engine, manifest, paths};
 
 /// The files of an image's entry in the cache.
 const ROOT: &str = "root";
@@ -52,7 +52,7 @@ impl Image {
         if !file.is_file() {
             return Err(Error::NotAnImage);
         }
-        if !blobs::is_compressed(path)? {
+        if !compression::is_compressed(path)? {
             return Image::from_archive(File::open(path)?, tag, cache, progress);
         }
         let version = (path, file.ino(), file.len(), file.ctime(), file.ctime_nsec(), tag);
@@ -60,7 +60,7 @@ impl Image {
             let bar = progress("decompressing");
             bar.set_length(file.len());
             let limit = cache.limits.image_bytes;
-            let mut stream = blobs::decompress(bar.wrap_read(File::open(path)?))?.take(limit + 1);
+            let mut stream = compression::decompress(bar.wrap_read(File::open(path)?))?.take(limit + 1);
             if io::copy(&mut stream, &mut archive).map_err(Error::of_reading)? > limit {
                 return Err(Error::beyond_bytes(limit));
             }

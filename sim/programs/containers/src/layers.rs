@@ -15,14 +15,16 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use tar::EntryType;
 
-use crate::blobs::{self, BUFFER, LARGEST_HEADER, Metered};
+use crate::blobs::{BUFFER, LARGEST_HEADER, Metered};
 use crate::cache::Limits;
 use crate::digest::{self, Hashing};
 use crate::error::Error;
-use crate::paths;
+use crate::{compression, paths};
 
 const WHITEOUT: &[u8] = b".wh.";
 const OPAQUE: &str = ".wh..wh..opq";
+/// Enough zeros to complete a block, and to mark the end of an archive.
+const PADDING: u64 = 1_024;
 
 /// A root that is being built. Its paths are relative, and lead through no link.
 pub(crate) struct Tree<'a> {
@@ -65,14 +67,20 @@ impl Tree<'_> {
 
     pub fn apply(&mut self, blob: impl Read, expected_digest: &str) -> Result<(), Error> {
         self.written.clear();
-        let mut stream = BufReader::with_capacity(BUFFER, Hashing::new(blobs::decompress(blob)?));
+        let mut stream = BufReader::with_capacity(BUFFER, Hashing::new(compression::decompress(blob)?));
         let allowance = Cell::new(LARGEST_HEADER);
-        for entry in tar::Archive::new(Metered(&mut stream, &allowance)).entries()? {
+        // `umoci insert` ends a layer with the last byte of its last file.
+        let padding = Cell::new(PADDING);
+        let padded = Metered(&mut stream, &allowance).chain(Metered(io::repeat(0).take(PADDING), &padding));
+        for entry in tar::Archive::new(padded).entries()? {
             let mut entry = entry.map_err(Error::of_reading)?;
             self.count(entry.size())?;
             allowance.set(entry.size());
             self.add(&mut entry)?;
             io::copy(&mut entry, &mut io::sink()).map_err(Error::of_reading)?;
+            if padding.get() < PADDING {
+                return Err(Error::Damaged(format!("the layer {expected_digest:?} is cut short")));
+            }
             allowance.set(LARGEST_HEADER);
         }
         // The digest covers the padding too.
@@ -155,8 +163,13 @@ impl Tree<'_> {
     fn write(&mut self, entry: &mut tar::Entry<'_, impl Read>, path: &Path) -> io::Result<()> {
         let header = entry.header().clone();
         let file = self.root.join(path);
+        let kind = match header.entry_type() {
+            // The oldest format has no type for folders.
+            EntryType::Regular if entry.path_bytes().ends_with(b"/") => EntryType::Directory,
+            kind => kind,
+        };
         // Trial's user owns every file. It must be able to read and delete them, and none may run with its rights.
-        let mode = match header.entry_type() {
+        let mode = match kind {
             EntryType::Directory => {
                 if !self.is_folder(path) {
                     self.make_room(path)?;

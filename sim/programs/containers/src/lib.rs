@@ -8,6 +8,7 @@
 
 mod blobs;
 mod cache;
+mod compression;
 mod config;
 mod digest;
 mod engine;

@@ -13,7 +13,12 @@ use crate::error::Error;
 const OCI_INDEX: &str = "index.json";
 const DOCKER_INDEX: &str = "manifest.json";
 const NAME_ANNOTATIONS: [&str; 2] = ["org.opencontainers.image.ref.name", "io.containerd.image.name"];
-const MOST_NESTED_INDEXES: usize = 8;
+const IMAGE_TYPES: [&str; 3] = [
+    "",
+    "application/vnd.oci.image.config.v1+json",
+    "application/vnd.docker.container.image.v1+json",
+];
+const MOST_DESCRIPTORS: usize = 128;
 
 pub(crate) struct Manifest {
     /// The digest of the configuration. It covers the uncompressed layers, so it is the same in every format.
@@ -35,6 +40,9 @@ struct Saved {
 /// An OCI index, or with a `config` an OCI manifest.
 #[derive(Deserialize)]
 struct Node {
+    /// What it is, if it is no image: a signature, for example.
+    #[serde(rename = "artifactType")]
+    artifact_type: Option<String>,
     manifests: Option<Vec<Descriptor>>,
     config: Option<Descriptor>,
     layers: Option<Vec<Descriptor>>,
@@ -51,6 +59,7 @@ struct Descriptor {
 struct Platform {
     os: String,
     architecture: String,
+    variant: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -68,20 +77,28 @@ struct RootFs {
 }
 
 pub(crate) fn select(blobs: &Blobs, tag: Option<&str>) -> Result<Manifest, Error> {
-    if blobs.has(DOCKER_INDEX) {
-        let (images, _) = blobs.document::<Vec<Saved>>(DOCKER_INDEX)?;
-        let names = |image: &Saved| image.repo_tags.clone().unwrap_or_default();
-        choose(images, tag, names, |image| {
-            read(blobs, &image.config, image.layers.unwrap_or_default())
-        })
-    } else if blobs.has(OCI_INDEX) {
-        let (index, _) = blobs.document::<Node>(OCI_INDEX)?;
-        choose(index.manifests.unwrap_or_default(), tag, Descriptor::names, |top| {
-            descend(blobs, top)
-        })
-    } else {
-        Err(Error::NotAnImage)
+    match (blobs.has(DOCKER_INDEX), blobs.has(OCI_INDEX)) {
+        // containerd lists only the exporting machine's platform in `manifest.json`, and not every name.
+        (true, true) => select_saved(blobs, tag).or_else(|error| select_indexed(blobs, tag).or(Err(error))),
+        (true, false) => select_saved(blobs, tag),
+        (false, true) => select_indexed(blobs, tag),
+        (false, false) => Err(Error::NotAnImage),
     }
+}
+
+fn select_saved(blobs: &Blobs, tag: Option<&str>) -> Result<Manifest, Error> {
+    let (images, _) = blobs.document::<Vec<Saved>>(DOCKER_INDEX)?;
+    let names = |image: &Saved| image.repo_tags.clone().unwrap_or_default();
+    choose(images, tag, names, |image| {
+        read(blobs, &image.config, image.layers.unwrap_or_default())
+    })
+}
+
+fn select_indexed(blobs: &Blobs, tag: Option<&str>) -> Result<Manifest, Error> {
+    let (index, _) = blobs.document::<Node>(OCI_INDEX)?;
+    choose(index.manifests.unwrap_or_default(), tag, Descriptor::names, |top| {
+        descend(blobs, top)
+    })
 }
 
 fn choose<T>(
@@ -118,32 +135,44 @@ fn short(name: &str) -> &str {
     })
 }
 
+/// The first image for this machine below an entry of `index.json`. An index need not state the platforms of its images.
 fn descend(blobs: &Blobs, top: Descriptor) -> Result<Manifest, Error> {
-    let mut choices = vec![top];
-    for _ in 0..MOST_NESTED_INDEXES {
-        let fits = |choice: &&Descriptor| choice.platform.as_ref().is_none_or(Platform::is_native);
-        let Some(choice) = choices.iter().find(fits) else {
-            return Err(foreign(choices.iter().filter_map(|choice| choice.platform.as_ref())));
-        };
-        let (node, _) = blobs.document::<Node>(&choice.blob()?)?;
-        if let Some(config) = node.config {
-            let layers = node.layers.iter().flatten().map(Descriptor::blob);
-            return read(blobs, &config.blob()?, layers.collect::<Result<_, _>>()?);
+    let mut pending = vec![top];
+    let mut others = Vec::new();
+    for _ in 0..MOST_DESCRIPTORS {
+        let Some(choice) = pending.pop() else { break };
+        if let Some(platform) = choice.platform.as_ref().filter(|platform| !platform.is_native()) {
+            others.push(platform.name());
+            continue;
         }
-        choices = node.manifests.unwrap_or_default();
+        let (node, _) = blobs.document::<Node>(&choice.blob()?)?;
+        if let Some(artifact) = node.artifact_type.filter(|kind| !IMAGE_TYPES.contains(&&**kind)) {
+            others.push(artifact);
+        } else if let Some(config) = node.config {
+            let layers = node.layers.iter().flatten().map(Descriptor::blob);
+            match read(blobs, &config.blob()?, layers.collect::<Result<_, _>>()?) {
+                Err(Error::Platform { found, .. }) => others.push(found),
+                result => return result,
+            }
+        }
+        let mut choices = node.manifests.unwrap_or_default();
+        choices.truncate(MOST_DESCRIPTORS);
         // An index also lists the platforms that were not pulled.
         choices.retain(|choice| choice.blob().is_ok_and(|blob| blobs.has(&blob)));
-        if choices.is_empty() {
-            break;
-        }
+        // Every machine can run the lowest variant, which `amd64/v3` is not.
+        choices.sort_by_key(|choice| choice.platform.as_ref().and_then(|platform| platform.variant.clone()));
+        pending.extend(choices.into_iter().rev());
     }
-    Err(Error::Damaged("its index leads to no manifest".to_owned()))
+    if others.is_empty() {
+        return Err(Error::Damaged("its index leads to no manifest".to_owned()));
+    }
+    Err(foreign(others.join(", ")))
 }
 
 fn read(blobs: &Blobs, config: &str, layers: Vec<String>) -> Result<Manifest, Error> {
     let (configuration, id) = blobs.document::<Configuration>(config)?;
     if !configuration.platform.is_native() {
-        return Err(foreign([&configuration.platform].into_iter()));
+        return Err(foreign(configuration.platform.name()));
     }
     let digests = configuration.rootfs.diff_ids.unwrap_or_default();
     if digests.len() != layers.len() {
@@ -158,10 +187,9 @@ fn read(blobs: &Blobs, config: &str, layers: Vec<String>) -> Result<Manifest, Er
     })
 }
 
-fn foreign<'a>(platforms: impl Iterator<Item = &'a Platform>) -> Error {
-    let names = platforms.map(|platform| format!("{}/{}", platform.os, platform.architecture));
+fn foreign(found: String) -> Error {
     Error::Platform {
-        found: Vec::from_iter(names).join(", "),
+        found,
         wanted: format!("linux/{}", native_architecture()),
     }
 }
@@ -176,7 +204,11 @@ pub(crate) fn native_architecture() -> &'static str {
 
 impl Platform {
     fn is_native(&self) -> bool {
-        self.os == "linux" && self.architecture == native_architecture()
+        self.os == "linux" && [native_architecture(), std::env::consts::ARCH].contains(&&*self.architecture)
+    }
+
+    fn name(&self) -> String {
+        format!("{}/{}", self.os, self.architecture)
     }
 }
 

@@ -286,6 +286,45 @@ fn the_tag_and_the_platform_select_an_image() {
 }
 
 #[test]
+fn an_archive_from_another_machine_is_searched_for_this_ones_image() {
+    let place = Place::new();
+    let config = configuration("s390x", &[]);
+    let saved = json!([{"Config": format!("blobs/sha256/{}", digest::of(config.as_bytes()))}]);
+    fs::write(place.path("layout/manifest.json"), saved.to_string()).unwrap();
+    let foreign = place.manifest("s390x", &[]);
+    let signature = place.blob(json!({"artifactType": "signature", "config": place.blob("{}")}).to_string());
+    let mut tuned = place.manifest(native_architecture(), &[file("tuned", "")]);
+    tuned["platform"] = json!({"os": "linux", "architecture": native_architecture(), "variant": "v9"});
+    let plain = place.manifest(std::env::consts::ARCH, &[file("plain", "")]);
+    let all = place.blob(json!({"manifests": [foreign, signature, tuned, plain]}).to_string());
+    place.index(&[signature.clone(), all]);
+    place.archive();
+    assert_eq!(files(&place.open("image.tar", None).unwrap().root), ["plain="]);
+    place.index(&[signature, foreign]);
+    assert_refused(place.open("layout", None), "built for \"linux/s390x\"");
+}
+
+#[test]
+fn a_layer_may_lack_its_padding_but_no_byte_of_a_file() {
+    let place = Place::new();
+    let whole = file("a", "123");
+    for length in [515, 600, 1_024, 1_100, 1_536] {
+        let image = place.unpack(&[whole[..length].to_vec(), Vec::new()]).unwrap();
+        assert_eq!(files(&image.root), ["a=123"]);
+    }
+    for length in [400, 512, 514] {
+        assert_refused(place.unpack(&[whole[..length].to_vec()]), "cut short");
+    }
+}
+
+#[test]
+fn a_folder_of_the_oldest_format_keeps_its_files() {
+    let place = Place::new();
+    let image = place.unpack(&[file("etc/a", "1"), file("etc/", "")]).unwrap();
+    assert_eq!(files(&image.root), ["etc/a=1"]);
+}
+
+#[test]
 fn damage_is_refused_and_leaves_no_entry() {
     let place = Place::new();
     let layers = [file("a", "1"), file("b", "2")];
