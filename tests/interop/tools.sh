@@ -10,6 +10,9 @@ PATH+=:$installed/curl/bin:$installed/sqlite/bin:$installed/postgresql/bin
 PATH+=:$installed/redis-server/bin:$installed/mysql-server/bin:$installed/mysql-client/bin:$installed/mongodb/bin
 PATH=$installed/docker-compose/bin:$installed/mdbook/bin:$installed/lychee/bin:$PATH:$installed/actionlint/bin
 export PYTHONPATH=$interop:$root/tests/kafka PYTHONDONTWRITEBYTECODE=1
+# No test may reach the user's container engine. Nothing listens here.
+export DOCKER_HOST=unix:///dev/null/engine CONTAINER_HOST=unix:///dev/null/engine
+unset DOCKER_CONTEXT CONTAINER_CONNECTION
 export NODE_PATH=$installed/node/node_modules
 export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
