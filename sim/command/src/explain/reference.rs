@@ -73,7 +73,8 @@ fn faults() -> String {
         };
         let mut names = Vec::new();
         for key in section.keys {
-            if matches!(key.takes, Type::Number(..) | Type::Signed(..)) {
+            let is_bounded = matches!(key.takes, Type::Number(..) | Type::Signed(..) | Type::Whole(..));
+            if is_bounded || key.takes.words().is_some() {
                 names.push(format!("`{}` ({})", key.name, key.takes));
             } else {
                 names.push(format!("`{}`", key.name));
