@@ -329,7 +329,7 @@ def spinning_server(keys: str, then: str = "wait") -> str:
     return output
 
 
-@pytest.mark.parametrize("keys", ["", "cache_first_start = true", '[[faults]]\nat = "1s"\nstop = "client app/1"'])
+@pytest.mark.parametrize("keys", ["", '[[faults]]\nat = "1s"\nstop = "client app/1"'])
 def test_a_database_that_spins_while_it_stops_is_killed(keys: str) -> None:
     output = spinning_server(f'database = "redis"\n{keys}')
     assert output.endswith("exit 0")

@@ -42,7 +42,9 @@ impl FirstStart {
     ///
     /// # Errors
     /// When it exits, or with the kind `TimedOut` when it does not become ready.
-    pub fn run(self, to: &Path) -> io::Result<()> {
+    pub fn run(mut self, to: &Path) -> io::Result<()> {
+        // Every trial begins with what this shutdown leaves, so a busy loop in it is not excused.
+        self.server.is_database = false;
         let root = self
             .server
             .container
@@ -58,7 +60,7 @@ impl FirstStart {
             wait_until_ready(&mut session, has_probe)?;
             let settled = session.now() + SETTLING;
             while next(&mut session, settled)?.is_some() {}
-            order(&mut session, SERVER, Order::LastStop);
+            order(&mut session, SERVER, Order::Stop);
             while let Some((_, arrival)) = session.next(SimTime::after(LEAD)) {
                 match arrival {
                     Arrival::Exited { client: SERVER, .. } => break,

@@ -27,8 +27,8 @@ const CONFIRMING_STEPS: usize = 128;
 const PAUSING_SAMPLES: u32 = 3;
 /// A loop is taken for endless if its process ends after it has spun for this long.
 const ENDLESS_AT_EXIT: Nanos = 500 * MILLISECOND;
-/// The busy limit of a database that is stopping.
-const STOPPING_LIMIT: Duration = Duration::from_millis(500);
+/// The busy limit of a database after the trial's last stop. Before that, a slow host must not cost it its data.
+const LAST_STOP_LIMIT: Duration = Duration::from_millis(500);
 /// Calibration loops rarely want their work to take longer.
 const CALIBRATION: Nanos = 2 * SECOND;
 
@@ -157,7 +157,10 @@ impl Supervisor {
 
     /// Whether an interrupted thread is to be killed, because it keeps a database from stopping.
     pub(super) fn gives_up_on(&mut self, caller: Caller, sample: Sample) -> bool {
-        (sample.is_overdue || sample.computed >= STOPPING_LIMIT) && self.excuse_loop(caller, self.now)
+        let is_last = self.programs[caller.program.0]
+            .database_stop
+            .is_some_and(|stop| stop.is_last);
+        (sample.is_overdue || is_last && sample.computed >= LAST_STOP_LIMIT) && self.excuse_loop(caller, self.now)
     }
 
     /// Returns whether a loop began while its database was stopping, and warns if the trial goes on after that.
@@ -168,7 +171,7 @@ impl Supervisor {
         };
         if !stop.is_last {
             self.warn(format!(
-                "{} entered a busy loop while it shut down, so it was killed, and may have lost buffered writes",
+                "{} reached `limits.busy` while it shut down, so it was killed, and may have lost buffered writes",
                 program.name
             ));
         }
