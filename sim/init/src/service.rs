@@ -37,6 +37,21 @@ pub fn infer(
     draft.directory = Some(path_text(&here)?);
     first_starts::reuse(&mut draft, &here);
     draft.is_real_time = args.real_time || !virtual_time::IS_SUPPORTED;
+    if draft.is_real_time {
+        let replaced = std::mem::take(&mut draft.hosts.replaced);
+        for program in draft
+            .hosts
+            .programs
+            .iter()
+            .filter(|program| replaced.is_registry_in(&program.command.argv()))
+        {
+            console.report(format!(
+                "warning: the command of {} names the schema registry, which has another address in real time\n  \
+                 hint: write `${{SCHEMA_REGISTRY_URL}}` there",
+                terminal(&program.name)
+            ));
+        }
+    }
     if let Some(path) = &args.records {
         draft.records = Records::read(path)?;
     }

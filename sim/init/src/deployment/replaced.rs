@@ -50,6 +50,12 @@ impl Replaced {
         }
         replaced
     }
+
+    pub fn is_registry_in(&self, words: &[String]) -> bool {
+        self.registry
+            .iter()
+            .any(|address| words.iter().any(|word| word.contains(address)))
+    }
 }
 
 /// The ports in variables that hold a number or a list of URLs.
