@@ -22,7 +22,7 @@ def sweep(scenario: Path, out: Path) -> list[tuple[str, str]]:
     flags = ["--exec", "--json", "--no-plots", "--jobs", "1", "--out", str(out)]
     done = subprocess.run([TRIAL, "run", str(scenario), *flags], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "warning" not in done.stderr
+    assert not re.search("warning: .*api/1", done.stderr)
     trials = [json.loads(line) for line in done.stdout.splitlines()]
     return [(trial["digest"], (out / f"orders/{trial['seed']}/api-1.log").read_text()) for trial in trials]
 

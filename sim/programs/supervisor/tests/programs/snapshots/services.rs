@@ -97,6 +97,8 @@ fn init(has_session: bool) {
 /// Signals its process group, which must have its worker and not its parent.
 fn leader() {
     let mut worker = Command::new("sleep").arg("100").spawn().unwrap();
+    // Its parent has yet to close the socket through which `Command` reports errors.
+    thread::sleep(Duration::from_millis(1));
     contact();
     unsafe {
         libc::signal(libc::SIGTERM, libc::SIG_IGN);
