@@ -44,8 +44,9 @@ pub struct Network {
     sockets: BTreeMap<u64, Socket>,
     ports: Ports,
     relay: Relay,
-    /// How often each host has connected to each name and port, so that the servers behind it take turns.
-    turns: BTreeMap<(HostId, String, u16), usize>,
+    /// How often each host has connected to each name and port, so that the servers behind it take turns. IPv6 counts
+    /// apart, because a client may try both versions each time.
+    turns: BTreeMap<(HostId, String, u16, bool), usize>,
     /// The names and ports at which nothing had ever listened, with the first program that tried each.
     refused: BTreeMap<(String, u16), (HostId, String)>,
     lookups: Lookups,

@@ -62,7 +62,7 @@ impl Network {
         let (server, server_port) = self.destination(from, &name, port);
         let turn = *self
             .turns
-            .entry((from, server.clone(), server_port))
+            .entry((from, server.clone(), server_port, to.is_ipv6()))
             .and_modify(|turn| *turn += 1)
             .or_default();
         if let Some(host) = self.choose_server(from, &server, server_port, turn) {
