@@ -279,6 +279,7 @@ impl Supervisor {
         }
         self.timers
             .remove_where(|(process, timer)| process == caller.process && matches!(timer, TimerId::Posix(_)));
+        self.programs[caller.program.0].last_refused.note_execution();
         self.release_vfork_parent(caller.thread);
         let _ = self.tracer.complete(tracee);
         self.prepare_executable(caller.thread);
@@ -345,6 +346,9 @@ impl Supervisor {
             self.forget(caller.thread);
         }
         let status = self.tracer.reap(leader);
+        if status.success() {
+            self.programs[program.0].last_refused.note_success(id);
+        }
         self.processes.remove(&id);
         self.launcher.collect_zombies(&mut self.tracer);
         self.timers.remove_where(|(process, _)| process == id);

@@ -1,6 +1,6 @@
 //! Tells the user what programs were refused: in warnings, and beside a failure that a refusal may have caused.
 
-use super::call::Call;
+use super::call::{Call, Caller, Step};
 use super::{ProgramId, Supervisor};
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::scheduler::ThreadId;
@@ -30,23 +30,35 @@ pub(super) struct Warning {
 #[derive(Default)]
 pub(super) struct LastRefused {
     call: Option<Refused>,
-    /// Something that most programs do without. It is forgotten once its thread goes on with other work.
+    /// Something that most programs do without. It is forgotten once its thread waits or does other work.
     probe: Option<Refused>,
 }
 
 struct Refused {
     /// Completes "Trial had refused it".
     what: String,
-    thread: ThreadId,
+    caller: Caller,
     expires: Nanos,
 }
 
 impl LastRefused {
     /// A thread has made a call that takes time.
-    pub fn note_call(&mut self, call: &Call) {
-        if !call.is_refused && !GIVING_UP.contains(&call.number) {
-            self.probe.take_if(|probe| probe.thread == call.caller.thread);
+    pub fn note_call(&mut self, call: &Call, step: Step) {
+        if !call.is_refused && (step == Step::Wait || !GIVING_UP.contains(&call.number)) {
+            self.probe.take_if(|probe| probe.caller.thread == call.caller.thread);
         }
+    }
+
+    /// A process has exited with 0, so it has coped.
+    pub fn note_success(&mut self, process: ThreadId) {
+        for refused in [&mut self.call, &mut self.probe] {
+            refused.take_if(|refused| refused.caller.process == process);
+        }
+    }
+
+    /// A script goes on with its next command.
+    pub fn note_execution(&mut self) {
+        self.probe = None;
     }
 }
 
@@ -66,7 +78,7 @@ impl Supervisor {
     pub(super) fn note_refused_call(&mut self, call: &Call, what: String) {
         let refused = Refused {
             what,
-            thread: call.caller.thread,
+            caller: call.caller,
             expires: self.now + COPED_WITH_CALL,
         };
         self.programs[call.caller.program.0].last_refused = LastRefused {
@@ -79,7 +91,7 @@ impl Supervisor {
         call.is_refused = true;
         let refused = Refused {
             what,
-            thread: call.caller.thread,
+            caller: call.caller,
             expires: self.now + COPED_WITH_PROBE,
         };
         self.programs[call.caller.program.0].last_refused.probe = Some(refused);

@@ -175,7 +175,7 @@ impl Supervisor {
         let step = handled.unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
         if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {
             self.journal.call(self.now, thread, name, calls::size(&call));
-            self.programs[program.0].last_refused.note_call(&call);
+            self.programs[program.0].last_refused.note_call(&call, step);
             if step != Step::Gone {
                 self.spend(thread, CALL_COST);
                 self.note_progress(tracee);

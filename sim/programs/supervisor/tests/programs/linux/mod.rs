@@ -35,6 +35,9 @@ const PROGRAMS: Named = named![
     refusals::does_without_a_call,
     refusals::needs_a_probe,
     refusals::does_without_a_probe,
+    refusals::polls_in_the_background,
+    refusals::has_a_child_that_copes,
+    refusals::goes_on_after_a_failed_command,
     refusals::spins_without_a_call,
 ];
 const TESTS: Named = named![

@@ -1,5 +1,7 @@
 //! Which refusal is named beside a failure.
 
+use std::os::unix::process::CommandExt;
+use std::process::{Command, exit};
 use std::time::Duration;
 use std::{hint, thread};
 
@@ -7,29 +9,67 @@ use sim_supervisor::Event;
 
 use crate::harness::{SECOND, program};
 
-pub fn needs_a_call() {
+fn call() {
     assert_eq!(unsafe { libc::msgget(libc::IPC_PRIVATE, 0o600) }, -1);
-    does_without_a_probe();
 }
 
-pub fn does_without_a_call() {
-    needs_a_call();
-    thread::sleep(Duration::from_secs(10));
-}
-
-pub fn needs_a_probe() {
+fn probe() {
     assert_eq!(unsafe { libc::syscall(libc::SYS_io_setup, 1, &mut 0_u64) }, -1);
     eprintln!("no asynchronous I/O");
 }
 
+fn fail_after(millis: u64) {
+    thread::sleep(Duration::from_millis(millis));
+    exit(1);
+}
+
+pub fn needs_a_call() {
+    call();
+    probe();
+    fail_after(1);
+}
+
+pub fn does_without_a_call() {
+    call();
+    fail_after(10_000);
+}
+
+pub fn needs_a_probe() {
+    probe();
+    exit(1);
+}
+
 pub fn does_without_a_probe() {
-    needs_a_probe();
-    thread::spawn(|| ());
-    thread::sleep(Duration::from_millis(1));
+    probe();
+    fail_after(1);
+}
+
+pub fn polls_in_the_background() {
+    thread::spawn(|| {
+        probe();
+        thread::park();
+    });
+    fail_after(1);
+}
+
+pub fn has_a_child_that_copes() {
+    if unsafe { libc::fork() } == 0 {
+        return call();
+    }
+    fail_after(1);
+}
+
+pub fn goes_on_after_a_failed_command() {
+    panic!(
+        "{}",
+        Command::new("sh")
+            .args(["-c", "cat /proc/net/netlink; env false"])
+            .exec()
+    );
 }
 
 pub fn spins_without_a_call() {
-    needs_a_call();
+    call();
     thread::spawn(thread::park);
     loop {
         hint::spin_loop();
@@ -42,9 +82,12 @@ pub fn a_refusal_is_named_unless_the_program_has_coped() {
         ("does_without_a_call", None, 1),
         ("needs_a_probe", Some("Trial had refused it the use of io_setup"), 0),
         ("does_without_a_probe", None, 0),
+        ("polls_in_the_background", None, 0),
+        ("has_a_child_that_copes", None, 1),
+        ("goes_on_after_a_failed_command", None, 0),
     ] {
         let ran = program(&[name]).run_with(|session| {
-            assert!(matches!(session.run_until(60 * SECOND), Event::Exited(_, status) if status.success()));
+            assert!(matches!(session.run_until(60 * SECOND), Event::Exited(_, status) if status.code() == Some(1)));
             assert_eq!(
                 session.supervisor.last_refusal(session.program).as_deref(),
                 expected,
