@@ -8,15 +8,18 @@ pub(crate) const MICROSECOND: Nanos = 1_000;
 pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
-/// The virtual time that a clock read takes on average, so that a loop that waits for the clock ends.
+/// The virtual time that a clock read takes at least, so that a loop that waits for the clock ends.
 pub(crate) const CLOCK_READ_COST: Nanos = MICROSECOND;
-/// After a call that takes time, this many clock reads take exactly the average.
+/// After a call that takes time, this many clock reads take no more than that.
 pub(crate) const EVEN_READS: usize = 16;
 /// What further reads take, in a cycle.
 ///
 /// A calibration loop doubles its work until two reads are far enough apart: 1,001 ns for .NET. Work takes no time, so
 /// even steps would never end it. The length is prime, so that each read of such a loop meets each step.
-pub(crate) const UNEVEN_READ_COSTS: [Nanos; 13] = [1_200, 1_200, 50, 50, 50, 50, 50, 10_100, 50, 50, 50, 50, 50];
+/// No step is shorter than usual, because other loops multiply their work by the time that is missing.
+pub(crate) const UNEVEN_READ_COSTS: [Nanos; 13] = [
+    1_200, 1_200, 1_000, 1_000, 1_000, 1_000, 1_000, 10_100, 1_000, 1_000, 1_000, 1_000, 1_000,
+];
 
 /// A clock that runs at a constant rate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -65,6 +65,12 @@ impl Page {
         self.0.words()[READS_LEFT].store(allowance / CLOCK_READ_COST, Relaxed);
     }
 
+    /// How much of the `allowance` clock reads have used. Each counts the same, however long it took.
+    pub fn used_of(&self, allowance: Nanos) -> Nanos {
+        let reads = (allowance / CLOCK_READ_COST).wrapping_sub(self.0.words()[READS_LEFT].load(Relaxed));
+        reads.saturating_mul(CLOCK_READ_COST)
+    }
+
     pub fn restart_read_costs(&self) {
         self.0.words()[NEXT_COST].store(0, Relaxed);
     }

@@ -75,7 +75,10 @@ impl Supervisor {
             self.unpolled = self.unpolled.max(1);
             self.page.set_time(self.now, allowance);
             let stop = self.run_to_stop(caller, std::mem::take(&mut signal));
-            self.spend(caller.thread, self.page.time().saturating_sub(self.now));
+            let elapsed = self.page.time().saturating_sub(self.now);
+            self.now += elapsed;
+            self.scheduler
+                .charge(caller.thread, elapsed.min(self.page.used_of(allowance)));
             let Some(stop) = stop else {
                 return;
             };

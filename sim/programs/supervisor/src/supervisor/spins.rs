@@ -39,6 +39,8 @@ pub(super) struct Spinning {
     /// The name that the thread has given itself.
     name: String,
     pausing_samples: u32,
+    /// The time of its latest sample.
+    sampled_at: Nanos,
     /// It has reached the busy limit before, and gets no second chance.
     was_overdue: bool,
     /// It has been taken for a calibration loop, which happens only once.
@@ -136,6 +138,11 @@ impl Supervisor {
         // A step costs microseconds, so one for each millisecond adds little to a computation.
         let max_period = MAX_PERIOD.min(sample.computed.as_millis() as usize);
         spinning.parked = Loop::repeating(&mut stepper, max_period);
+        // A thread that has read the clock since its last sample is not in the same spin. .NET times `pause` this way.
+        if spinning.sampled_at != self.page.time() {
+            spinning.sampled_at = self.page.time();
+            spinning.pausing_samples = 0;
+        }
         spinning.pausing_samples = if stepper.has_paused {
             spinning.pausing_samples + 1
         } else {

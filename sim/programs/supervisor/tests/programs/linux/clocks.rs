@@ -1,12 +1,12 @@
 //! Loops that time their own work.
 
-use std::hint::black_box;
+use std::hint::{black_box, spin_loop};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use sim_supervisor::Event;
 
-use crate::harness::program;
+use crate::harness::{Setup, program};
 
 fn time_work(turns: u64) -> Duration {
     let started = Instant::now();
@@ -25,17 +25,30 @@ pub fn short_calibrations_end() {
     }
 }
 
-pub fn reads_take_a_microsecond_on_average() {
+pub fn only_a_long_row_of_reads_is_uneven() {
     thread::sleep(Duration::from_secs(1));
     let readings = [(); 500].map(|()| Instant::now());
-    assert!(readings.is_sorted_by(|one, next| one < next));
-    for (index, reading) in (0..).zip(readings) {
-        let error = (reading - readings[0]).abs_diff(Duration::from_micros(index));
-        assert!(
-            error.as_nanos() <= if index < 16 { 0 } else { 5_000 },
-            "{error:?} at {index}"
-        );
+    assert!(readings.is_sorted_by(|one, next| *next - *one >= Duration::from_micros(1)));
+    assert_eq!(readings[15] - readings[0], Duration::from_micros(15));
+    assert!(readings[499] - readings[0] < Duration::from_micros(900));
+}
+
+pub fn times_pauses() {
+    thread::spawn(thread::park);
+    thread::sleep(Duration::from_secs(1));
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_micros(200) {
+        (0..100_000).for_each(|_| spin_loop());
     }
+    println!("{} ms", started.elapsed().as_millis());
+}
+
+pub fn timing_pauses_is_no_spin_wait() {
+    let setup = Setup {
+        busy_limit: Duration::from_secs(60),
+        ..program(&["times_pauses"])
+    };
+    assert_eq!(setup.run().printed(), "0 ms");
 }
 
 pub fn calibrates_for_long() {

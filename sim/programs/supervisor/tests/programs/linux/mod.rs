@@ -18,7 +18,7 @@ type Named = &'static [(&'static str, fn())];
 /// Programs that assert what they see. They must also repeat, and get no warning.
 const SELF_CHECKING: Named = named![
     clocks::short_calibrations_end,
-    clocks::reads_take_a_microsecond_on_average,
+    clocks::only_a_long_row_of_reads_is_uneven,
     files::all_calls_agree_on_which_files_exist,
     files::the_machine_is_a_container_without_limits,
     files::open_sockets_are_listed,
@@ -30,6 +30,7 @@ const SELF_CHECKING: Named = named![
 /// The programs that `TESTS` run.
 const PROGRAMS: Named = named![
     clocks::calibrates_for_long,
+    clocks::times_pauses,
     clocks::times_work_for_ever,
     refusals::needs_a_call,
     refusals::does_without_a_call,
@@ -42,6 +43,7 @@ const PROGRAMS: Named = named![
 ];
 const TESTS: Named = named![
     clocks::a_long_calibration_ends_at_the_busy_limit,
+    clocks::timing_pauses_is_no_spin_wait,
     clocks::an_endless_loop_is_held_only_once,
     refusals::a_refusal_is_named_unless_the_program_has_coped,
     refusals::a_busy_loop_names_the_refusal_before_it,
