@@ -195,9 +195,10 @@ def test_waits_for_replaced_services_succeed(tmp_path: Path) -> None:
         ask zookeeper/2181 ru ok; ask second/32181 is ro; ask zookeeper/2181 du mp
         for host in registry:8085 schemas:8085 localhost:18085; do curl --noproxy '*' -f $host/subjects; echo; done
         curl --noproxy '*' -fI -o /dev/null registry:8085 && echo up
-        : </dev/tcp/second/2181 || echo refused; sleep 600"""
-    _, messages = init(tmp_path, "--from=compose.yml", "--", "bash", "-c", script)
-    assert (tmp_path / "replies").read_text().split() == ["imok", "rw", "[]", "[]", "[]", "up", "refused"]
+        sleep 600"""
+    scenario, messages = init(tmp_path, "--from=compose.yml", "--", "bash", "-c", script)
+    assert (tmp_path / "replies").read_text().split() == ["imok", "rw", "[]", "[]", "[]", "up"]
+    assert scenario["cluster"]["zookeeper_aliases"] == ["second:32181", "zookeeper:2181"]
     assert "asked ZooKeeper for more than its health" in messages
 
 
