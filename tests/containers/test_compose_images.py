@@ -220,3 +220,11 @@ def test_the_search_for_an_image_goes_on_past_a_docker_without_a_daemon(user: Us
     user.add_image("musl", "orders_api")
     user.trial("init", "--exec", "--from", "compose.yml")
     assert 'image = "orders_api"' in (user.project / "scenario.toml").read_text()
+
+
+def test_a_mount_below_the_temporary_folder_does_not_hide_user_namespaces(user: User) -> None:
+    (user.home / "mounted").mkdir()
+    script = "mount -t tmpfs none mounted && unshare --map-user=1 --map-group=1 bin/trial doctor"
+    command = ["unshare", "--map-root-user", "--mount", "sh", "-c", script]
+    output = subprocess.check_output(command, cwd=user.home, user=user.id, group=user.id, text=True)
+    assert "ok user namespaces" in " ".join(output.split())

@@ -268,7 +268,8 @@ impl Launcher {
                 "proc",
                 libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC,
             ),
-            (&self.folder, MOUNT_POINT, "", libc::MS_BIND),
+            // Without privileges, a folder can only be bound together with the mounts below it.
+            (&self.folder, MOUNT_POINT, "", libc::MS_BIND | libc::MS_REC),
         ] {
             let texts = [
                 arguments.string(source)?,
