@@ -2,10 +2,11 @@
 
 mod needs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, ErrorCode};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{AccessDecided, Event};
 use broker_core::types::acl::{Acl, INTERNAL_USER, Operation, PatternType, Permission};
 use broker_core::types::{NodeId, Offset};
@@ -22,12 +23,12 @@ use needs::{Need, need, on_cluster};
 #[derive(Default)]
 pub(crate) struct AccessDecisions {
     /// When the first node applied each change of the ACLs, by its offset.
-    committed: BTreeMap<Offset, At>,
+    committed: SortedMap<Offset, At>,
     /// Each ACL, with the values of [`Applied::end`] at which it exists.
     acls: Vec<(Acl, Range<Offset>)>,
-    nodes: BTreeMap<NodeId, Applied>,
+    nodes: SortedMap<NodeId, Applied>,
     /// By connection: what the server had applied when each open request was sent, and what that needs.
-    open: BTreeMap<(usize, RequestId), (Offset, Vec<Need>)>,
+    open: SortedMap<(usize, RequestId), (Offset, Vec<Need>)>,
     /// They are judged at the next tick, since the checks may see a response before the grant that preceded it.
     served: BTreeSet<Served>,
 }

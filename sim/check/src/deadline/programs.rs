@@ -1,7 +1,6 @@
 //! What excuses a program: faults on the servers, on itself and its peers, and on the programs that they depend on.
 
-use std::collections::BTreeSet;
-
+use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
 
 use super::{Deadline, Who};
@@ -25,7 +24,7 @@ impl Scene<'_> {
                 .collect()
         };
         !self.were_disturbed(model, &dependencies, self.at.time)
-            && peers.union(&dependencies).all(|needed| {
+            && peers.iter().chain(&dependencies).all(|needed| {
                 self.is_overdue(Deadline {
                     who: Who::ServersAnd(*needed),
                     ..deadline
@@ -46,7 +45,7 @@ impl Scene<'_> {
         was_hindered || self.were_disturbed(model, &model.dependencies_of(&peers), since)
     }
 
-    fn were_disturbed(&self, model: &Model, dependencies: &BTreeSet<NodeId>, since: SimTime) -> bool {
+    fn were_disturbed(&self, model: &Model, dependencies: &SortedSet<NodeId>, since: SimTime) -> bool {
         let disturbances = &self.nodes.disturbances;
         disturbances.during(since, self.at.time).any(|(disturbance, ended)| {
             // The heal restarts what a fault has stopped. What stays down has finished, as a migration does.

@@ -7,9 +7,9 @@ use core::cell::RefCell;
 use core::cmp::Reverse;
 use core::ops::RangeInclusive;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::ApiKey;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::deadline::slack;
@@ -34,11 +34,11 @@ pub(crate) struct Mishaps<'a> {
     model: &'a Model,
     nodes: &'a Nodes,
     /// The calls to other programs, by client and server.
-    calls: BTreeMap<NodeId, BTreeMap<NodeId, Vec<&'a Call>>>,
+    calls: SortedMap<NodeId, SortedMap<NodeId, Vec<&'a Call>>>,
     /// By client, the calls that failed, other than with an error that also occurs when all is well.
-    failures: BTreeMap<NodeId, Vec<&'a Call>>,
+    failures: SortedMap<NodeId, Vec<&'a Call>>,
     /// Remembers [`Mishaps::first_operation`].
-    first_operations: RefCell<BTreeMap<(NodeId, NodeId), Option<&'a str>>>,
+    first_operations: RefCell<SortedMap<(NodeId, NodeId), Option<&'a str>>>,
 }
 
 impl Deviation {
@@ -66,8 +66,8 @@ impl<'a> Mishaps<'a> {
         let mut mishaps = Mishaps {
             model,
             nodes,
-            calls: BTreeMap::new(),
-            failures: BTreeMap::new(),
+            calls: SortedMap::new(),
+            failures: SortedMap::new(),
             first_operations: RefCell::default(),
         };
         for call in all {
@@ -85,7 +85,7 @@ impl<'a> Mishaps<'a> {
     }
 
     /// The instances that call a program.
-    pub fn callers_of(&self, program: &str) -> BTreeSet<NodeId> {
+    pub fn callers_of(&self, program: &str) -> SortedSet<NodeId> {
         let is_meant = |server: &NodeId| self.model.contract.program_of(*server) == Some(program);
         let callers = self.calls.iter().filter(|(_, servers)| servers.keys().any(is_meant));
         callers.map(|(client, _)| *client).collect()
@@ -292,7 +292,7 @@ impl<'a> Mishaps<'a> {
     /// What the client's program usually asks of a server first, once it has received a record or a request.
     fn first_operation(&self, client: NodeId, server: NodeId) -> Option<&'a str> {
         let handling = &self.model.external.handling;
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut counts: SortedMap<&str, usize> = SortedMap::new();
         for peer in self.model.peers_of(client) {
             let Some(calls) = self.calls.get(&peer).and_then(|servers| servers.get(&server)) else {
                 continue;

@@ -3,8 +3,8 @@
 //! A load whose last request has failed goes on through most of `settle`, so a service that recovers can show it.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
 use sim_history::requests::{RequestOutcome, RequestResult};
 
 use crate::history::{At, Environment};
@@ -19,7 +19,7 @@ const RECOVERY: Duration = Duration::from_secs(70);
 #[derive(Default)]
 pub(super) struct Availability {
     /// The entries of `[[requests]]` that have had a request accepted, by name.
-    loads: BTreeMap<String, Load>,
+    loads: SortedMap<String, Load>,
     /// The number of the request that failed last.
     last_failed: Option<u64>,
     has_seen_fault: bool,

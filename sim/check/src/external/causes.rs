@@ -1,8 +1,7 @@
 //! What the wire shows of why a program has stalled or crashed.
 
-use std::collections::BTreeMap;
-
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Environment, Uid};
@@ -16,9 +15,9 @@ use crate::verdict::Unit;
 #[derive(Default)]
 pub(super) struct Causes {
     /// The error in the last response of each API that a client got: when, and how often in a row.
-    errors: BTreeMap<(NodeId, ApiKey), (At, ErrorCode, u64)>,
+    errors: SortedMap<(NodeId, ApiKey), (At, ErrorCode, u64)>,
     /// What each client was last told about the coordinator of a group or a transactional id.
-    coordinators: BTreeMap<(NodeId, String), (At, NodeId)>,
+    coordinators: SortedMap<(NodeId, String), (At, NodeId)>,
 }
 
 impl Causes {

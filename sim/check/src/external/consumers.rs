@@ -1,8 +1,7 @@
 //! Commits and skipped records, as far as the wire shows them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
 
 use crate::history::At;
@@ -162,9 +161,9 @@ impl Rule for Skips {
 #[derive(Default)]
 pub(crate) struct Resets {
     /// The offset that each client has looked up since its last fetch.
-    looked_up: BTreeMap<(NodeId, TopicPartition), Offset>,
+    looked_up: SortedMap<(NodeId, TopicPartition), Offset>,
     /// The positions that were refused since their last lookup was used.
-    refused: BTreeSet<(NodeId, TopicPartition)>,
+    refused: SortedSet<(NodeId, TopicPartition)>,
 }
 
 impl Rule for Resets {

@@ -1,7 +1,8 @@
 //! Tells a crash loop from a program that fails, is restarted and goes on.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+
+use broker_core::sorted::SortedMap;
 
 use super::backlog::uncommitted;
 use super::stalls::last_progress;
@@ -17,7 +18,7 @@ const STARTUP: Duration = Duration::from_secs(10);
 
 /// By the name of the programs, because a record goes to another instance when its owner fails.
 #[derive(Default)]
-pub(super) struct CrashLoops(BTreeMap<String, Streak>);
+pub(super) struct CrashLoops(SortedMap<String, Streak>);
 
 #[derive(Default)]
 struct Streak {

@@ -5,10 +5,10 @@
 //! from a shutdown.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use broker_core::config::millis;
 use broker_core::protocol::Request;
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{MemberRemoved, RemovalCause};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId};
 
@@ -22,7 +22,7 @@ pub(super) const SHAPE: &str = "members are evicted because they poll too late";
 const EVICTIONS: usize = 3;
 
 #[derive(Default)]
-pub(super) struct Evictions(BTreeMap<(NodeId, GroupId), Consumer>);
+pub(super) struct Evictions(SortedMap<(NodeId, GroupId), Consumer>);
 
 #[derive(Default)]
 struct Consumer {

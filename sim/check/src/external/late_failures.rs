@@ -1,9 +1,9 @@
 //! A program crashes or stands still long after the last fault, although it catches up in the end: late-failure.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::ApiKey;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 
 use super::backlog::{self, Task};
@@ -25,11 +25,11 @@ const PATIENCE: Duration = Duration::from_secs(65);
 #[derive(Default)]
 pub(super) struct LateFailures {
     /// Since when each member has had records to fetch.
-    behind: BTreeMap<NodeId, At>,
+    behind: SortedMap<NodeId, At>,
     /// The first of each instance.
-    crashes: BTreeMap<NodeId, Evidence>,
+    crashes: SortedMap<NodeId, Evidence>,
     /// The first of each instance, with its length when it was noted.
-    standstills: BTreeMap<NodeId, (Duration, Evidence)>,
+    standstills: SortedMap<NodeId, (Duration, Evidence)>,
 }
 
 impl LateFailures {
@@ -92,8 +92,8 @@ impl LateFailures {
     }
 
     /// They are dated at the end of the trial, so that a loss which follows from one decides the signature.
-    pub fn report(self, scene: &mut Scene<'_>, stalls: &Stalls, skipped: &BTreeSet<NodeId>) {
-        let mut findings = BTreeMap::new();
+    pub fn report(self, scene: &mut Scene<'_>, stalls: &Stalls, skipped: &SortedSet<NodeId>) {
+        let mut findings = SortedMap::new();
         for (node, (length, evidence)) in self.standstills {
             // By now the program may have shown that it is always that slow.
             if length > 2 * stalls.pace(node) {

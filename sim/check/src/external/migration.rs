@@ -1,8 +1,7 @@
 //! When a group changes between the classic and the consumer protocol, as far as responses show it.
 
-use std::collections::BTreeMap;
-
 use broker_core::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, MemberId};
 
 use crate::history::{At, SimTime};
@@ -11,7 +10,7 @@ use crate::history::{At, SimTime};
 pub(super) struct Migration {
     /// The members of the consumer protocol, each with when its next heartbeat is due. No response tells when the
     /// coordinator removes a member that is late.
-    due: BTreeMap<MemberId, SimTime>,
+    due: SortedMap<MemberId, SimTime>,
     /// The group has had such a member since its last classic rebalance.
     was_upgraded: bool,
     /// When one last joined as the only one, before the classic rebalance that follows a downgrade had ended.

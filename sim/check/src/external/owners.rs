@@ -6,11 +6,11 @@
 //! heartbeat fail, and there it is enough that the holder's session cannot have expired.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use broker_core::digest::digest_of;
 use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
 use broker_core::protocol::{ErrorCode, Request, Response, SyncGroupRequest};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, TopicName, TopicPartition};
 
 use super::migration::Migration;
@@ -23,12 +23,12 @@ use crate::verdict::{Check, Count, Ruling, Weakness};
 /// No partition is assigned to two members at once.
 #[derive(Default)]
 pub(crate) struct Owners {
-    groups: BTreeMap<GroupId, Group>,
+    groups: SortedMap<GroupId, Group>,
 }
 
 #[derive(Default)]
 struct Group {
-    members: BTreeMap<MemberId, Member>,
+    members: SortedMap<MemberId, Member>,
     migration: Migration,
 }
 
@@ -46,7 +46,7 @@ struct Member {
     assigned: Vec<TopicPartition>,
     assigned_at: At,
     /// The partitions that it holds, each with since when.
-    held: BTreeMap<TopicPartition, At>,
+    held: SortedMap<TopicPartition, At>,
     /// The overlaps that count if it turns out to be a member still.
     suspected: Vec<Overlap>,
 }
@@ -309,7 +309,7 @@ fn resolve(model: &Model, topics: impl IntoIterator<Item = (TopicName, Vec<Parti
 
 /// A group's leader gives each partition to one member.
 fn check_assignments(scene: &mut Scene<'_>, sync: &SyncGroupRequest) {
-    let (mut owners, name) = (BTreeMap::new(), scene.name());
+    let (mut owners, name) = (SortedMap::new(), scene.name());
     for (member, bytes) in &sync.assignments {
         for (topic, indexes) in Assignment::decode(bytes).unwrap_or_default().partitions {
             for label in indexes.iter().map(|index| format!("{topic}/{index}")) {

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
 use crate::durability::order::forgotten_producer;
@@ -113,7 +114,7 @@ pub(crate) struct SequenceGaps {
     /// The first sequence number that each producer has not sent.
     next: BTreeMap<Sequenced, i64>,
     /// By client and partition, while its latest batch lies beyond a gap.
-    gaps: BTreeMap<(NodeId, TopicPartition), Gap>,
+    gaps: SortedMap<(NodeId, TopicPartition), Gap>,
 }
 
 type Sequenced = (TopicPartition, ProducerId, ProducerEpoch);
@@ -184,7 +185,7 @@ impl Rule for SequenceGaps {
 
 /// A client waits before it repeats a request that has failed.
 #[derive(Default)]
-pub(crate) struct HastyRetries(BTreeMap<(NodeId, ApiKey), (SimTime, u32)>);
+pub(crate) struct HastyRetries(SortedMap<(NodeId, ApiKey), (SimTime, u32)>);
 
 /// Failed requests of one API per second that are tolerated: a process may have many clients and requests in flight.
 const BURST: u32 = 500;

@@ -1,9 +1,9 @@
 //! Real programs keep running, fail over with the cluster, and catch up after the heal.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use broker_core::protocol::{Request, Response};
+use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
@@ -43,7 +43,7 @@ pub(crate) struct Programs {
     /// As they were when the programs were asked to stop.
     overdue_commits: Option<stuck_commits::Overdue>,
     /// The instances with a violation, which says more than a suspicion about them.
-    failing: BTreeSet<NodeId>,
+    failing: SortedSet<NodeId>,
     has_stalled: bool,
     /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
     lag: Duration,
@@ -183,7 +183,7 @@ impl Programs {
         let overdue = self
             .overdue_commits
             .get_or_insert_with(|| stuck_commits::overdue(scene, model, &self.quiet, &self.stalls));
-        let failing = BTreeSet::from_iter(self.failing.iter().flat_map(|node| model.peers_of(*node)));
+        let failing = SortedSet::from_iter(self.failing.iter().flat_map(|node| model.peers_of(*node)));
         overdue.retain(|(group, _)| model.external.claims.users(group).all(|node| !failing.contains(&node)));
         stuck_commits::report(scene, model, overdue);
         core::mem::take(&mut self.late_failures).report(scene, &self.stalls, &failing);
@@ -294,7 +294,7 @@ impl Programs {
     }
 
     fn blame(&mut self, scene: &mut Scene<'_>, check: Check, shape: &str, evidence: Evidence) {
-        self.failing.extend(evidence.nodes());
+        self.failing.extend(evidence.nodes().iter().copied());
         match self.host_lag() {
             Some(lag) => self.undecided = Some(format!("{lag}; that may be why {}", evidence.text)),
             None => scene.violation(check, shape, &Notes::default(), || evidence),
@@ -317,7 +317,7 @@ impl Programs {
                 let topic = &model.topics[claim.uncommitted(model)?.topic?].name;
                 Some(format!("progress in {topic}, which group {} {why}", claim.group))
             });
-            self.unchecked.extend(notes.collect::<BTreeSet<_>>());
+            self.unchecked.extend(notes.collect::<SortedSet<_>>());
         }
         self.unchecked.extend(
             self.host_lag()

@@ -4,9 +4,9 @@
 //! this looks for its traces: an unanswered request, an error, a rebalance or an open transaction.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset};
 
 use super::stalls::LONGEST_TIMEOUT;
@@ -28,7 +28,7 @@ const STALE_METADATA: [ErrorCode; 4] = [
 
 #[derive(Default)]
 pub(super) struct Quiet {
-    programs: BTreeMap<NodeId, Troubles>,
+    programs: SortedMap<NodeId, Troubles>,
     last_tick: SimTime,
 }
 

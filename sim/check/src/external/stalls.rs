@@ -2,10 +2,10 @@
 
 use core::ops::Range;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::millis;
 use broker_core::protocol::{ErrorCode, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::backlog::{self, Task};
@@ -33,21 +33,21 @@ const CALLS_PER_RECORD: u32 = 4;
 pub(super) struct Stalls {
     progress: Option<At>,
     /// How many successful calls each instance had made by then.
-    earlier_calls: BTreeMap<NodeId, u32>,
+    earlier_calls: SortedMap<NodeId, u32>,
     /// When the programs last made progress, or their tasks were last listed.
     checked: SimTime,
     /// By the node of their tasks.
-    silences: BTreeMap<Option<NodeId>, Silence>,
+    silences: SortedMap<Option<NodeId>, Silence>,
     /// The longest silence that each program has ended by itself.
-    paces: BTreeMap<Option<NodeId>, Duration>,
+    paces: SortedMap<Option<NodeId>, Duration>,
     /// The offsets of the backlog that each running process has received.
-    backlogs: BTreeMap<(NodeId, TopicPartition), Range<Offset>>,
+    backlogs: SortedMap<(NodeId, TopicPartition), Range<Offset>>,
     /// The brokers that were killed or stopped, and refuse connections. Clients notice that at once.
-    refusing: BTreeSet<NodeId>,
+    refusing: SortedSet<NodeId>,
     /// When the cluster last lacked a leader or a controller.
     unavailable: SimTime,
     /// The instances that had been silent for too long when they were asked to stop, and since when.
-    silent_at_stop: BTreeMap<NodeId, At>,
+    silent_at_stop: SortedMap<NodeId, At>,
 }
 
 /// A time in which a program has work, and nothing moves.
@@ -198,7 +198,7 @@ impl Stalls {
     }
 
     fn note_silences(&mut self, scene: &Scene<'_>, model: &Model, tasks: &[Task]) {
-        let owners: BTreeSet<Option<NodeId>> = tasks.iter().map(|task| task.node).collect();
+        let owners: SortedSet<Option<NodeId>> = tasks.iter().map(|task| task.node).collect();
         self.silences.retain(|owner, _| owners.contains(owner));
         for owner in owners {
             let silence = self.silences.entry(owner).or_insert(Silence {

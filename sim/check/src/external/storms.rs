@@ -1,7 +1,6 @@
 //! A group of programs does not keep rebalancing without a cause: rebalance-storm.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId};
 
@@ -17,12 +16,12 @@ const ROUNDS: usize = 5;
 /// Counts from the last event of the environment. A member that has joined since then belongs to a running process.
 #[derive(Default)]
 pub(crate) struct RebalanceStorms {
-    groups: BTreeMap<GroupId, Churn>,
+    groups: SortedMap<GroupId, Churn>,
 }
 
 #[derive(Default)]
 struct Churn {
-    joined: BTreeSet<MemberId>,
+    joined: SortedSet<MemberId>,
     /// The last removal, until another member joins.
     removal: Option<Line>,
     rounds: Vec<Line>,

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use broker_core::config::IsolationLevel;
+use broker_core::sorted::SortedSet;
 use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::quiet::Quiet;
@@ -24,7 +25,7 @@ const RECORDS: i64 = 10;
 const SPAN: Duration = Duration::from_secs(5);
 
 /// The partitions whose owners have had nothing to do but commit them, for longer than any usual interval.
-pub(super) type Overdue = BTreeSet<(GroupId, TopicPartition)>;
+pub(super) type Overdue = SortedSet<(GroupId, TopicPartition)>;
 
 pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> Overdue {
     let external = &model.external;
@@ -85,7 +86,7 @@ fn evidence(scene: &Scene<'_>, model: &Model, claim: &Claim) -> Option<Evidence>
     let handling = &model.external.handling;
     let partition = claim.uncommitted(model)?;
     let committed = claim.committed(model).unwrap_or_default();
-    let members = BTreeSet::from_iter(model.external.claims.users(&claim.group));
+    let members = SortedSet::from_iter(model.external.claims.users(&claim.group));
     // A program need not repeat a commit that a fault has failed, if no further record arrives.
     let mut commits = handling.commits(claim.partition);
     let has_tried = commits.any(|(offset, call)| offset > committed && members.contains(&call.client));

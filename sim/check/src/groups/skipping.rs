@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::GroupProtocol;
 use broker_core::protocol::Acks;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -50,7 +51,7 @@ pub(super) fn copy_topics(workers: &WorkerGroup) -> Vec<&str> {
 /// there are none, such commits are still a violation unless the contract allows them: a crash would have lost the records.
 #[derive(Default)]
 pub(crate) struct SkippedProcessing {
-    early: BTreeMap<(usize, TopicPartition), Vec<EarlyCommit>>,
+    early: SortedMap<(usize, TopicPartition), Vec<EarlyCommit>>,
 }
 
 struct EarlyCommit {
@@ -284,7 +285,7 @@ fn check_outcome(
         ),
         (true, true) => {
             let stored = copies.iter().filter(|copy| place(copy).is_some());
-            let attempts: BTreeSet<_> = stored.clone().map(|copy| (copy.hop.from, copy.hop.attempts)).collect();
+            let attempts: SortedSet<_> = stored.clone().map(|copy| (copy.hop.from, copy.hop.attempts)).collect();
             let was_repeated = flags.has(Flags::REPROCESSED) || attempts.len() < stored.count();
             let clause = match workers.commit {
                 CommitMode::Transaction => Clause::AbortedTransaction,

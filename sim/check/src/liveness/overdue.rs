@@ -1,8 +1,8 @@
 //! Judges what a trial still waits for when it ends. Each wait gets one [`Reason`], which decides how it is reported.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId};
 
 use super::outages::held_up_by;
@@ -98,7 +98,7 @@ impl Settling<'_> {
         let is_explained = has_cause && !reasons.iter().any(is_open);
 
         // A client may lag in several partitions, and gets one finding.
-        let mut clients = BTreeMap::new();
+        let mut clients = SortedMap::new();
         for (wait, reason) in waits.iter().zip(reasons) {
             let ruling = match reason {
                 Reason::Overdue => Ruling::Violation,

@@ -2,8 +2,7 @@
 //!
 //! [`Findings`](crate::verdict::Findings) keeps only the earliest of each check, and those usually have one cause.
 
-use std::collections::BTreeMap;
-
+use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
 use crate::history::{At, SimTime};
@@ -92,7 +91,7 @@ pub(crate) struct Sightings {
     pub pipeline: Option<usize>,
     /// That of the next finding, if its rule has traced it.
     pub deviation: Option<Deviation>,
-    pub all: BTreeMap<Key, Vec<Sighting>>,
+    pub all: SortedMap<Key, Vec<Sighting>>,
 }
 
 impl Sightings {

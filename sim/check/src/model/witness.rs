@@ -6,8 +6,9 @@
 
 use core::mem::{Discriminant, discriminant};
 use core::ops::Range;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
+use broker_core::sorted::SortedSet;
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -373,7 +374,7 @@ pub(crate) struct Subject {
     /// The inputs.
     pub records: Vec<(TopicPartition, Offset)>,
     /// Without `records`: the partitions of the inputs, or none for all.
-    pub partitions: BTreeSet<TopicPartition>,
+    pub partitions: SortedSet<TopicPartition>,
     /// How a program may name the inputs in its output.
     pub ids: Vec<String>,
     pub outputs: Vec<Uid>,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::{Duty, Fate, Matched, Service, judge};
@@ -63,7 +64,7 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
         ));
     }
     // By group, input partition and output partition: the output of the latest input so far.
-    let mut latest: BTreeMap<(&GroupId, TopicPartition, usize), Attempt<'_>> = BTreeMap::new();
+    let mut latest: SortedMap<(&GroupId, TopicPartition, usize), Attempt<'_>> = SortedMap::new();
     for ((id, partition, ..), outputs) in inputs {
         let share = model.shares.find(id, partition).map(Progress::Share);
         let progress = share.or_else(|| model.groups.named(&id.0).map(Progress::Offsets));

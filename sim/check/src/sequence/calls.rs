@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use broker_core::protocol::ApiKey;
+use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 
@@ -164,7 +165,7 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     if failures.iter().any(is_at_work) {
         failures.retain(is_at_work);
     }
-    let mut kinds: BTreeMap<_, Vec<&Call>> = BTreeMap::new();
+    let mut kinds: SortedMap<_, Vec<&Call>> = SortedMap::new();
     for call in failures {
         let server = call.is_to_dependency().then_some(call.server);
         kinds

@@ -18,8 +18,8 @@ pub(crate) mod wording;
 
 use core::ops::Range;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{At, Printed, SimTime};
@@ -166,8 +166,8 @@ pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findi
     if model.contract.real_clients.is_empty() {
         return sequences;
     }
-    let mut leads = BTreeMap::new();
-    let mut explained = BTreeSet::new();
+    let mut leads = SortedMap::new();
+    let mut explained = SortedSet::new();
     findings.rewrite_witnesses(|finding| {
         let is_violation = finding.ruling == Worded::Violation;
         let is_forbidden = model.contract.forbidden.contains(&finding.check);

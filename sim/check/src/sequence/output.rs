@@ -5,6 +5,7 @@
 use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 
@@ -95,7 +96,7 @@ pub(super) fn steps(scope: &Scope<'_>, output: &[Printed]) -> Vec<Step> {
 
 /// The most interesting line of each pattern, in the order in which the patterns appeared.
 fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>> {
-    let nodes = BTreeMap::from_iter(
+    let nodes = SortedMap::from_iter(
         scope
             .model
             .contract
@@ -104,7 +105,7 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
             .map(|(node, name)| (name.as_str(), *node)),
     );
     let calls = scope.model.external.handling.calls.all().iter();
-    let mut dependencies = BTreeSet::new();
+    let mut dependencies = SortedSet::new();
     dependencies.extend(calls.filter(|call| scope.includes(call.client)).map(|call| call.server));
     let horizon = scope.horizon();
     let onset = scope.onset();

@@ -1,7 +1,6 @@
 //! Who received a finding's records, and who owned their partitions.
 
-use std::collections::BTreeMap;
-
+use broker_core::sorted::SortedMap;
 use broker_core::types::{Offset, TopicPartition};
 use reports::numbers::counted;
 
@@ -98,7 +97,7 @@ fn first_redelivery(scope: &Scope<'_>) -> Option<Step> {
 pub(super) fn assignments(scope: &Scope<'_>) -> Vec<Step> {
     let wording = Wording(scope.model);
     let records = &scope.subject.records;
-    let mut owners = BTreeMap::new();
+    let mut owners = SortedMap::new();
     let mut steps = Vec::new();
     let assignments = scope.model.external.handling.assignments.iter();
     for change in assignments.filter(|change| scope.includes(change.node)) {

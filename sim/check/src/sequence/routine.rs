@@ -1,8 +1,8 @@
 //! The errors that programs also get when all is well. No finding blames them.
 
 use core::ops::Range;
-use std::collections::BTreeSet;
 
+use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
 
 use super::AFTERMATH;
@@ -14,7 +14,7 @@ pub(crate) struct Routine {
     /// When all was well.
     periods: Vec<Range<SimTime>>,
     /// The error replies of those periods, by server.
-    errors: BTreeSet<(NodeId, Operation, Ending)>,
+    errors: SortedSet<(NodeId, Operation, Ending)>,
 }
 
 impl Routine {
@@ -59,7 +59,7 @@ impl Routine {
         }
         let mut routine = Routine {
             periods,
-            errors: BTreeSet::new(),
+            errors: SortedSet::new(),
         };
         for call in handling.calls.all() {
             if matches!(call.ending, Ending::ErrorStatus(_)) && routine.covers(call.ended.time) {

@@ -20,11 +20,11 @@ use crate::words::error_name;
 #[derive(Default)]
 pub(crate) struct Causes {
     probes: SortedSet<Uid>,
-    failed_sends: BTreeMap<ErrorCode, u64>,
-    unknown_sends: BTreeMap<ErrorCode, u64>,
+    failed_sends: SortedMap<ErrorCode, u64>,
+    unknown_sends: SortedMap<ErrorCode, u64>,
     /// The sends that were open when their producer's process ended.
     abandoned_sends: u64,
-    failed_commits: BTreeMap<ErrorCode, u64>,
+    failed_commits: SortedMap<ErrorCode, u64>,
     permissions: Permissions,
     topics: SortedMap<TopicId, TopicName>,
     sent: IndexedMap<TopicName, Volume>,
@@ -160,7 +160,7 @@ impl Causes {
         let was_sent_to = |topic: &String| self.sent.keys().any(|sent| *sent.0 == **topic);
         // The topics of a user's program are not known.
         let opened = self.consumers.iter().filter_map(|node| programs.get(node));
-        let mut has_input: BTreeMap<&String, bool> = opened.map(|name| (name, !self.sent.is_empty())).collect();
+        let mut has_input: SortedMap<&String, bool> = opened.map(|name| (name, !self.sent.is_empty())).collect();
         for group in &scenario.consumers {
             has_input.insert(&group.name, was_sent_to(&group.topic));
         }
@@ -190,7 +190,7 @@ impl Appended {
     }
 }
 
-fn errors(counts: &BTreeMap<ErrorCode, u64>) -> Errors {
+fn errors(counts: &SortedMap<ErrorCode, u64>) -> Errors {
     let named = counts.iter().map(|(&error, &count)| {
         let cause = cause_of(error).map(str::to_owned);
         (error_name(error), ErrorCount { count, cause })

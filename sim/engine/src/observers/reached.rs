@@ -6,6 +6,7 @@ use std::fmt::{self, Display, Formatter};
 
 use broker_core::config::{QuotaKind, ThrottleSide};
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{
     Branch, Event, GroupState, LogState, QuorumRole, RecordCause, RemovalCause, ReplicaRole, ResetCause,
     SharePartitionChange, SharePartitionChanged, StartCause, TransactionCause, TransactionPhase, TruncationCause,
@@ -275,9 +276,9 @@ impl Display for Mark {
 pub struct Reached {
     marks: BTreeSet<Mark>,
     /// When and where each order first occurred.
-    orders: BTreeMap<Order, (SimTime, NodeId)>,
+    orders: SortedMap<Order, (SimTime, NodeId)>,
     /// The latest mark of each node that was not routine.
-    latest: BTreeMap<NodeId, Mark>,
+    latest: SortedMap<NodeId, Mark>,
 }
 
 /// Two marks of one node with only routine between them. A node's first mark follows nothing.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use broker_core::disk::{DiskOp, DiskReply, FileName, SECTOR};
 use broker_core::protocol::RecordBatch;
 use broker_core::random::Random;
-use broker_core::sorted::IndexedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{Offset, TopicPartition};
 use bytes::Bytes;
 
@@ -306,7 +306,7 @@ impl Disk {
 
     /// Flips a bit in one batch of every partition's log. Returns which batches these are, by their base offsets.
     pub(super) fn damage(&mut self, random: &mut Random) -> Vec<(TopicPartition, Offset)> {
-        let mut batches: BTreeMap<TopicPartition, Vec<(FileName, u64, Offset)>> = BTreeMap::new();
+        let mut batches: SortedMap<TopicPartition, Vec<(FileName, u64, Offset)>> = SortedMap::new();
         for (name, file) in &self.files {
             let (FileName::Segment { partition, .. }, Some(cache)) = (*name, &file.cache) else {
                 continue;

@@ -1,8 +1,9 @@
 //! What a trial exchanges with the real world, and what it keeps about real clients. `external` acts on it.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -257,31 +258,31 @@ pub(super) struct External<'a> {
     pub is_paced: bool,
     pub stage: Stage,
     /// The clients that the plan waits for.
-    pub unready: BTreeSet<usize>,
+    pub unready: SortedSet<usize>,
     /// When each of those sent its first heartbeat as a member of a group.
-    pub first_heartbeats: BTreeMap<usize, SimTime>,
+    pub first_heartbeats: SortedMap<usize, SimTime>,
     /// The clients that wait for their dependencies before their first start.
-    pub unstarted: BTreeSet<usize>,
+    pub unstarted: SortedSet<usize>,
     /// Each client that has connected to another, with that other.
-    pub callers: BTreeSet<(usize, usize)>,
+    pub callers: SortedSet<(usize, usize)>,
     /// The clients that have been asked to stop for good.
-    pub stopped: BTreeSet<usize>,
+    pub stopped: SortedSet<usize>,
     /// By client.
-    pub restarts: BTreeMap<usize, Restarts>,
+    pub restarts: SortedMap<usize, Restarts>,
     pub queries: Vec<QueryRun>,
     /// The HTTP requests that have ended, with the time, by their numbers. Of a sequence, the last one is kept.
     pub requests: BTreeMap<u64, (At, RequestResult)>,
     pub catalog: Catalog,
     pub absences: Absences,
-    pub connections: BTreeMap<u64, Connection>,
+    pub connections: SortedMap<u64, Connection>,
     /// The same by their client's node and its number for them.
-    pub by_link: BTreeMap<(usize, u64), u64>,
+    pub by_link: SortedMap<(usize, u64), u64>,
     /// The connections between programs.
-    pub streams: BTreeMap<network::Connection, Stream>,
+    pub streams: SortedMap<network::Connection, Stream>,
     /// Their keys by the gateway's ids.
-    pub stream_ids: BTreeMap<u64, network::Connection>,
+    pub stream_ids: SortedMap<u64, network::Connection>,
     /// By user.
-    pub revocations: BTreeMap<String, Revocation>,
+    pub revocations: SortedMap<String, Revocation>,
     pub brokers: Option<RealBrokers>,
 }
 

@@ -1,8 +1,7 @@
 //! What counts against `limits.memory`.
 
-use std::collections::BTreeMap;
-
 use broker_core::disk::FileName;
+use broker_core::sorted::SortedMap;
 
 use super::engine::World;
 
@@ -19,10 +18,10 @@ impl World<'_> {
 
     /// Replicas share the bytes of their batches, so only the largest replica of each partition counts.
     fn log_bytes(&self) -> u64 {
-        let mut largest = BTreeMap::new();
+        let mut largest = SortedMap::new();
         let mut other_files = 0;
         for node in &self.nodes {
-            let mut logs = BTreeMap::new();
+            let mut logs = SortedMap::new();
             for (name, bytes) in node.disk.list() {
                 match name {
                     FileName::Segment { partition, .. } => *logs.entry(partition).or_insert(0) += bytes,

@@ -1,12 +1,12 @@
 //! What the world exchanges with the gateway when its servers are real Kafka nodes. `external` acts on it.
 
-use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use broker_core::config::ConfigChange;
 use broker_core::disk::DiskError;
 use broker_core::machine::{Input, Instant, Machine, Now, Output, RequestId};
 use broker_core::protocol::{Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId, TopicName};
 
@@ -70,9 +70,9 @@ pub(super) struct RealBrokers {
     /// The number that the gateway has for the first node's process. It follows those of the queries.
     pub first_process: usize,
     /// When each node was last started.
-    pub started: BTreeMap<usize, SimTime>,
+    pub started: SortedMap<usize, SimTime>,
     /// The last run of each node in which its disk failed, and how.
-    pub disk_errors: BTreeMap<usize, (u32, DiskError)>,
+    pub disk_errors: SortedMap<usize, (u32, DiskError)>,
 }
 
 impl RealBrokers {
@@ -90,8 +90,8 @@ impl RealBrokers {
             RealBrokers {
                 inputs,
                 first_process,
-                started: BTreeMap::new(),
-                disk_errors: BTreeMap::new(),
+                started: SortedMap::new(),
+                disk_errors: SortedMap::new(),
             },
             factory,
         )

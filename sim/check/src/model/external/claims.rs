@@ -1,8 +1,7 @@
 //! The partitions that each group has taken on, and what it has left to do in them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use broker_core::protocol::Request;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicId, TopicPartition};
 
@@ -12,13 +11,13 @@ use crate::model::{Model, Partition, Scene};
 
 #[derive(Default)]
 pub(crate) struct Claims {
-    claims: BTreeMap<(GroupId, TopicPartition), Claim>,
+    claims: SortedMap<(GroupId, TopicPartition), Claim>,
     /// The nodes that have joined each group, or have committed for it.
-    users: BTreeMap<GroupId, BTreeSet<NodeId>>,
+    users: SortedMap<GroupId, SortedSet<NodeId>>,
     /// The topics for which each group has tried to commit.
-    committing: BTreeSet<(GroupId, TopicId)>,
+    committing: SortedSet<(GroupId, TopicId)>,
     /// The nodes that have sent records to each topic.
-    pub writers: BTreeMap<TopicId, BTreeSet<NodeId>>,
+    pub writers: SortedMap<TopicId, SortedSet<NodeId>>,
 }
 
 /// The latest owner of a partition in a group.
@@ -128,12 +127,12 @@ impl Model {
                 .released
                 .is_none_or(|at| self.external.healed.is_some_and(|healed| healed <= at))
         };
-        let busy: BTreeSet<NodeId> = claims()
+        let busy: SortedSet<NodeId> = claims()
             .filter(|claim| is_kept(claim))
             .map(|claim| claim.node)
             .collect();
         let standing = || claims().filter(|claim| is_kept(claim) || !busy.contains(&claim.node));
-        let mut topics: BTreeMap<&GroupId, BTreeSet<TopicId>> = BTreeMap::new();
+        let mut topics: SortedMap<&GroupId, SortedSet<TopicId>> = SortedMap::new();
         for claim in standing().filter(|claim| claim.is_worked_on(self)) {
             topics.entry(&claim.group).or_default().insert(claim.partition.topic);
         }

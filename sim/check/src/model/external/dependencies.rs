@@ -1,18 +1,17 @@
 //! Which programs each program needs, and how they have replied to it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 
 use crate::history::{Exchange, ExchangeStep};
 use crate::model::Model;
 
 #[derive(Default)]
-pub(crate) struct Dependencies(BTreeMap<NodeId, Caller>);
+pub(crate) struct Dependencies(SortedMap<NodeId, Caller>);
 
 #[derive(Default)]
 struct Caller {
-    servers: BTreeSet<NodeId>,
+    servers: SortedSet<NodeId>,
     successes: u32,
 }
 
@@ -34,7 +33,7 @@ impl Dependencies {
 
 impl Model {
     /// A client and those that share its work: the instances of its program, and the members of its groups.
-    pub fn peers_of(&self, node: NodeId) -> BTreeSet<NodeId> {
+    pub fn peers_of(&self, node: NodeId) -> SortedSet<NodeId> {
         let program = self.contract.program_of(node);
         let clients = self.contract.names.keys().copied();
         let same_program = clients.filter(|other| {
@@ -45,8 +44,8 @@ impl Model {
     }
 
     /// The other programs that these have connected to or name in `depends_on`, directly or through another.
-    pub fn dependencies_of(&self, programs: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        let mut dependencies = BTreeSet::new();
+    pub fn dependencies_of(&self, programs: &SortedSet<NodeId>) -> SortedSet<NodeId> {
+        let mut dependencies = SortedSet::new();
         let mut unvisited = Vec::from_iter(programs.iter().copied());
         while let Some(node) = unvisited.pop() {
             let called = self

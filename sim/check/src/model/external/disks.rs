@@ -2,8 +2,8 @@
 
 use core::cmp::Reverse;
 use core::time::Duration;
-use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 use sim_history::disks::{ChangeKind, DiskEvent, FileChange, Undone};
@@ -20,7 +20,7 @@ const AFTERMATH: Duration = Duration::from_secs(60);
 pub(crate) struct Disks {
     /// Oldest first.
     pub damage: Vec<DiskDamage>,
-    writers: BTreeMap<NodeId, Writer>,
+    writers: SortedMap<NodeId, Writer>,
 }
 
 /// A write that was undone, refused or left unfinished.

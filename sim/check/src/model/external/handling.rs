@@ -2,10 +2,10 @@
 
 use core::cmp::Reverse;
 use core::ops::Range;
-use std::collections::BTreeMap;
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -16,14 +16,14 @@ use crate::history::{At, Environment, Link, SimTime, ThreadStall};
 #[derive(Default)]
 pub(crate) struct Handling {
     pub calls: Calls,
-    pub deliveries: BTreeMap<TopicPartition, Vec<Delivery>>,
+    pub deliveries: SortedMap<TopicPartition, Vec<Delivery>>,
     /// The offsets that programs asked to commit, each with the index of its call.
-    commits: BTreeMap<TopicPartition, Vec<(Offset, usize)>>,
+    commits: SortedMap<TopicPartition, Vec<(Offset, usize)>>,
     pub assignments: Vec<Assignment>,
     pub incidents: Vec<Incident>,
     thread_stalls: Vec<(At, NodeId, ThreadStall)>,
     /// The topics that Metadata responses have called unknown, with the first time for each client.
-    pub unknown_topics: BTreeMap<(NodeId, String), At>,
+    pub unknown_topics: SortedMap<(NodeId, String), At>,
     /// When Trial began to stop the programs for good.
     pub stopping: Option<At>,
 }

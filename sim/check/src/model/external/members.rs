@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
 use broker_core::protocol::{Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, PartitionsAssigned, PartitionsRevoked};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
 
@@ -14,17 +15,17 @@ use crate::model::Scene;
 
 #[derive(Default)]
 pub(crate) struct Members {
-    members: BTreeMap<GroupId, BTreeMap<MemberId, Member>>,
+    members: SortedMap<GroupId, SortedMap<MemberId, Member>>,
     /// The members that a coordinator has removed: when, their node, and their partitions.
     removed: BTreeMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
     /// The groups that each node has joined and not left, each with the run of its process that last joined.
-    pub joined: BTreeMap<(NodeId, GroupId), usize>,
+    pub joined: SortedMap<(NodeId, GroupId), usize>,
     /// When each node asked to leave a group.
     pub departures: BTreeSet<(NodeId, At)>,
     /// The classic groups whose members are not consumers, and whose assignments cannot be read.
-    pub foreign: BTreeSet<GroupId>,
+    pub foreign: SortedSet<GroupId>,
     /// The groups whose members use the consumer protocol, in which the brokers set the session timeout.
-    pub with_consumer_protocol: BTreeSet<GroupId>,
+    pub with_consumer_protocol: SortedSet<GroupId>,
     /// The longest session timeout of a classic member.
     pub longest_session: Duration,
 }
@@ -32,7 +33,7 @@ pub(crate) struct Members {
 pub(crate) struct Member {
     pub node: NodeId,
     /// Its partitions, each with when it heard of it.
-    pub assigned: BTreeMap<TopicPartition, At>,
+    pub assigned: SortedMap<TopicPartition, At>,
     /// When it last received an assignment; `None` while it joins.
     pub synced: Option<At>,
 }
@@ -154,7 +155,7 @@ impl Members {
             .entry(id.clone())
             .or_insert(Member {
                 node: scene.node,
-                assigned: BTreeMap::new(),
+                assigned: SortedMap::new(),
                 synced: None,
             });
         member.synced = Some(scene.at);
@@ -184,8 +185,8 @@ impl Members {
 
     pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {
         self.removed.retain(|_, (_, node, _)| *node != scene.node);
-        for (group, members) in &mut self.members {
-            for (id, mut member) in members.extract_if(.., |_, member| member.node == scene.node) {
+        for (group, members) in self.members.iter_mut() {
+            for (id, mut member) in members.extract_if(|_, member| member.node == scene.node) {
                 member.assign(scene.at, (group, &id), &[], out);
             }
         }
@@ -194,8 +195,8 @@ impl Members {
 
 impl Member {
     fn assign(&mut self, at: At, (group, id): (&GroupId, &MemberId), partitions: &[TopicPartition], out: &mut Output) {
-        let wanted: BTreeSet<TopicPartition> = partitions.iter().copied().collect();
-        let revoked = self.assigned.extract_if(.., |partition, _| !wanted.contains(partition));
+        let wanted: SortedSet<TopicPartition> = partitions.iter().copied().collect();
+        let revoked = self.assigned.extract_if(|partition, _| !wanted.contains(partition));
         let revoked: Vec<TopicPartition> = revoked.map(|(partition, _)| partition).collect();
         let added: Vec<TopicPartition> = wanted
             .into_iter()

@@ -22,10 +22,9 @@ mod resets;
 mod sends;
 mod transactions;
 
-use std::collections::BTreeMap;
-
 use broker_core::machine::RequestId;
 use broker_core::protocol::{RecordBatch, Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
 
@@ -70,16 +69,16 @@ pub(crate) struct External {
     pub dependencies: Dependencies,
     pub disks: Disks,
     /// The listings of the built-in databases that were searched for missing outputs.
-    pub stores: BTreeMap<NodeId, Result<String, String>>,
+    pub stores: SortedMap<NodeId, Result<String, String>>,
     /// The last stable offset of each partition when the programs were asked to stop for good.
-    final_offsets: Option<BTreeMap<TopicPartition, Offset>>,
+    final_offsets: Option<SortedMap<TopicPartition, Offset>>,
     /// What leaders have appended that invariants or pipelines may need, with the index of each partition.
     appended: Vec<(usize, RecordBatch)>,
     pub matcher: Matcher,
     resets: Resets,
     transactions: Transactions,
     /// By their numbers.
-    connections: BTreeMap<usize, Connection>,
+    connections: SortedMap<usize, Connection>,
     derived: Output,
 }
 
@@ -87,9 +86,9 @@ pub(crate) struct External {
 struct Connection {
     client: Option<NodeId>,
     /// The requests without a response, other than Produce.
-    open: BTreeMap<RequestId, (At, Request)>,
+    open: SortedMap<RequestId, (At, Request)>,
     /// The fetch offsets, which an incremental fetch leaves out.
-    positions: BTreeMap<TopicPartition, Offset>,
+    positions: SortedMap<TopicPartition, Offset>,
 }
 
 #[derive(Default)]

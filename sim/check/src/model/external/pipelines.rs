@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::digest::digest_of;
 use broker_core::protocol::Record;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
 use sim_schemas::Registry;
 
@@ -23,7 +24,7 @@ pub(crate) struct Pipelined {
     /// The ids that have fewer outputs than they need.
     pub open: BTreeSet<Id>,
     /// The ids in each open transaction, by partition and producer, each with its effect on [`Records::owed`].
-    undecided: BTreeMap<(usize, ProducerId), Vec<(Id, i64)>>,
+    undecided: SortedMap<(usize, ProducerId), Vec<(Id, i64)>>,
     /// With an aggregate, the operand of each input and dead letter, and the value of each result.
     pub values: BTreeMap<Uid, Id>,
     /// With an aggregate, the value in each row of the sink.
@@ -126,7 +127,7 @@ impl Pipelined {
             by_id: BTreeMap::new(),
             without_id: Records::default(),
             open: BTreeSet::new(),
-            undecided: BTreeMap::new(),
+            undecided: SortedMap::new(),
             values: BTreeMap::new(),
             row_values: Vec::new(),
             last_output: None,
@@ -436,7 +437,7 @@ impl Pipelined {
 
     /// The group that the scenario names, or else the groups of the programs that commit in the input topic or share it.
     /// One that they only used for a while counts only if there is no other.
-    pub fn groups<'a>(&self, model: &'a Model) -> BTreeSet<&'a GroupId> {
+    pub fn groups<'a>(&self, model: &'a Model) -> SortedSet<&'a GroupId> {
         let is_input = |id| {
             model
                 .find(id)
@@ -465,7 +466,7 @@ impl Pipelined {
                     .any(|node| model.contract.is_under_test(node)),
             });
         let (claims, _) = model.active_and_paused_claims();
-        let (active, former): (BTreeSet<_>, _) = groups.partition(|group| {
+        let (active, former): (SortedSet<_>, _) = groups.partition(|group| {
             model.shares.groups.contains_key(*group) || claims.iter().any(|claim| claim.group == **group)
         });
         if active.is_empty() { former } else { active }

@@ -3,10 +3,9 @@
 //! One process may have several consumers, which the wire does not tell apart. So a client's node is credited with the
 //! furthest of them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Response, ShareFetchPartitionResponse};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 use codecs::CODECS;
 
@@ -17,14 +16,14 @@ use crate::model::{Model, Scene};
 
 #[derive(Default)]
 pub(crate) struct Reads {
-    pub cursors: BTreeMap<(NodeId, TopicPartition), Cursor>,
+    pub cursors: SortedMap<(NodeId, TopicPartition), Cursor>,
     /// The last committed offset of each group and partition, and when it was committed.
-    pub committed: BTreeMap<(GroupId, TopicPartition), (Offset, At)>,
+    pub committed: SortedMap<(GroupId, TopicPartition), (Offset, At)>,
     /// The commits that led up to each of them, in the order of their offsets.
-    rises: BTreeMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
+    rises: SortedMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
     /// The highest offset that each group has committed since an operator last reset it.
-    pub highest: BTreeMap<(GroupId, TopicPartition), Offset>,
-    pub deleted: BTreeSet<TopicId>,
+    pub highest: SortedMap<(GroupId, TopicPartition), Offset>,
+    pub deleted: SortedSet<TopicId>,
 }
 
 /// A client in one partition.

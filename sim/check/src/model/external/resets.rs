@@ -4,9 +4,10 @@
 //! there.
 
 use core::ops::Range;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use broker_core::protocol::{ErrorCode, OffsetSpec, Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 
 use super::Reads;
@@ -18,7 +19,7 @@ use crate::verdict::Clause;
 const LOOKUPS: usize = 8;
 
 #[derive(Default)]
-pub(crate) struct Resets(BTreeMap<TopicPartition, BTreeMap<NodeId, Consumer>>);
+pub(crate) struct Resets(SortedMap<TopicPartition, SortedMap<NodeId, Consumer>>);
 
 #[derive(Default)]
 struct Consumer {
@@ -184,7 +185,7 @@ impl Model {
     /// The resets in a partition by the consumers of these groups, or by any program if there are no groups.
     pub fn resets_of<'a>(
         &'a self,
-        groups: &'a BTreeSet<&GroupId>,
+        groups: &'a SortedSet<&GroupId>,
         partition: TopicPartition,
     ) -> impl Iterator<Item = &'a Reset> {
         let resets = self
@@ -195,7 +196,7 @@ impl Model {
 
     /// Since when a partition's new records are the service's to process: its first fetch there, or the creation of a
     /// partition that was added to a topic which it already read.
-    pub fn subscribed_since(&self, groups: &BTreeSet<&GroupId>, partition: &Partition) -> Option<SimTime> {
+    pub fn subscribed_since(&self, groups: &SortedSet<&GroupId>, partition: &Partition) -> Option<SimTime> {
         // A fetch does not name its group, and each group has its own start.
         if groups.len() > 1 {
             return None;
@@ -218,7 +219,7 @@ impl Model {
 
     fn consumers_of<'a>(
         &'a self,
-        groups: &'a BTreeSet<&GroupId>,
+        groups: &'a SortedSet<&GroupId>,
         partition: TopicPartition,
     ) -> impl Iterator<Item = &'a Consumer> {
         let consumers = self.external.resets.0.get(&partition).into_iter().flatten();

@@ -4,9 +4,9 @@
 //! epoch, which tells a zombie from its successor.
 
 use core::num::NonZeroU32;
-use std::collections::BTreeMap;
 
 use broker_core::protocol::{Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, TransactionalId};
 
 use super::Output;
@@ -18,7 +18,7 @@ type Producer = (ProducerId, ProducerEpoch);
 
 #[derive(Default)]
 pub(super) struct Transactions {
-    open: BTreeMap<Producer, Open>,
+    open: SortedMap<Producer, Open>,
     begun: u32,
 }
 

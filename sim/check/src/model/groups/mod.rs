@@ -16,7 +16,6 @@ pub(crate) mod work;
 pub(crate) mod workers;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use broker_core::config::{GroupProtocol, MigrationPolicy, millis};
 use broker_core::machine::RequestId;
@@ -241,7 +240,7 @@ impl Group {
 
     /// How long members may put off joining. A classic consumer first auto-commits, and retries that for
     /// `max.poll.interval.ms` if one of its partitions no longer exists (KAFKA-16235).
-    pub fn futile_auto_commits(&self, model: &Model, nodes: &Nodes) -> BTreeMap<NodeId, Duration> {
+    pub fn futile_auto_commits(&self, model: &Model, nodes: &Nodes) -> SortedMap<NodeId, Duration> {
         let exists = |id| model.find(id).is_some_and(|partition| model.exists(partition));
         let delays = self.owners.all(nodes).filter_map(|(partition, owner)| {
             let config = &model.wire.clients.consumer(owner.node)?.config;

@@ -4,8 +4,9 @@
 //! that succeeded was done, and the mishaps of that period are ranked by how directly they explain the result.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{Fate, Input, Matched, Pipeline};
@@ -28,7 +29,7 @@ pub(super) struct Tracer<'a> {
     /// By their numbers, the rows of the source that have a result, each with when it was done.
     rows: BTreeMap<usize, SimTime>,
     /// The instances that write results.
-    writers: BTreeSet<NodeId>,
+    writers: SortedSet<NodeId>,
 }
 
 /// When an instance can have worked on an input.
@@ -54,7 +55,7 @@ impl<'a> Tracer<'a> {
             mishaps: Mishaps::of(model, nodes),
             records: BTreeMap::new(),
             rows: BTreeMap::new(),
-            writers: BTreeSet::new(),
+            writers: SortedSet::new(),
         };
         for records in pipeline.by_id.values() {
             tracer.add(records);
@@ -70,7 +71,9 @@ impl<'a> Tracer<'a> {
         if tracer.writers.is_empty() && pipeline.spec.source.is_some() {
             let deliveries = model.external.handling.deliveries.values().flatten();
             tracer.writers.extend(deliveries.map(|delivery| delivery.node));
-            tracer.writers.extend(model.external.claims.writers.values().flatten());
+            tracer
+                .writers
+                .extend(model.external.claims.writers.values().flatten().copied());
         }
         tracer.writers.retain(|node| model.contract.is_under_test(*node));
         tracer

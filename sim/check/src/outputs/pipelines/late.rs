@@ -1,8 +1,8 @@
 //! Outputs that follow the commit of their inputs, as those of a timer or a buffer do.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
+use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
 
 use super::{Pipeline, Tally, aggregates, unread};
@@ -39,7 +39,7 @@ pub(crate) fn stores_to_search(model: &Model) -> Vec<NodeId> {
         return Vec::new();
     }
     let calls = model.external.handling.calls.all().iter();
-    Vec::from_iter(BTreeSet::from_iter(calls.map(|call| call.server)))
+    Vec::from_iter(SortedSet::from_iter(calls.map(|call| call.server)))
 }
 
 impl<'a> Pipeline<'a> {

@@ -18,6 +18,7 @@ mod whereabouts;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::IsolationLevel;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, Offset};
 use reports::checked::Counts;
 use reports::numbers::counted;
@@ -324,9 +325,9 @@ impl Tally {
 struct Pipeline<'a> {
     model: &'a Model,
     pipeline: &'a Pipelined,
-    groups: BTreeSet<&'a GroupId>,
+    groups: SortedSet<&'a GroupId>,
     /// In each input partition the last record that has an output, and when that was appended.
-    answered: BTreeMap<usize, (Offset, At)>,
+    answered: SortedMap<usize, (Offset, At)>,
     /// Of the ids without an output. It is filled only at the end of the trial.
     whereabouts: BTreeMap<Id, Whereabouts>,
 }
@@ -369,7 +370,7 @@ struct Output {
 
 impl<'a> Pipeline<'a> {
     fn new(model: &'a Model, pipeline: &'a Pipelined) -> Pipeline<'a> {
-        let mut answered: BTreeMap<usize, (Offset, At)> = BTreeMap::new();
+        let mut answered: SortedMap<usize, (Offset, At)> = SortedMap::new();
         for records in pipeline.by_id.values() {
             let is_effective = |output: &&Traced| output.status(model).is_none_or(Status::is_effective);
             let row = records.rows.first().and(read_at(&pipeline.sink));

@@ -1,8 +1,8 @@
 //! An at-least-once service repeats an output only after a setback: needless-repeat.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::TopicId;
 
 use super::setbacks::Setbacks;
@@ -76,7 +76,7 @@ impl<'a> Repeat<'a> {
                 rows_written_by(service, setbacks, input, deliveries.last()?)?,
             )
         } else {
-            let mut by_topic: BTreeMap<TopicId, Vec<Traced>> = BTreeMap::new();
+            let mut by_topic: SortedMap<TopicId, Vec<Traced>> = SortedMap::new();
             for output in distinct(&records.outputs).filter(|output| output.is_committed(model)) {
                 by_topic
                     .entry(service.partition(output).topic)
@@ -87,7 +87,7 @@ impl<'a> Repeat<'a> {
             let stored = outputs
                 .iter()
                 .filter_map(|output| model.partitions[output.partition].ledger.at(output.offset));
-            let contents: BTreeSet<_> = stored.map(|record| record.fingerprint).collect();
+            let contents: SortedSet<_> = stored.map(|record| record.fingerprint).collect();
             (outputs.len(), contents.len() == outputs.len(), outputs.last()?.at)
         };
         deliveries.retain(|delivery| delivery.at <= until);

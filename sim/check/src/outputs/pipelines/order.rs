@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
+
 use super::{Pipeline, read_at, sole_input};
 use crate::history::At;
 use crate::model::external::Traced;
@@ -32,7 +34,7 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>) {
         if !input.is_committed(model) || order == OutputOrder::Key && input.key.is_none() {
             continue;
         }
-        let mut positions: BTreeMap<Destination, Vec<(i64, At)>> = BTreeMap::new();
+        let mut positions: SortedMap<Destination, Vec<(i64, At)>> = SortedMap::new();
         for output in records
             .outputs
             .iter()

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset};
 
 use super::setbacks::Setbacks;
@@ -71,13 +72,13 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>, setbacks: &Se
 }
 
 /// What each member of a consumer group has processed, in the order of delivery.
-fn work_by_member<'a>(service: &Pipeline<'a>) -> BTreeMap<NodeId, Vec<Work<'a>>> {
+fn work_by_member<'a>(service: &Pipeline<'a>) -> SortedMap<NodeId, Vec<Work<'a>>> {
     let model = service.model;
     let mut inputs = BTreeMap::new();
     for (id, records) in &service.pipeline.by_id {
         inputs.extend(sole_input(records).map(|input| ((input.partition, input.offset), (id, input, records))));
     }
-    let mut works: BTreeMap<NodeId, Vec<Work<'a>>> = BTreeMap::new();
+    let mut works: SortedMap<NodeId, Vec<Work<'a>>> = SortedMap::new();
     for partition in service.pipeline.input_partitions(model) {
         let claims = model
             .external

@@ -2,8 +2,9 @@
 //!
 //! Kafka orders records only within a partition, so readers would get them in any order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedSet;
 use broker_core::types::TopicId;
 
 use super::{Pipeline, sole_input};
@@ -43,7 +44,7 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>) {
     for ((.., topic), mut sequence) in sequences {
         sequence.sort_by_key(|written| written.output.at);
         let first = &sequence[0];
-        let mut used = BTreeSet::from([first.output.partition]);
+        let mut used = SortedSet::from([first.output.partition]);
         let stray = sequence.iter().find(|written| {
             used.insert(written.output.partition) && used.len() > partition_counts(model, topic, written.output.at)
         });
@@ -57,7 +58,7 @@ pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>) {
 fn partition_counts(model: &Model, topic: TopicId, at: At) -> usize {
     let partitions = model.partitions.iter().filter(|partition| partition.id.topic == topic);
     let creations = partitions.map(|partition| partition.created);
-    BTreeSet::from_iter(creations.filter(|created| *created <= Some(at.time))).len()
+    SortedSet::from_iter(creations.filter(|created| *created <= Some(at.time))).len()
 }
 
 fn report(scene: &mut Scene<'_>, service: &Pipeline<'_>, first: &Written<'_>, stray: &Written<'_>) {

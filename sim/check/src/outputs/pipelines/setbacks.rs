@@ -3,9 +3,9 @@
 //! A setback counts only for the programs that a pipeline's records can pass through, and only while it lasts.
 
 use core::ops::RangeInclusive;
-use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
+use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::Pipeline;
@@ -43,7 +43,7 @@ impl<'a> Setbacks<'a> {
             .groups
             .iter()
             .flat_map(|group| model.external.claims.users(group));
-        let consumers: BTreeSet<NodeId> = readers
+        let consumers: SortedSet<NodeId> = readers
             .filter(|node| service.groups.is_empty() && model.contract.is_under_test(*node))
             .chain(members)
             .flat_map(|node| model.peers_of(node))
@@ -120,8 +120,8 @@ impl<'a> Setbacks<'a> {
 fn disturbed(
     scene: &Scene<'_>,
     model: &Model,
-    consumers: &BTreeSet<NodeId>,
-    involved: &BTreeSet<NodeId>,
+    consumers: &SortedSet<NodeId>,
+    involved: &SortedSet<NodeId>,
 ) -> Vec<RangeInclusive<SimTime>> {
     let disturbances = &scene.nodes.disturbances;
     let all = Vec::from_iter(disturbances.during(SimTime(0), scene.at.time));
@@ -167,7 +167,7 @@ fn disturbed(
 }
 
 /// The programs that may take over work from `programs`: through a topic other than the pipeline's, or a shared server.
-fn later_stages(service: &Pipeline<'_>, programs: &BTreeSet<NodeId>) -> Vec<NodeId> {
+fn later_stages(service: &Pipeline<'_>, programs: &SortedSet<NodeId>) -> Vec<NodeId> {
     let model = service.model;
     let external = &model.external;
     let is_relay = |partition: TopicPartition| {
@@ -181,7 +181,7 @@ fn later_stages(service: &Pipeline<'_>, programs: &BTreeSet<NodeId>) -> Vec<Node
         .deliveries
         .iter()
         .filter(|(partition, _)| is_relay(**partition));
-    let readers: BTreeSet<NodeId> = relayed
+    let readers: SortedSet<NodeId> = relayed
         .flat_map(|(_, deliveries)| deliveries.iter().map(|delivery| delivery.node))
         .filter(|node| model.contract.is_under_test(*node))
         .collect();
@@ -192,7 +192,7 @@ fn later_stages(service: &Pipeline<'_>, programs: &BTreeSet<NodeId>) -> Vec<Node
         .copied()
         .filter(|node| !programs.contains(node));
     let sharers = others.filter(|node| {
-        !model.contract.shows_exchanges || !model.dependencies_of(&BTreeSet::from([*node])).is_disjoint(programs)
+        !model.contract.shows_exchanges || !model.dependencies_of(&SortedSet::from([*node])).is_disjoint(programs)
     });
     sharers.chain(readers).collect()
 }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicId};
 
 use super::sightings::{self, Holder, Place, Sightings};
@@ -26,18 +27,18 @@ pub(super) enum Whereabouts {
     DeadLetter(String),
     Declined(String),
     /// It is only in these places, each with the reason why that is no result.
-    Stranded(BTreeMap<String, &'static str>),
+    Stranded(SortedMap<String, &'static str>),
 }
 
 struct Survey<'a> {
     service: &'a Pipeline<'a>,
     sightings: Sightings,
     /// The instances that can decide the fate of an input.
-    deciders: BTreeSet<NodeId>,
+    deciders: SortedSet<NodeId>,
     /// How many ids had their output without a redelivery, which may be declined as a duplicate.
     successes: usize,
     /// For each place in words, how many of those it has, and how many ids without an output.
-    visits: BTreeMap<String, (usize, usize)>,
+    visits: SortedMap<String, (usize, usize)>,
 }
 
 pub(super) fn find(service: &Pipeline<'_>) -> BTreeMap<Id, Whereabouts> {
@@ -46,7 +47,7 @@ pub(super) fn find(service: &Pipeline<'_>) -> BTreeMap<Id, Whereabouts> {
         sightings: sightings::find(service),
         deciders: deciders(service),
         successes: 0,
-        visits: BTreeMap::new(),
+        visits: SortedMap::new(),
     };
     let mut missing = Vec::new();
     for (id, records) in service.pipeline.by_id.iter().filter(|(_, records)| records.has_input()) {
@@ -56,7 +57,7 @@ pub(super) fn find(service: &Pipeline<'_>) -> BTreeMap<Id, Whereabouts> {
         let is_success = !is_missing && is_single;
         survey.successes += usize::from(is_success);
         let places = survey.sightings.get(id).into_iter().flatten();
-        for place in BTreeSet::from_iter(places.map(|(place, _)| survey.describe(place))) {
+        for place in SortedSet::from_iter(places.map(|(place, _)| survey.describe(place))) {
             let (successes, failures) = survey.visits.entry(place).or_default();
             *successes += usize::from(is_success);
             *failures += usize::from(is_missing);
@@ -85,7 +86,7 @@ impl Survey<'_> {
         let outputs = self.service.outputs(records);
         let has_lost_output = outputs.iter().any(|(_, fate)| matches!(fate, Fate::Lost(_)));
         let mut endings = Vec::new();
-        let mut stranded = BTreeMap::new();
+        let mut stranded = SortedMap::new();
         for (place, at) in others {
             let objection = match self.objection(place) {
                 None if at.is_none() && was_refused_before => Some("which may be from before this hop"),
@@ -197,7 +198,7 @@ fn is_reread(service: &Pipeline<'_>, place: &Place) -> bool {
         || matches!(place.holder, Holder::Topic(topic, writer) if topics_read(service, &service.model.peers_of(writer)).contains(&topic))
 }
 
-fn topics_read(service: &Pipeline<'_>, readers: &BTreeSet<NodeId>) -> BTreeSet<TopicId> {
+fn topics_read(service: &Pipeline<'_>, readers: &SortedSet<NodeId>) -> SortedSet<TopicId> {
     let cursors = service.model.external.reads.cursors.iter();
     let own = cursors.filter(|((node, _), cursor)| readers.contains(node) && cursor.reached.is_some());
     own.map(|((_, partition), _)| partition.topic).collect()
@@ -205,7 +206,7 @@ fn topics_read(service: &Pipeline<'_>, readers: &BTreeSet<NodeId>) -> BTreeSet<T
 
 /// The instances on the way from a pipeline's input to its results. The dead letters of a program beside that way say
 /// nothing about this pipeline.
-fn deciders(service: &Pipeline<'_>) -> BTreeSet<NodeId> {
+fn deciders(service: &Pipeline<'_>) -> SortedSet<NodeId> {
     let model = service.model;
     let spec = &service.pipeline.spec;
     let writers = &model.external.claims.writers;
@@ -222,7 +223,7 @@ fn deciders(service: &Pipeline<'_>) -> BTreeSet<NodeId> {
         let mut servers = model.dependencies_of(&[node].into()).into_iter();
         servers.any(|called| model.contract.program_of(called) == Some(server))
     };
-    let mut deciders: BTreeSet<NodeId> = match &spec.sink {
+    let mut deciders: SortedSet<NodeId> = match &spec.sink {
         _ if spec.source.is_none() => programs().filter(|node| service.is_of_service(*node)).collect(),
         Some(Listed::Database(query)) => programs().filter(|node| calls(*node, &query.program)).collect(),
         Some(Listed::Stub(stub)) => programs().filter(|node| calls(*node, stub)).collect(),
@@ -233,11 +234,11 @@ fn deciders(service: &Pipeline<'_>) -> BTreeSet<NodeId> {
         }
     };
     loop {
-        let mut next = BTreeSet::from_iter(deciders.iter().flat_map(|node| model.peers_of(*node)));
+        let mut next = SortedSet::from_iter(deciders.iter().flat_map(|node| model.peers_of(*node)));
         let read = topics_read(service, &deciders);
         for (topic, nodes) in writers {
             if spec.source.is_some() && read.contains(topic) {
-                next.extend(nodes);
+                next.extend(nodes.iter().copied());
             } else if names::is_detour(name_of(topic)) && !nodes.is_disjoint(&deciders) {
                 next.extend(programs().filter(|node| topics_read(service, &[*node].into()).contains(topic)));
             }
@@ -287,7 +288,7 @@ impl Outputs {
     /// Names the endings that Trial has inferred, and warns if too many inputs took a side exit to test the main path.
     pub(super) fn note_side_exits(&mut self, service: &Pipeline<'_>) {
         let origin = service.pipeline.spec.origin();
-        let mut inferred = BTreeSet::new();
+        let mut inferred = SortedSet::new();
         for whereabouts in service.whereabouts.values() {
             if let Whereabouts::DeadLetter(place) | Whereabouts::Declined(place) = whereabouts {
                 inferred.insert(format!(

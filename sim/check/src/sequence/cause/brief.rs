@@ -1,7 +1,8 @@
 //! The parts of a headline: what went wrong in which sink, and the few events that led to it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::Offset;
 use reports::numbers::counted;
 
@@ -53,7 +54,7 @@ impl<'a> Case<'a> {
             .claims
             .all()
             .filter(|claim| self.scope.subject.nodes.contains(&claim.node));
-        let claimed = BTreeSet::from_iter(claims.map(|claim| claim.partition));
+        let claimed = SortedSet::from_iter(claims.map(|claim| claim.partition));
         external.pipelines.iter().find(|pipeline| {
             let mut inputs = pipeline.by_id.values().flat_map(|records| &records.inputs);
             inputs.any(|input| claimed.contains(&self.model.partitions[input.partition].id))
@@ -124,7 +125,7 @@ impl<'a> Case<'a> {
                     .count(),
             )
         };
-        let mut received: BTreeMap<_, Vec<(Offset, At, bool)>> = BTreeMap::new();
+        let mut received: SortedMap<_, Vec<(Offset, At, bool)>> = SortedMap::new();
         for records in self.all_records() {
             if let [input] = &records.inputs[..]
                 && !input.is_discarded
@@ -145,7 +146,7 @@ impl<'a> Case<'a> {
         let (own_partition, own_offset) = self.scope.subject.records[0];
         let mut affected = BTreeSet::new();
         let mut is_among_them = false;
-        for (&(process @ (node, _), partition), records) in &mut received {
+        for (&(process @ (node, _), partition), records) in received.iter_mut() {
             records.sort();
             let (_, first, is_handled) = records[0];
             let mut deliveries = handling.deliveries[&partition].iter();
@@ -165,7 +166,7 @@ impl<'a> Case<'a> {
                     && next.is_some_and(|(offset, ..)| own_offset < *offset);
             }
         }
-        let starts = BTreeSet::from_iter(received.keys().map(|(process, _)| process)).len();
+        let starts = SortedSet::from_iter(received.keys().map(|(process, _)| process)).len();
         let when = match affected.len() {
             _ if starts == 1 => "its start".to_owned(),
             count if count == starts => "each start".to_owned(),

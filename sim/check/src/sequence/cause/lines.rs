@@ -3,6 +3,7 @@
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
 use crate::history::{Printed, SimTime};
@@ -25,7 +26,7 @@ pub(super) struct Line<'a> {
 impl<'a> Lines<'a> {
     pub fn new(scope: &Scope<'_>, output: &'a [Printed]) -> Lines<'a> {
         let names = scope.model.contract.names.iter();
-        let nodes = BTreeMap::from_iter(names.map(|(node, name)| (name.as_str(), *node)));
+        let nodes = SortedMap::from_iter(names.map(|(node, name)| (name.as_str(), *node)));
         let mut patterns = BTreeMap::new();
         let mut lines = Vec::from_iter(output.iter().filter_map(|line| {
             let node = *nodes.get(&*line.program)?;

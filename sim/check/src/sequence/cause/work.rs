@@ -2,8 +2,8 @@
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
-use std::collections::BTreeSet;
 
+use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::Case;
@@ -54,7 +54,7 @@ impl<'a> Case<'a> {
             (None, records) => {
                 let all = records.into_iter().chain(self.all_records());
                 let sender = all.flat_map(|records| &records.sent).find_map(|uid| self.sender(*uid));
-                let mut callers = BTreeSet::new();
+                let mut callers = SortedSet::new();
                 callers.extend(self.model.external.handling.calls.all().iter().map(|call| call.client));
                 let contract = &self.model.contract;
                 let nodes = contract.real_clients.iter().copied().filter(|node| {
@@ -185,7 +185,7 @@ impl<'a> Case<'a> {
             .map(|hop| &hop.outputs[0])
             .max_by_key(|output| output.at)?;
         let position = self.position(hop);
-        let readers = BTreeSet::from_iter(
+        let readers = SortedSet::from_iter(
             self.deliveries(position)
                 .map(|delivery| self.model.contract.program_of(delivery.node)),
         );

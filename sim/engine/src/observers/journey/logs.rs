@@ -5,6 +5,7 @@ use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::{Header, RecordBatch};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
 use codecs::CODECS;
@@ -39,7 +40,7 @@ pub(super) type Records = Vec<(Offset, Record)>;
 /// The followed records of one partition.
 #[derive(Default)]
 pub(super) struct Partition {
-    pub logs: BTreeMap<NodeId, Log>,
+    pub logs: SortedMap<NodeId, Log>,
     /// The leader of the highest epoch so far.
     pub leader: Option<(LeaderEpoch, NodeId)>,
     /// The followed record that a leader last wrote at each offset, and in which epoch.
@@ -47,7 +48,7 @@ pub(super) struct Partition {
     /// The records that a new leader should have: written, and not yet removed by retention or compaction anywhere.
     pub expected: BTreeSet<Record>,
     /// The last offset that each group committed.
-    pub committed: BTreeMap<GroupId, Offset>,
+    pub committed: SortedMap<GroupId, Offset>,
 }
 
 impl Partition {
@@ -74,7 +75,7 @@ impl Partition {
 pub(super) struct Log {
     records: BTreeMap<Offset, Record>,
     /// While it leads: the last fetch offset of each follower.
-    pub fetched: BTreeMap<NodeId, Offset>,
+    pub fetched: SortedMap<NodeId, Offset>,
 }
 
 impl Log {

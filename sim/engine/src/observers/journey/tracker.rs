@@ -4,9 +4,10 @@
 //! range at that moment.
 
 use core::ops::Range;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use broker_core::protocol::{Acks, RecordBatch};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
@@ -23,9 +24,9 @@ pub(super) struct Tracker {
     selected: BTreeSet<Uid>,
     /// The selected records that were sent so far, and their copies.
     followed: BTreeSet<Uid>,
-    partitions: BTreeMap<TopicPartition, Partition>,
+    partitions: SortedMap<TopicPartition, Partition>,
     /// The segment files with which each log last started, until it is recovered.
-    disks: BTreeMap<(NodeId, TopicPartition), Vec<Bytes>>,
+    disks: SortedMap<(NodeId, TopicPartition), Vec<Bytes>>,
     /// The previous fact, if it was a truncation.
     truncation: Option<(Context, Offset)>,
     stations: Vec<Station>,
@@ -46,8 +47,8 @@ impl Tracker {
             names,
             selected: BTreeSet::new(),
             followed: BTreeSet::new(),
-            partitions: BTreeMap::new(),
-            disks: BTreeMap::new(),
+            partitions: SortedMap::new(),
+            disks: SortedMap::new(),
             truncation: None,
             stations: Vec::new(),
         }

@@ -7,7 +7,7 @@
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Timestamp, TopicName, TopicPartition};
 
@@ -30,17 +30,17 @@ pub(crate) struct SendTimes {
     /// The name of each client's program.
     programs: SortedMap<NodeId, String>,
     /// For each real client, whether each of its connections has named a library of [`STAMP_IN_SEND`].
-    libraries: BTreeMap<NodeId, BTreeMap<usize, bool>>,
-    clocks: BTreeMap<NodeId, WallClock>,
+    libraries: SortedMap<NodeId, SortedMap<usize, bool>>,
+    clocks: SortedMap<NodeId, WallClock>,
     /// The partition and the timestamp of the next send.
     next: Option<(TopicPartition, Timestamp)>,
     /// By uid, from 1.
     timestamps: Vec<Timestamp>,
     /// The timestamps of the records that each program has fetched.
     fetched: BTreeMap<String, BTreeSet<Timestamp>>,
-    latest: BTreeMap<(NodeId, TopicPartition), Timestamp>,
+    latest: SortedMap<(NodeId, TopicPartition), Timestamp>,
     /// By topic and program.
-    streams: BTreeMap<(TopicName, String), Stream>,
+    streams: SortedMap<(TopicName, String), Stream>,
 }
 
 /// What the records that one program wrote to one topic say about its timestamps.
@@ -53,7 +53,7 @@ struct Stream {
     out_of_order: u64,
     has_impossible_time: bool,
     has_fresh_record: bool,
-    senders: BTreeSet<NodeId>,
+    senders: SortedSet<NodeId>,
 }
 
 /// A topic whose records are timed from their requests, and the program that is the reason.
@@ -77,19 +77,20 @@ impl SendTimes {
         SendTimes {
             timer: Timer::new(warm_up, programs.clone(), true),
             programs,
-            libraries: BTreeMap::new(),
-            clocks: BTreeMap::new(),
+            libraries: SortedMap::new(),
+            clocks: SortedMap::new(),
             next: None,
             timestamps: Vec::new(),
             fetched: BTreeMap::new(),
-            latest: BTreeMap::new(),
-            streams: BTreeMap::new(),
+            latest: SortedMap::new(),
+            streams: SortedMap::new(),
         }
     }
 
     /// In real time, `host_start` is what the host's clock showed at time 0, in epoch milliseconds.
     pub fn set_real_clients(&mut self, nodes: &[NodeId], host_start: Option<u64>) {
-        self.libraries.extend(nodes.iter().map(|node| (*node, BTreeMap::new())));
+        self.libraries
+            .extend(nodes.iter().map(|node| (*node, SortedMap::new())));
         if let Some(start) = host_start {
             self.clocks
                 .extend(nodes.iter().map(|node| (*node, WallClock::of_host(start))));

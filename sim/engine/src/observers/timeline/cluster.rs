@@ -1,7 +1,6 @@
 //! The state of the cluster over time: outages, leaders, roles and groups.
 
-use std::collections::BTreeMap;
-
+use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, LeaderEpoch, MemberId, NodeId, TopicPartition};
 use reports_html::timeline::{
@@ -25,8 +24,8 @@ pub(super) fn add(timeline: &mut Timeline, items: &[Item], names: &Directory, en
         timeline,
         names,
         end,
-        outages: BTreeMap::new(),
-        groups: BTreeMap::new(),
+        outages: SortedMap::new(),
+        groups: SortedMap::new(),
     };
     for item in items.iter().filter(|item| Class::of(item.kind) == Class::Change) {
         let Some(node) = names.node_index(item.node) else {
@@ -47,15 +46,15 @@ struct Cluster<'a> {
     names: &'a Directory,
     end: f64,
     /// The index of each node's current outage.
-    outages: BTreeMap<usize, usize>,
-    groups: BTreeMap<GroupId, Group>,
+    outages: SortedMap<usize, usize>,
+    groups: SortedMap<GroupId, Group>,
 }
 
 #[derive(Default)]
 struct Group {
     state: &'static str,
     epoch: i32,
-    members: BTreeMap<MemberId, Vec<usize>>,
+    members: SortedMap<MemberId, Vec<usize>>,
     /// The index of its newest state in the timeline, and when that entry was made.
     newest: Option<(usize, f64)>,
 }

@@ -1,10 +1,11 @@
 //! The replicas' logs of one partition, around one offset.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem::{discriminant, take};
 use std::ops::RangeInclusive;
 
 use broker_core::protocol::RecordBatch;
+use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::numbers::counted;
@@ -48,7 +49,7 @@ pub(super) fn around(focus: &Focus, observed: Observed<'_>, is_kept: &[bool], ha
     let window = window(observed.items, partition, offset);
     let has_uids = has_uids && !names.is_internal(partition);
     let interval = seconds(observed.items.last()?.at) / SAMPLES;
-    let mut replicas: BTreeMap<NodeId, Replica> = BTreeMap::new();
+    let mut replicas: SortedMap<NodeId, Replica> = SortedMap::new();
     for (item, is_kept) in observed.items.iter().zip(is_kept) {
         let time = seconds(item.at);
         match &item.body {
@@ -90,7 +91,7 @@ pub(super) fn around(focus: &Focus, observed: Observed<'_>, is_kept: &[bool], ha
 
 /// Also keeps the last change of each log's offsets before every item that is kept, so that they stay exact there.
 pub(super) fn keep_offsets(items: &[Item], is_kept: &mut [bool]) {
-    let mut dropped: BTreeMap<(NodeId, Option<TopicPartition>), Vec<usize>> = BTreeMap::new();
+    let mut dropped: SortedMap<(NodeId, Option<TopicPartition>), Vec<usize>> = SortedMap::new();
     for (index, item) in items.iter().enumerate() {
         match &item.body {
             _ if is_kept[index] => take(&mut dropped)

@@ -14,10 +14,10 @@ mod select;
 mod transactions;
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use broker_core::machine::RequestId;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, LogRecovered, ReplicaRole};
 use broker_core::types::{NodeId, Offset};
 use reports_html::timeline::Kind;
@@ -53,7 +53,7 @@ pub(crate) struct Recorder {
     /// When the cluster had started. Until then, refused connections and requests are routine.
     started: Option<At>,
     /// The clients and servers whose last connection broke. Further failures to connect are routine.
-    disconnected: BTreeSet<(NodeId, NodeId)>,
+    disconnected: SortedSet<(NodeId, NodeId)>,
     /// What users' programs logged or printed.
     logged: Vec<Printed>,
     omitted: Omitted,
@@ -74,7 +74,7 @@ impl Recorder {
             applied: None,
             weight: 0,
             started: None,
-            disconnected: BTreeSet::new(),
+            disconnected: SortedSet::new(),
             logged: Vec::new(),
             omitted: Omitted::default(),
             transactions: Transactions::default(),

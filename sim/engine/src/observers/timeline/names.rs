@@ -1,6 +1,6 @@
 //! The names of a trial's nodes and partitions, and their indices in its timeline.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
@@ -13,11 +13,11 @@ use crate::words::Names;
 pub(super) struct Directory {
     nodes: Vec<(NodeId, String)>,
     first_client: NodeId,
-    topics: BTreeMap<TopicId, TopicName>,
-    members: BTreeMap<MemberId, NodeId>,
+    topics: SortedMap<TopicId, TopicName>,
+    members: SortedMap<MemberId, NodeId>,
     /// Each partition's index, once [`Directory::index_partitions`] has given it one. Those of a topic that was
     /// deleted and created again share theirs.
-    partitions: BTreeMap<TopicPartition, usize>,
+    partitions: SortedMap<TopicPartition, usize>,
 }
 
 impl Directory {
@@ -25,9 +25,9 @@ impl Directory {
         Directory {
             nodes: nodes.into_iter().collect(),
             first_client,
-            topics: BTreeMap::new(),
-            members: BTreeMap::new(),
-            partitions: BTreeMap::from([(TopicPartition::CLUSTER_METADATA, 0)]),
+            topics: SortedMap::new(),
+            members: SortedMap::new(),
+            partitions: SortedMap::from([(TopicPartition::CLUSTER_METADATA, 0)]),
         }
     }
 

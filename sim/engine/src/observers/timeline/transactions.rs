@@ -1,7 +1,6 @@
 //! Transactions as spans of time, from what their coordinators wrote.
 
-use std::collections::BTreeMap;
-
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{TransactionCause, TransactionChanged, TransactionPhase};
 use broker_core::types::TransactionalId;
 use reports_html::timeline::Transaction;
@@ -17,7 +16,7 @@ const OPEN: &str = "open";
 pub(super) struct Transactions {
     spans: Vec<Transaction>,
     /// The index of each id's transaction that is not complete.
-    current: BTreeMap<TransactionalId, usize>,
+    current: SortedMap<TransactionalId, usize>,
 }
 
 impl Transactions {
@@ -60,7 +59,7 @@ impl Transactions {
             return self.spans;
         }
         let mut merged: Vec<Transaction> = Vec::new();
-        let mut latest: BTreeMap<String, usize> = BTreeMap::new();
+        let mut latest: SortedMap<String, usize> = SortedMap::new();
         for span in self.spans {
             match latest.get(&span.id).map(|index| &mut merged[*index]) {
                 Some(last) if last.outcome == span.outcome && span.to - last.from <= end * MERGED_SHARE => {

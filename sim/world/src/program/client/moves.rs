@@ -1,12 +1,12 @@
 //! The requests with which an operator moves partitions, as `kafka-reassign-partitions.sh` sends them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use broker_core::config::{ConfigChange, ThrottleSide};
 use broker_core::protocol::{
     AlterPartitionReassignmentsRequest, ConfigResource, ElectLeadersRequest, IncrementalAlterConfigsRequest, Request,
 };
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicName, TopicPartition};
 
 use crate::faults::Procedure;
@@ -26,10 +26,10 @@ pub(crate) struct Move {
 #[derive(Default)]
 pub(super) struct Cleanup {
     /// The throttled replicas of each topic by side, as `PARTITION:BROKER`.
-    replicas: BTreeMap<TopicName, [BTreeSet<String>; 2]>,
+    replicas: SortedMap<TopicName, [SortedSet<String>; 2]>,
     /// The brokers that have a throttled rate.
-    brokers: BTreeSet<NodeId>,
-    elections: BTreeSet<TopicPartition>,
+    brokers: SortedSet<NodeId>,
+    elections: SortedSet<TopicPartition>,
 }
 
 impl Cleanup {
@@ -54,7 +54,7 @@ impl Cleanup {
             let entry = |broker: &NodeId| format!("{}:{broker}", one.partition.partition);
             leaders.extend(one.from.iter().map(entry));
             followers.extend(one.to.iter().filter(|broker| !one.from.contains(broker)).map(entry));
-            self.brokers.extend(one.from.iter().chain(&one.to));
+            self.brokers.extend(one.from.iter().chain(&one.to).copied());
         }
         let lists = self.replicas.iter().map(|(topic, sides)| {
             let lists = sides

@@ -34,7 +34,7 @@ impl World<'_> {
     fn next_to_start(&self) -> Option<usize> {
         let external = self.external.as_ref()?;
         external.unstarted.iter().copied().find(|client| {
-            let mut pending = external.unready.union(&external.unstarted);
+            let mut pending = external.unready.iter().chain(&external.unstarted);
             !pending.any(|other| self.depends_on(*client, *other))
         })
     }

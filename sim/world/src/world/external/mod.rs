@@ -22,9 +22,9 @@ mod requests;
 mod streams;
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{Endpoint, Listener, NodeId};
 use wire::{Absences, Catalog};
@@ -78,12 +78,12 @@ pub fn run<O: Observer>(
         is_paced: brokers.is_some(),
         brokers,
         stage: Stage::Working,
-        unready: BTreeSet::new(),
-        unstarted: BTreeSet::new(),
-        first_heartbeats: BTreeMap::new(),
-        callers: BTreeSet::new(),
-        stopped: BTreeSet::new(),
-        restarts: BTreeMap::new(),
+        unready: SortedSet::new(),
+        unstarted: SortedSet::new(),
+        first_heartbeats: SortedMap::new(),
+        callers: SortedSet::new(),
+        stopped: SortedSet::new(),
+        restarts: SortedMap::new(),
         queries: Vec::from_iter(scenario.queries().map(|(query, _)| QueryRun {
             query,
             number: 0,
@@ -93,11 +93,11 @@ pub fn run<O: Observer>(
         requests: BTreeMap::new(),
         catalog: Catalog::new(setup.seed).with_authorizer(scenario.node_authorizer()),
         absences: Absences::new(scenario.cluster.config.version),
-        connections: BTreeMap::new(),
-        by_link: BTreeMap::new(),
-        streams: BTreeMap::new(),
-        stream_ids: BTreeMap::new(),
-        revocations: BTreeMap::new(),
+        connections: SortedMap::new(),
+        by_link: SortedMap::new(),
+        streams: SortedMap::new(),
+        stream_ids: SortedMap::new(),
+        revocations: SortedMap::new(),
     };
     let report = engine::run(setup, cast, machines, Some(Box::new(external)), &mut observer);
     (report, injected, observer)

@@ -6,6 +6,7 @@ mod arithmetic;
 
 use std::collections::BTreeMap;
 
+use broker_core::sorted::SortedMap;
 use broker_core::types::Offset;
 use reports::checked::Counts;
 use reports::numbers::counted;
@@ -200,7 +201,7 @@ impl<'a> Aggregator<'a> {
 
     /// A service that never commits has passed an input once a later one of the partition is in its key's result.
     fn infer_progress(&self, keys: &mut [Key<'a>]) {
-        let mut passed: BTreeMap<usize, Offset> = BTreeMap::new();
+        let mut passed: SortedMap<usize, Offset> = SortedMap::new();
         for key in keys.iter().filter(|key| self.is_complete(key)) {
             let Some((last, _)) = key.inputs.last() else { continue };
             let terms = self.terms(key, |_| true);

@@ -1,6 +1,6 @@
 //! The administrator: creates the topics of a scenario, changes and moves them, and deletes them or their records.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
@@ -12,6 +12,7 @@ use broker_core::protocol::{
     UnregisterBrokerRequest,
 };
 use broker_core::random::Random;
+use broker_core::sorted::SortedMap;
 use broker_core::types::acl::{Acl, AclFilter};
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
 
@@ -39,11 +40,11 @@ pub(crate) struct Admin {
     /// topics, and so before the load.
     missing_settings: Vec<Request>,
     /// The quotas as the orders so far have left them.
-    quotas: BTreeMap<QuotaEntity, BTreeMap<QuotaKind, Option<u64>>>,
+    quotas: SortedMap<QuotaEntity, SortedMap<QuotaKind, Option<u64>>>,
     /// The config changes that were ordered, oldest first, without those of deleted topics.
     configs: Vec<(ConfigKey, ConfigChange)>,
     /// How many faults revoke each ACL that any has revoked.
-    revocations: BTreeMap<Acl, u32>,
+    revocations: SortedMap<Acl, u32>,
     /// The topics of the scenario, with as many partitions as they got.
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
@@ -103,9 +104,9 @@ impl Admin {
             cluster: Cluster::Empty,
             missing: topics.clone(),
             missing_settings: Vec::new(),
-            quotas: BTreeMap::new(),
+            quotas: SortedMap::new(),
             configs: Vec::new(),
-            revocations: BTreeMap::new(),
+            revocations: SortedMap::new(),
             topics,
             orders: VecDeque::new(),
             commands: Vec::new(),
