@@ -100,6 +100,8 @@ differences! {
     NewerApiVersions since V4_1;
     /// Topics no longer have the [`DEPRECATED_TOPIC_KEYS`](super::DEPRECATED_TOPIC_KEYS).
     DeprecatedConfigsRemoved since V4_1;
+    /// A topic with `compression.type=zstd` also serves the versions of Fetch from before that codec.
+    ZstdInOldFetches since V4_1;
 }
 
 impl Difference {

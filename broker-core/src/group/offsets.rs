@@ -244,11 +244,11 @@ impl Offsets {
         self.pending.range(key(i64::MIN)..=key(i64::MAX)).next().is_some()
     }
 
-    /// Whether the last change of a position is above the high watermark.
-    pub fn is_unreplicated(&self, group: &GroupId, partition: TopicPartition) -> bool {
+    /// Whether the last change of a position is at or above both `from` and the high watermark.
+    pub fn is_unreplicated(&self, group: &GroupId, partition: TopicPartition, from: Offset) -> bool {
         self.replaced
             .iter()
-            .any(|replaced| replaced.partition == partition && replaced.group == *group)
+            .any(|replaced| replaced.at >= from && replaced.partition == partition && replaced.group == *group)
     }
 
     /// The partitions in which a group has a position, committed or pending.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_core::authorizer::{Acls, Authorizer};
-use broker_core::config::BrokerConfigs;
+use broker_core::config::{BrokerConfigs, TopicCompression};
 use broker_core::random::Random;
 use broker_core::trace::{Event, PartitionChanged};
 use broker_core::types::{NodeId, Offset, RackId, TopicId, TopicName, TopicPartition};
@@ -15,6 +15,8 @@ pub struct Catalog {
     ids: BTreeMap<String, TopicId>,
     /// The name and partition count of each, also after it was deleted.
     topics: BTreeMap<TopicId, (TopicName, i32)>,
+    /// The `compression.type` of each, as of an offset in the metadata log.
+    compression: BTreeMap<TopicId, (Offset, TopicCompression)>,
     /// The latest state of each partition.
     partitions: BTreeMap<TopicPartition, PartitionChanged>,
     /// The dynamic configs of brokers, as of `configured_at` in the metadata log.
@@ -53,6 +55,17 @@ impl Catalog {
             Event::TopicCreated(fact) if !self.topics.contains_key(&fact.topic) => {
                 self.ids.insert(fact.name.to_string(), fact.topic);
                 self.topics.insert(fact.topic, (fact.name.clone(), 0));
+                self.compression
+                    .insert(fact.topic, (fact.offset, fact.config.compression_type));
+            }
+            Event::TopicConfigured(fact)
+                if self
+                    .compression
+                    .get(&fact.topic)
+                    .is_some_and(|(at, _)| *at < fact.offset) =>
+            {
+                self.compression
+                    .insert(fact.topic, (fact.offset, fact.config.compression_type));
             }
             Event::BrokerConfigured(fact) if self.configured_at < Some(fact.offset) => {
                 self.configured_at = Some(fact.offset);
@@ -92,6 +105,16 @@ impl Catalog {
     /// The name of the topic, unless it was deleted.
     pub(crate) fn current_name(&self, id: TopicId) -> Option<&TopicName> {
         self.name(id).filter(|name| self.id(&name.0) == Some(id))
+    }
+
+    /// Whether a broker has a log of this partition with `compression.type=zstd`.
+    pub(crate) fn has_zstd_log(&self, broker: NodeId, partition: TopicPartition) -> bool {
+        matches!(
+            self.compression.get(&partition.topic),
+            Some((_, TopicCompression::Zstd))
+        ) && self
+            .state(partition)
+            .is_some_and(|state| state.replicas.contains(&broker))
     }
 
     /// The `broker.rack` of a broker.

@@ -121,7 +121,7 @@ impl Shard {
         for (index, (partition, position)) in found.into_iter().enumerate() {
             let asked = request.partitions.as_ref().map_or(partition, |asked| asked[index]);
             let is_pending = self.offsets.is_pending(&request.group, partition)
-                || is_old(host.config) && self.offsets.is_unreplicated(&request.group, partition);
+                || is_old(host.config) && self.offsets.is_unreplicated(&request.group, partition, self.loaded_end);
             if must_be_stable && is_pending {
                 response.unstable.push(asked);
             } else {

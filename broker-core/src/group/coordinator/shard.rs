@@ -51,6 +51,8 @@ pub(super) struct Shard {
     pub(super) named: SortedSet<GroupId>,
     /// The topics with offsets here that were deleted before the partition was loaded.
     pub(super) missed_deletions: SortedSet<TopicId>,
+    /// The end of what it has loaded. It has written the records from there on itself.
+    pub(super) loaded_end: Offset,
     /// The quirk `group-load-partial-state`.
     answers_while_loading: bool,
     next_expiry_check: Instant,
@@ -195,7 +197,14 @@ impl Shard {
     }
 
     fn try_to_carry_out(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, decision: Decision) -> bool {
-        let appended = self.append(ctx, host, &decision.records);
+        let assigns =
+            |(_, response): &(ReplyTo, Response)| matches!(response, Response::SyncGroup(body) if body.error.is_ok());
+        let allowed = if decision.replies.iter().any(assigns) {
+            self.check_min_isr(host, &decision.records)
+        } else {
+            Ok(())
+        };
+        let appended = allowed.and_then(|()| self.append(ctx, host, &decision.records));
         if appended.is_ok() {
             for fact in decision.facts {
                 ctx.out.trace(fact);
@@ -293,6 +302,7 @@ impl coordinator::Shard for Shard {
             clients: SortedMap::new(),
             named: SortedSet::new(),
             missed_deletions: SortedSet::new(),
+            loaded_end: Offset::ZERO,
             answers_while_loading: host.quirks.group_load_partial_state,
             next_expiry_check: ctx.now + millis(host.config.offsets_retention_check_interval_ms),
             paused_until: None,
@@ -338,6 +348,7 @@ impl coordinator::Shard for Shard {
             end,
             digest: self.digest(),
         }));
+        self.loaded_end = end;
         self.groups.loaded_with(host.topics, ctx.now);
         self.start_share_sessions(ctx, host);
         self.note_missed_deletions(host.topics);

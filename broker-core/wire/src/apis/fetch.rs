@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::config::Difference;
 use broker_core::protocol::{self as core, ErrorCode, FetchMetadata, IsolationLevel, OffsetSpec, RecordBatch};
 use broker_core::types::acl::Operation;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
@@ -17,6 +18,8 @@ use super::convert::{Layout, broker_id, by_name, by_topic, epoch, text, topic_id
 use super::offsets_topic;
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
+/// The first version of Fetch whose clients know zstd (KIP-110).
+const WITH_ZSTD: i16 = 10;
 /// The first version of Fetch that a follower serves (KIP-392).
 const WITH_RACK: i16 = 11;
 /// The first version of Fetch with topic ids.
@@ -24,10 +27,16 @@ const BY_ID: i16 = 13;
 
 pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -> Plan<kafka::FetchResponse> {
     let (mut partitions, mut indexes, mut unknown) = (Vec::new(), BTreeMap::new(), Vec::new());
+    let refuses_zstd = call.version < WITH_ZSTD && !cx.config.version.has(Difference::ZstdInOldFetches);
     // A session keeps the partitions that do not exist, and reports their errors each time.
     let resolve = |name: &str, id, index| match call.version {
         BY_ID.. => Ok(TopicPartition::new(topic_id(id), index)),
-        _ => cx.partition(name, id, index),
+        _ => match cx.partition(name, id, index)? {
+            partition if refuses_zstd && cx.catalog.has_zstd_log(call.broker, partition) => {
+                Err(ErrorCode::UnsupportedCompressionType)
+            }
+            partition => Ok(partition),
+        },
     };
     for topic in request.topics {
         let mut refused = Vec::new();
@@ -52,7 +61,8 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                     PartitionData::default()
                         .with_partition_index(wanted.partition)
                         .with_error_code(cx.topic_denial(Operation::Read, &topic.topic).unwrap_or(error) as i16)
-                        .with_high_watermark(-1),
+                        .with_high_watermark(-1)
+                        .with_records((error != ErrorCode::UnsupportedCompressionType).then(Bytes::new)),
                 ),
             }
         }

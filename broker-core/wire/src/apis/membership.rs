@@ -84,14 +84,14 @@ pub(super) fn find_coordinator(
     })
 }
 
-pub(super) fn join(_: Context<'_>, call: Call, asked: kafka::JoinGroupRequest) -> Plan<kafka::JoinGroupResponse> {
+pub(super) fn join(cx: Context<'_>, call: Call, asked: kafka::JoinGroupRequest) -> Plan<kafka::JoinGroupResponse> {
     if asked.protocols.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
     let protocols = asked.protocols.iter();
     if protocols.clone().map(|of| of.metadata.len()).sum::<usize>() > MAX_JOIN_METADATA {
         let answer = core::JoinGroupResponse::error(ErrorCode::UnknownServerError, optional(&asked.member_id));
-        return Plan::respond(joined(call, &asked.protocol_type, answer));
+        return Plan::respond(joined(cx, call, &asked.protocol_type, answer));
     }
     let mut request = core::JoinGroupRequest {
         group: asked.group_id.as_str().into(),
@@ -108,27 +108,33 @@ pub(super) fn join(_: Context<'_>, call: Call, asked: kafka::JoinGroupRequest) -
             .map(|of| (of.name.as_str().into(), of.metadata.clone()))
             .collect(),
     };
-    Plan::chain(request.clone(), move |_, answer: core::JoinGroupResponse| {
+    Plan::chain(request.clone(), move |cx, answer: core::JoinGroupResponse| {
         if answer.error != ErrorCode::MemberIdRequired || call.version >= 4 {
-            return Plan::Done(joined(call, &request.protocol_type, answer));
+            return Plan::Done(joined(cx, call, &request.protocol_type, answer));
         }
         // Before KIP-394 a client did not come back with its id.
         request.member = answer.member;
-        Plan::ask(request.clone(), move |_, answer| {
-            joined(call, &request.protocol_type, answer)
+        Plan::ask(request.clone(), move |cx, answer| {
+            joined(cx, call, &request.protocol_type, answer)
         })
     })
 }
 
-fn joined(call: Call, protocol_type: &str, mut answer: core::JoinGroupResponse) -> kafka::JoinGroupResponse {
+fn joined(
+    cx: Context<'_>,
+    call: Call,
+    protocol_type: &str,
+    mut answer: core::JoinGroupResponse,
+) -> kafka::JoinGroupResponse {
     // A leader that cannot be told to skip the assignment is not told that it leads (KIP-814).
     if answer.skip_assignment && call.version < 9 {
         (answer.skip_assignment, answer.leader, answer.members) = (false, None, Vec::new());
     }
-    let is_from_group = !matches!(
-        answer.error,
-        ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress
-    );
+    let names_member = !cx.config.version.has(Difference::NewGroupCoordinator)
+        || !matches!(
+            answer.error,
+            ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress
+        );
     let members = answer.members.into_iter().map(|member| {
         JoinGroupResponseMember::default()
             .with_member_id(text(member.member))
@@ -147,7 +153,7 @@ fn joined(call: Call, protocol_type: &str, mut answer: core::JoinGroupResponse) 
         )
         .with_leader(answer.leader.map(text).unwrap_or_default())
         .with_skip_assignment(answer.skip_assignment)
-        .with_member_id(answer.member.filter(|_| is_from_group).map(text).unwrap_or_default())
+        .with_member_id(answer.member.filter(|_| names_member).map(text).unwrap_or_default())
         .with_members(members.collect())
 }
 
