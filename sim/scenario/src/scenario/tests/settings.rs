@@ -325,3 +325,12 @@ fn kafka_3_9_has_its_own_defaults_also_in_a_written_file() {
         i64::MAX as u64
     );
 }
+
+#[test]
+fn only_kafka_3_9_has_a_message_format() {
+    for (version, is_valid) in [("3.9", true), ("4.1", false), ("4.4", false)] {
+        let text =
+            format!("cluster.version = '{version}'\n[[topics]]\nname = 't'\nconfig.'message.format.version' = '2.8'");
+        assert_eq!(parse("test", "test.toml", &text).is_ok(), is_valid, "{version}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Refuses what the cluster's version of Kafka does not have.
 
-use broker_core::config::{Difference, GroupProtocol, KafkaVersion};
+use broker_core::config::{DEPRECATED_TOPIC_KEYS, Difference, GroupProtocol, KafkaVersion};
 
 use super::Judge;
 use crate::toml_file::error::Problem;
@@ -10,13 +10,16 @@ impl Judge<'_> {
     pub(super) fn version(&mut self) {
         let scenario = self.scenario;
         let config = &scenario.cluster.config;
+        if config.version.has(Difference::DeprecatedConfigsRemoved) {
+            self.removed_topic_configs();
+        }
         if config.version == KafkaVersion::LATEST {
             return;
         }
         for setting in Remark::Newer.all(self.marks) {
             let message = format!("`{}` cannot be set to this in Kafka {}", setting.name, config.version);
             self.found
-                .push(Problem::new(setting.span, message).hint(upgrade(KafkaVersion::LATEST)));
+                .push(Problem::new(setting.span, message).hint(way_out(KafkaVersion::LATEST)));
         }
         if config.eligible_leader_replicas_version > 0 {
             let path = "cluster.config.eligible.leader.replicas.version";
@@ -43,18 +46,28 @@ impl Judge<'_> {
         }
     }
 
+    fn removed_topic_configs(&mut self) {
+        for setting in Remark::NoEffect.all(self.marks) {
+            if DEPRECATED_TOPIC_KEYS.iter().any(|(key, _)| *key == setting.name) {
+                let message = format!("Kafka 4 has removed `{}`", setting.name);
+                self.found
+                    .push(Problem::new(setting.span, message).hint(way_out(KafkaVersion::V3_9)));
+            }
+        }
+    }
+
     fn require(&mut self, path: &str, difference: Difference, feature: &str) {
         let version = self.scenario.cluster.config.version;
         if !version.has(difference) {
             self.add(
                 path,
                 format!("Kafka {version} has no {feature}"),
-                upgrade(difference.since()),
+                way_out(difference.since()),
             );
         }
     }
 }
 
-fn upgrade(version: KafkaVersion) -> String {
+fn way_out(version: KafkaVersion) -> String {
     format!("set `version = \"{version}\"` in `[cluster]`, or remove it")
 }
