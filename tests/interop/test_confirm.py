@@ -56,6 +56,20 @@ def test_a_loss_at_acks_1_is_confirmed_and_repeats(tmp_path):
     assert second["digest"] == first["digest"]
 
 
+def test_a_scenario_of_kafka_3_9_runs_on_that_release_alone(tmp_path: Path) -> None:
+    older = tmp_path / "older.toml"
+    older.write_text(CUT_OFF.read_text().replace("[cluster]", '[cluster]\nversion = "3.9"'))
+    jars = INSTALLED / "kafka-3.9.2"
+    result, text = trial(tmp_path / "out", 1, "confirm", older, "--seed=0", "--kafka", jars)
+    assert result["signature"].startswith("lost-write")
+    assert "confirmed on Kafka 3.9.2 in 1 of 1 seed" in text
+    assert "Kafka version: 3.9.2" in (tmp_path / "out/older/0/kafka.broker-1.log").read_text()
+
+    command = [TRIAL, "confirm", str(CUT_OFF), f"--kafka={jars}"]
+    refused = subprocess.run(command, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True)
+    assert "the jars are of another major version" in refused.stderr
+
+
 def test_acks_all_loses_nothing(tmp_path):
     safe = tmp_path / "safe.toml"
     safe.write_text(CUT_OFF.read_text().replace('acks = "1"', 'acks = "all"'))

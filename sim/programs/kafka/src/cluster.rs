@@ -190,6 +190,11 @@ impl Cluster {
         let Some(node) = self.nodes.iter().find(|node| Some(node.id) == self.layout.controller) else {
             return Ok(());
         };
+        // Kafka 3.9 fails to start as a candidate if it is the only voter.
+        let voters = self.nodes.iter().filter(|node| node.roles != Roles::Broker).count();
+        if voters == 1 && self.config.version == KafkaVersion::V3_9 {
+            return Ok(());
+        }
         let log = node.log_directory(folder).join(METADATA_FOLDER);
         fs::create_dir_all(&log)?;
         let vote = format!(r#""leaderId":-1,"leaderEpoch":1,"votedId":{}"#, node.id);
