@@ -2,8 +2,6 @@
 
 from typing import Any
 
-from typing import Any
-
 from context import Call, listed, step
 from wire import check
 

@@ -240,6 +240,9 @@ impl<'a> Run<'a> {
             self.connections.remove(&(broker, false));
         }
         let api = ApiKey::try_from(R::KEY).expect("a request has a known key");
+        let has_empty_transaction = items(&response["transaction_states"])
+            .iter()
+            .any(|of| of["transaction_state"] == "Empty");
         self.exchanges.push(Exchange {
             api: format!("{api:?}"),
             version,
@@ -249,6 +252,9 @@ impl<'a> Run<'a> {
             accepted: TIERED_CONFIGS.map(|key| ("tiered-configs", key.to_owned())).into(),
             is_last: false,
         });
+        if self.is_older() && has_empty_transaction {
+            self.accept("empty-transaction", "transaction_start_time_ms");
+        }
     }
 
     pub fn last(&mut self) -> &mut Exchange {

@@ -9,6 +9,7 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     responses_equal_those_recorded_from_kafka,
     share_responses_equal_those_recorded_from_kafka,
+    older_responses_equal_those_recorded_from_kafka,
 ];
 
 fn responses_equal_those_recorded_from_kafka(place: &Place) {
@@ -27,6 +28,15 @@ fn share_responses_equal_those_recorded_from_kafka(place: &Place) {
         include_str!("../../../kafka/requests/responses-4.4.txt"),
     );
     missing.retain(|(api, _)| api.contains("Share"));
+    assert_eq!(missing, [], "record these with `tests/kafka/compare --record requests`");
+}
+
+fn older_responses_equal_those_recorded_from_kafka(place: &Place) {
+    let missing = compare(
+        place,
+        include_str!("../../../kafka/requests/cluster-3.9.toml"),
+        include_str!("../../../kafka/requests/responses-3.9.txt"),
+    );
     assert_eq!(missing, [], "record these with `tests/kafka/compare --record requests`");
 }
 

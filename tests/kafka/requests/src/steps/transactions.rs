@@ -23,6 +23,7 @@ use crate::tree::{int, items, string};
 
 /// `transaction.max.timeout.ms`. No transaction times out while a sequence runs.
 const TIMEOUT_MS: i32 = 900_000;
+const INVALID_PRODUCER_EPOCH: i32 = 47;
 const INVALID_TXN_STATE: i32 = 48;
 const CONCURRENT_TRANSACTIONS: i32 = 51;
 const TRANSACTION_ABORTABLE: i32 = 120;
@@ -74,6 +75,17 @@ impl Identity {
             None => {}
         }
         self
+    }
+
+    /// The same for a write. In an open transaction, Kafka 3.9 accepts a higher epoch, and then refuses the
+    /// coordinator's marker for ever (`unverified-epoch`).
+    fn flawed_writer(self, run: &Run<'_>, dice: &Dice, chance: usize) -> Identity {
+        let flawed = self.flawed(dice, chance);
+        if run.is_older() && flawed.epoch > self.epoch {
+            self
+        } else {
+            flawed
+        }
     }
 
     /// Mostly a version of the producer's protocol. KIP-890 begins with `first_v2`.
@@ -231,7 +243,7 @@ pub(super) fn produce(run: &mut Run<'_>, dice: &Dice) {
     let known = Identity::of(run, dice);
     let is_transactional = dice.percent(94);
     // Nothing verifies the epoch of other batches, and a higher one would keep the coordinator's markers out.
-    let who = known.flawed(dice, if is_transactional { 14 } else { 0 });
+    let who = known.flawed_writer(run, dice, if is_transactional { 14 } else { 0 });
     let version = who.version(run, dice, ApiKey::Produce, 12);
     let partition = run.partition(dice);
     let partitions = vec![(partition.0, vec![partition.1])];
@@ -258,6 +270,9 @@ pub(super) fn produce(run: &mut Run<'_>, dice: &Dice) {
     let request = request.with_transactional_id(Some(run.name(who.name)));
     let to = To::Broker(run.leader_mostly(dice, partition));
     let response = verified(run, to, (version, 11), &request);
+    if run.is_older() && who.name != known.name && has_error(&response, INVALID_PRODUCER_EPOCH) {
+        run.accept("unverified-epoch", "error_code");
+    }
     // The partition may remember a batch of an earlier epoch too.
     run.accept("produce-details", "log_append_time_ms");
     if response["responses"][0]["partition_responses"][0]["error_code"] == 0 && !sent.contains(&(sequence, count)) {
@@ -305,7 +320,7 @@ pub(super) fn add_offsets(run: &mut Run<'_>, dice: &Dice) {
 
 pub(super) fn commit_offsets(run: &mut Run<'_>, dice: &Dice) {
     let known = Identity::of(run, dice);
-    let who = known.flawed(dice, 15);
+    let who = known.flawed_writer(run, dice, 15);
     let version = who.version(run, dice, ApiKey::TxnOffsetCommit, 5);
     if version < 5 && dice.percent(75) {
         add_group(run, dice, known);
