@@ -87,6 +87,8 @@ install_kafka() {
             org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
         cp "$interop/apache-kafka/pom.xml" "$home/installed.xml"
     fi
+    # Kafka 3.9 brings a second back end for logging.
+    rm -f "$home"/libs/slf4j-reload4j-*.jar
     mkdir -p "$home/bin"
     for tool in $(grep -o '^kafka-[a-z-]*' "$interop/apache-kafka/run-class"); do
         ln -sf "$interop/apache-kafka/run-class" "$home/bin/$tool.sh"
@@ -118,6 +120,11 @@ install_deployments() {
     maven --file "$sources/pom.xml" -DoutputDirectory="$spring" \
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
     javac -Xlint:all,-classfile -Werror -proc:none -cp "$spring/*" -d "$spring" "$sources/Service.java"
+}
+
+install_old_clients() {
+    require go go 1.26
+    CGO_ENABLED=0 go build -C "$interop/old-clients" -o "$installed/old-clients/" .
 }
 
 # Builds the share consumer of share/, with the client that install_kafka 4.4.0 has installed.
