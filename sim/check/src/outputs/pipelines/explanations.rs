@@ -85,10 +85,10 @@ impl Pipeline<'_> {
             .filter(|record| self.deliveries(*record).next().is_none())?;
         let how = match input.passed?.1 {
             Passed::SkippedToEnd(_) => {
-                "it had no committed offset, and began at the end (auto.offset.reset=latest)".to_owned()
+                "it had no committed offset, and began at the end (as with auto.offset.reset=latest)".to_owned()
             }
             Passed::ExpiredToEnd(_) => {
-                "its offset was out of range, and it skipped the remaining records (auto.offset.reset=latest)"
+                "its offset was out of range, and it skipped the remaining records (as with auto.offset.reset=latest)"
                     .to_owned()
             }
             Passed::Operator(offset) => format!("an operator reset its group to offset {offset}"),
