@@ -12,8 +12,12 @@ fn an_older_cluster_gets_kafka_3_9_and_is_told_so() {
             "apiVersion: kafka.strimzi.io/v1beta2\nkind: Kafka\nspec: {{ kafka: {{ replicas: 3, version: {version} }} }}"
         )
     };
-    let described =
-        |entry: &str| format!("All configs for broker 1 are:\n  inter.broker.protocol.version={entry} synonyms={{}}\n");
+    let described = |entry: &str| {
+        format!(
+            "All configs for broker 1 are:\n  num.partitions=2 sensitive=false synonyms={{}}\n  \
+             inter.broker.protocol.version={entry} synonyms={{}}\n"
+        )
+    };
     for (name, text, expected) in [
         ("compose.yml", compose("image: 'confluentinc/cp-kafka:7.6.0'"), V3_9),
         ("compose.yml", compose("image: 'bitnami/kafka:3.4@sha256:00'"), V3_9),
