@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use broker_core::config::KafkaVersion;
 use rustls::ServerConfig;
 use sim_scenario::scenario::write::to_toml;
 use sim_scenario::scenario::{ClientAuth, Mechanism, Scenario, Security};
@@ -90,6 +91,7 @@ impl Realm {
             variables,
             policy: Arc::new(Policy {
                 security: security.clone(),
+                allows_nonce_prefix: scenario.cluster.config.version == KafkaVersion::V3_9,
                 users,
                 entropy,
             }),

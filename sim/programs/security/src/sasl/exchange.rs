@@ -10,6 +10,8 @@ use crate::users::{Failure, User};
 /// What logins are checked against.
 pub(crate) struct Policy {
     pub security: Security,
+    /// Old versions of librdkafka repeat their SCRAM nonce before the broker's, which Kafka 3.9 accepts.
+    pub allows_nonce_prefix: bool,
     pub users: Arc<[User]>,
     pub entropy: Entropy,
 }

@@ -80,7 +80,8 @@ impl Scram {
             .decode(binding)
             .and(BASE64_STANDARD.decode(proof))
             .map_err(|_| MALFORMED)?;
-        if nonce != challenged.nonce {
+        let prefix = nonce.strip_suffix(&challenged.nonce);
+        if !prefix.is_some_and(|prefix| prefix.is_empty() || policy.allows_nonce_prefix) {
             return Err("the SCRAM nonce is not the broker's".into());
         }
         let user = policy.active_user(&challenged.user)?;
