@@ -108,7 +108,10 @@ pub(super) fn describe(
         let topic = wanted.resource_name.as_str().into();
         Some(core::DescribeConfigsRequest { resource, topic })
     });
-    let has_unknown_type = asked.resources.iter().any(|of| !is_known(cx, of.resource_type));
+    let has_unknown_type = asked
+        .resources
+        .iter()
+        .any(|resource| !is_known(cx, resource.resource_type));
     Plan::ask_all(requests.collect::<Vec<_>>(), move |cx, mut answers| {
         let results = asked.resources.into_iter().map(|resource| {
             let entries = match resource.resource_type {

@@ -242,7 +242,7 @@ impl<'a> Run<'a> {
         let api = ApiKey::try_from(R::KEY).expect("a request has a known key");
         let has_empty_transaction = items(&response["transaction_states"])
             .iter()
-            .any(|of| of["transaction_state"] == "Empty");
+            .any(|transaction| transaction["transaction_state"] == "Empty");
         self.exchanges.push(Exchange {
             api: format!("{api:?}"),
             version,
