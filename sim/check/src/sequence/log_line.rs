@@ -151,7 +151,11 @@ pub(super) fn names(line: &str, id: &str) -> bool {
 /// The line of a program's output that most likely says why it failed. Stack frames and warnings often follow it.
 pub fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
     const MARKS: [&str; 4] = ["Error:", "Exception:", "panic:", "fatal error:"];
-    let mut newest_first = lines.rev().map(str::trim);
+    const BACKTRACE_HINT: &str = "note: run with `RUST_BACKTRACE=";
+    let mut newest_first = lines
+        .rev()
+        .map(str::trim)
+        .filter(|line| !line.starts_with(BACKTRACE_HINT));
     let marked = newest_first
         .clone()
         .find(|line| MARKS.iter().any(|mark| line.contains(mark)) || line.starts_with('{') && is_error(line));
@@ -226,6 +230,10 @@ mod tests {
             (
                 "java.io.IOException: full\n\tat Main.main(Main.java:3)",
                 Some("java.io.IOException: full"),
+            ),
+            (
+                "thread 'main' panicked at main.rs:3:9:\nno leader\nnote: run with `RUST_BACKTRACE=1` environment",
+                Some("no leader"),
             ),
             ("starting\n  giving up", Some("giving up")),
             ("", None),
