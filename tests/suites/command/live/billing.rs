@@ -59,6 +59,21 @@ fn bill_all_partitions() -> ! {
     }
 }
 
+/// A hunt may move the invoices to a broker that it has added.
+fn write_invoice(broker: &mut Client, order: &str) {
+    let invoice = batch(&[order]);
+    let mut result = broker.produce("invoices", -1, &invoice);
+    while result == Err(NOT_LEADER_OR_FOLLOWER) {
+        let mut leader = connect();
+        leader.follow_leader("invoices");
+        result = leader.produce("invoices", -1, &invoice);
+        if result.is_err() {
+            std::thread::sleep(BACKOFF);
+        }
+    }
+    result.unwrap();
+}
+
 fn bill(mode: &str, partition: i32) -> ! {
     let mut broker = connect().reading(partition);
     let mut coordinator = broker.coordinator("billing");
@@ -134,7 +149,7 @@ fn bill(mode: &str, partition: i32) -> ! {
                 std::thread::sleep(Duration::from_millis(40));
             }
             for _ in 0..copies {
-                broker.produce("invoices", -1, &batch(&[&order])).unwrap();
+                write_invoice(&mut broker, &order);
             }
             next += 1;
             if mode != "stops-committing" || next <= 3 {
