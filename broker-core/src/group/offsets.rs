@@ -3,6 +3,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::ops::Range;
 use core::time::Duration;
 
 use super::{GroupRecord, Topics};
@@ -21,7 +22,7 @@ struct Stored {
     at: Offset,
 }
 
-/// The positions that one partition of the offsets topic holds. They change only by replaying its records and markers.
+/// The positions that one partition of the offsets topic holds. They change by replaying its records and markers.
 #[derive(Debug)]
 pub(super) struct Offsets {
     by_group: SortedMap<GroupId, OfGroup>,
@@ -38,7 +39,7 @@ struct Replaced {
     at: Offset,
     group: GroupId,
     partition: TopicPartition,
-    position: Option<OffsetAndMetadata>,
+    before: Option<Stored>,
 }
 
 /// Which positions of a commit can be stored.
@@ -115,6 +116,19 @@ impl Offsets {
 
     /// Changes a position because of the record or marker at offset `at`.
     fn set(&mut self, at: Offset, group: &GroupId, partition: TopicPartition, stored: Option<Stored>) {
+        let before = self.store(group, partition, stored);
+        if at >= self.high_watermark {
+            self.replaced.push_back(Replaced {
+                at,
+                group: group.clone(),
+                partition,
+                before,
+            });
+        }
+    }
+
+    /// Changes a position, and returns the previous one.
+    fn store(&mut self, group: &GroupId, partition: TopicPartition, stored: Option<Stored>) -> Option<Stored> {
         let of_group = self.by_group.entry(group.clone()).or_default();
         let before = match stored {
             Some(stored) => of_group.insert(partition, stored),
@@ -123,13 +137,20 @@ impl Offsets {
         if of_group.is_empty() {
             self.by_group.remove(group);
         }
-        if at >= self.high_watermark {
-            self.replaced.push_back(Replaced {
-                at,
-                group: group.clone(),
-                partition,
-                position: before.map(|before| before.value.0),
-            });
+        before
+    }
+
+    /// Undoes the unreplicated records at these offsets. Later changes of the same positions stay.
+    pub fn revert(&mut self, records: Range<Offset>) {
+        let first = self.replaced.partition_point(|replaced| replaced.at < records.start);
+        let end = self.replaced.partition_point(|replaced| replaced.at < records.end);
+        let reverted: Vec<Replaced> = self.replaced.drain(first..end).collect();
+        for change in reverted.into_iter().rev() {
+            let mut later = self.replaced.range_mut(first..);
+            match later.find(|next| next.partition == change.partition && next.group == change.group) {
+                Some(next) => next.before = change.before,
+                None => _ = self.store(&change.group, change.partition, change.before),
+            }
         }
     }
 
@@ -222,7 +243,8 @@ impl Offsets {
     ) -> Vec<(TopicPartition, Option<OffsetAndMetadata>)> {
         let mut all: SortedMap<_, _> = self.fetch(group, None).into_iter().collect();
         for replaced in self.replaced.iter().rev().filter(|replaced| replaced.group == *group) {
-            all.insert(replaced.partition, replaced.position.clone());
+            let position = replaced.before.as_ref().map(|before| before.value.0.clone());
+            all.insert(replaced.partition, position);
         }
         match listed {
             Some(listed) => listed
@@ -327,6 +349,20 @@ mod tests {
             partition: partition(index),
             value: value.map(|(offset, at)| (OffsetAndMetadata::at(Offset(offset)), Timestamp(at))),
         }
+    }
+
+    #[test]
+    fn reverting_a_commit_keeps_later_ones() {
+        let group = GroupId::from(GROUP);
+        let position = |offsets: &Offsets| offsets.get(&group, partition(0)).map(|(position, _)| position.offset.0);
+        let mut offsets = Offsets::new(Offset(1));
+        for at in 0..3 {
+            offsets.replay(Offset(at), &commit(0, Some((10 + at, 0))));
+        }
+        offsets.revert(Offset(1)..Offset(2));
+        assert_eq!(position(&offsets), Some(12));
+        offsets.revert(Offset(2)..Offset(3));
+        assert_eq!(position(&offsets), Some(10));
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub(crate) enum Change {
     MovesAwaitAddedReplicas,
     /// A voter that has lost touch with the leader cannot depose it on its own.
     PreVotes,
+    /// A coordinator serves an offset commit that has timed out as soon as it is replicated.
+    TimedOutCommitsApplied,
 }
 
 impl Change {
@@ -35,7 +37,7 @@ impl Change {
             | Change::LateMarkersRefused
             | Change::LastEpochFenced
             | Change::MovesAwaitAddedReplicas => !matches!(config.version, KafkaVersion::V3_9 | KafkaVersion::V4_1),
-            Change::PreVotes => config.version != KafkaVersion::V3_9,
+            Change::PreVotes | Change::TimedOutCommitsApplied => config.version != KafkaVersion::V3_9,
         }
     }
 }

@@ -32,8 +32,6 @@ class Experiment:
     """Whether it makes no sense on Kafka 3.9, although that has all of its steps."""
     differs: dict[str, str] = field(default_factory=dict)
     """For each observation that is known to differ, the row of docs/kafka.md."""
-    differs_in_kafka_3: dict[str, str] = field(default_factory=dict)
-    """More of them, for Kafka 3.9 alone."""
     draw: dict[str, list[int]] = field(default_factory=dict)
     """The lowest and the highest value of each variable that is drawn."""
     drawn: dict[str, int] = field(default_factory=dict)
@@ -132,8 +130,7 @@ class Suite:
         """The suite without what needs Kafka 4."""
         prepare = "\n".join(line for line in self.prepare.splitlines() if not NEEDS_KAFKA_4.search(line))
         applicable = [e for e in self.experiments if not e.needs_kafka_4 and not NEEDS_KAFKA_4.search(e.script)]
-        experiments = [replace(e, differs=e.differs | e.differs_in_kafka_3) for e in applicable]
-        return replace(self, prepare=prepare, experiments=experiments)
+        return replace(self, prepare=prepare, experiments=applicable)
 
     def as_stored(self) -> Self:
         """The suite with the drawn values for which Kafka's results are stored."""

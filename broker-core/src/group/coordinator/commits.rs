@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::answers;
-use super::shard::{Host, Shard, is_old};
+use super::shard::{Host, OffsetAccess, Shard, is_old};
 use crate::coordinator::by_name;
 use crate::group::offsets::Offsets;
 use crate::group::{GroupRecord, Topics};
@@ -50,7 +50,8 @@ impl Shard {
                 for fact in self.commit_facts(request, &checked.records, base_offset) {
                     ctx.out.trace(Event::OffsetCommitted(fact));
                 }
-                self.reply(ctx, host, reply_to, response.into(), None);
+                let access = OffsetAccess::Committed(base_offset..base_offset.plus(checked.records.len() as i64));
+                self.reply(ctx, host, reply_to, response.into(), Some(access));
             }
             Err(error) => ctx.out.respond(reply_to, answers::failed(response.into(), error)),
         }
@@ -132,7 +133,7 @@ impl Shard {
         }
         let response = response.into();
         match request.require_stable {
-            true => self.reply(ctx, host, reply_to, response, Some(fact)),
+            true => self.reply(ctx, host, reply_to, response, Some(OffsetAccess::Fetched(fact))),
             false => ctx.out.respond(reply_to, response),
         }
     }

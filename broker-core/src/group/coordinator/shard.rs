@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
+use core::ops::Range;
 use core::time::Duration;
 
 use super::answers;
@@ -82,8 +83,15 @@ pub(super) enum Waiter {
 pub(super) struct Reply {
     pub(super) reply_to: ReplyTo,
     response: Response,
-    /// For the answer to an OffsetFetch: what to trace when it is sent.
-    fetched: Option<trace::OffsetsFetched>,
+    access: Option<OffsetAccess>,
+}
+
+/// What a request whose response is waiting did with committed offsets.
+pub(super) enum OffsetAccess {
+    /// The fact to trace when the response is sent.
+    Fetched(trace::OffsetsFetched),
+    /// Where the records of an OffsetCommit are in the log.
+    Committed(Range<Offset>),
 }
 
 impl Shard {
@@ -250,12 +258,12 @@ impl Shard {
         host: &mut Host<'_>,
         reply_to: ReplyTo,
         response: Response,
-        fetched: Option<trace::OffsetsFetched>,
+        access: Option<OffsetAccess>,
     ) {
         let reply = Reply {
             reply_to,
             response,
-            fetched,
+            access,
         };
         let timeout = millis(host.config.offsets_commit_timeout_ms);
         self.wait(ctx, host, timeout, Waiter::Reply(Box::new(reply)));
@@ -363,6 +371,10 @@ impl coordinator::Shard for Shard {
         match (waiter, outcome) {
             (Waiter::Reply(reply), Ok(())) => reply.send(ctx),
             (Waiter::Reply(reply), Err(error @ ErrorCode::RequestTimedOut)) if is_old(host.config) => {
+                // The old coordinator caches only acknowledged commits. The records count again at the next load.
+                if let Some(OffsetAccess::Committed(records)) = &reply.access {
+                    self.offsets.revert(records.clone());
+                }
                 match reply.response {
                     Response::OffsetCommit(_) | Response::TxnOffsetCommit(_) => reply.fail(ctx, error),
                     Response::SyncGroup(_) => reply.fail(ctx, ErrorCode::RebalanceInProgress),
@@ -419,7 +431,7 @@ impl coordinator::Shard for Shard {
 
 impl Reply {
     fn send(self, ctx: &mut Context<'_>) {
-        if let Some(fact) = self.fetched {
+        if let Some(OffsetAccess::Fetched(fact)) = self.access {
             ctx.out.trace(Event::OffsetsFetched(fact));
         }
         ctx.out.respond(self.reply_to, self.response);

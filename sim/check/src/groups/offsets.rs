@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use broker_core::config::millis;
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, OffsetsFetched};
@@ -10,7 +11,9 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use super::{after_state_loss, fencing, show_offset};
 use crate::deadline::slack;
 use crate::history::{At, CommitEnded, SimTime};
+use crate::kafka::Change;
 use crate::model::groups::coordinators::Term;
+use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::{Group, request_of};
 use crate::model::wire::Exchange;
 use crate::model::witness::Evidence;
@@ -95,12 +98,23 @@ pub(super) fn valid_offsets(
             }
         }
         valid.push(commit.offset);
-        if scene.at.time.since(commit.at.time) > slack::RECOVERY {
+        if scene.at.time.since(commit.at.time) > slack::RECOVERY && !may_be_ignored(scene, model, term, commit) {
             return Some(valid);
         }
     }
     valid.push(None);
     (!group.offsets.is_incomplete(partition)).then_some(valid)
+}
+
+/// Whether a commit timed out at this coordinator, which in Kafka 3.9 then ignores it until it loads again.
+fn may_be_ignored(scene: &Scene<'_>, model: &Model, term: Term, commit: &OffsetCommit) -> bool {
+    if Change::TimedOutCommitsApplied.applies(&model.config) || commit.term != term.number || commit.offset.is_none() {
+        return false;
+    }
+    let until = commit.replicated_at(model).unwrap_or(scene.at);
+    let waited = scene.nodes.clocks.elapsed(term.node, commit.at.time, until.time);
+    // Timers are rounded to milliseconds.
+    waited + millis(1) >= millis(model.config.offsets_commit_timeout_ms)
 }
 
 fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset: Offset) -> bool {
@@ -221,7 +235,9 @@ impl Rule for OffsetExpiry {
             _ => return,
         };
         let mut commits = group.offsets.of(partition).iter().rev();
-        let commit = commits.find(|commit| commit.is_on(model, scene.node));
+        let commit = commits.find(|commit| {
+            commit.is_on(model, scene.node) && !term.is_some_and(|term| may_be_ignored(scene, model, term, commit))
+        });
         // The consumer protocol counts from each commit, the classic one from when the group became empty.
         let empty_since = group.members.empty_since.filter(|_| group.members.is_classic);
         let used = commit.map(|commit| empty_since.or(commit.inherited).unwrap_or(commit.at));
@@ -282,8 +298,10 @@ impl Rule for DeletedTopicOffsets {
                 continue;
             };
             for (partition, commits) in group.offsets.all() {
-                if partition.topic == fact.topic && commits.last().is_some_and(|commit| commit.is_on(model, term.node))
-                {
+                let newest = commits
+                    .iter()
+                    .rfind(|commit| !may_be_ignored(scene, model, term, commit));
+                if partition.topic == fact.topic && newest.is_some_and(|commit| commit.is_on(model, term.node)) {
                     self.owed.insert((group.index, partition), (scene.at, term.node));
                 }
             }

@@ -259,7 +259,7 @@ fn an_older_member_epoch_cannot_commit_for_a_recreated_topic() {
 }
 
 #[test]
-fn in_kafka_3_9_an_unreplicated_commit_times_out() {
+fn in_kafka_3_9_a_commit_that_timed_out_counts_only_after_the_next_load() {
     let mut desk = Desk::idle(
         BrokerConfig::of(KafkaVersion::V3_9),
         Quirks::NONE,
@@ -270,4 +270,14 @@ fn in_kafka_3_9_an_unreplicated_commit_times_out() {
     assert_eq!(desk.log_end(), 1, "it does not linger");
     desk.pass(Duration::from_secs(6));
     assert_eq!(desk.answers[&commit].errors(), [ErrorCode::RequestTimedOut]);
+
+    desk.state.isr.truncate(1);
+    desk.state.partition_epoch.0 += 1;
+    let state = desk.state.clone();
+    desk.with(|replicas, _, ctx| replicas.apply(ctx, OFFSETS, &TopicConfig::default(), state));
+    assert_eq!(desk.fetch(GROUP), Ok(Vec::new()));
+
+    desk.follow();
+    desk.lead(&[1], &[1]);
+    assert_eq!(desk.fetch(GROUP), Ok(alloc::vec![(orders(0), 1)]));
 }

@@ -76,6 +76,14 @@ impl OffsetCommit {
         })
     }
 
+    /// When the high watermark of the offsets topic passed it, unless it has been lost since.
+    pub fn replicated_at(&self, model: &Model) -> Option<At> {
+        let (log, offset) = self.stored_at?;
+        let ledger = &model.find(log)?.ledger;
+        let commit = ledger.commits.get(ledger.count_below(offset))?;
+        self.is_among(&ledger.batches).then_some(commit.at)
+    }
+
     pub fn is_among(&self, batches: &[Batch]) -> bool {
         self.stored_at.is_some_and(|(_, offset)| {
             let batch = batches.get(count_below(batches, offset));

@@ -1,7 +1,5 @@
 //! Claims of a scenario that can hold in a trial and fail on Kafka, because of a difference in `docs/kafka.md`.
 
-use broker_core::config::Difference;
-
 use crate::faults::Target;
 use crate::faults::power_loss::PowerLoss;
 use crate::scenario::validate::place;
@@ -59,11 +57,6 @@ pub(super) fn claims(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
         let message = "Kafka can reprocess more than Trial, because it does not auto-commit a position while a new \
                        leader validates it";
         warnings.push(warning(message, "commit-during-validation"));
-    }
-    let has_old_coordinator = !scenario.cluster.config.version.has(Difference::NewGroupCoordinator);
-    if has_old_coordinator && has_faults && bounds(&Check::Reprocessed) {
-        let message = "Kafka 3.9 can reprocess more than Trial, because it ignores a commit that has timed out";
-        warnings.push(warning(message, "old-coordinator"));
     }
     warnings
 }
