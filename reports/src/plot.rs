@@ -18,8 +18,6 @@ mod latency;
 mod marks;
 mod miss;
 mod operations;
-mod paint;
-mod palette;
 mod raster;
 mod rebalances;
 mod requests;
@@ -30,12 +28,13 @@ mod stable;
 mod storage;
 mod svg;
 mod table;
-mod text;
 mod throughput;
 mod ticks;
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+use reports_paint::text;
 
 use crate::capacity::Point;
 use crate::curves::Curves;

@@ -1,181 +1,23 @@
 //! A scene as PNG.
-//!
-//! plotters paints shapes without smooth edges, so the sheet is painted larger and every square of
-//! [`SAMPLES`] by [`SAMPLES`] pixels becomes one. Texts are painted here: plotters sets each glyph without the
-//! space to its left.
 
-use std::cell::Cell;
+use reports_paint::raster::Canvas;
 
-use plotters::backend::BitMapBackend;
-use plotters::element::Rectangle;
-use plotters::prelude::{DrawingBackend, IntoDrawingArea};
-use plotters::style::Color;
-
-use super::paint::{Painted, Sheet, rgba};
-use super::palette::Runs;
-use super::scene::{Colour, Mark, Point, Scene, Text};
-use super::text::Glyphs;
-
-/// Pixels of the image for one of the sheet: sharp on dense screens too.
-const DENSITY: usize = 2;
-/// Painted pixels for one of the image, each way.
-const SAMPLES: usize = 2;
-const SCALE: f64 = (DENSITY * SAMPLES) as f64;
-
-/// What a thread keeps from one plot to the next: fresh memory of this size costs more than painting it.
-#[derive(Default)]
-struct Canvas {
-    /// White between plots.
-    pixels: Vec<u8>,
-    glyphs: Glyphs,
-}
-
-thread_local! {
-    static CANVAS: Cell<Canvas> = Cell::default();
-}
+use super::scene::{Mark, Scene};
 
 /// The scene as the bytes of a PNG file.
 pub fn draw(scene: &Scene) -> Result<Vec<u8>, String> {
-    let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
-    let mut canvas = CANVAS.take();
-    canvas.pixels.resize(width * height * 3, u8::MAX);
+    let mut canvas = Canvas::new(scene.width, scene.height);
     for mark in &scene.marks {
-        paint(&mut canvas, (width, height), mark).map_err(|error| error.to_string())?;
-    }
-    let runs = reduce(&mut canvas.pixels, width);
-    CANVAS.set(canvas);
-    encode(runs, width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
-}
-
-fn paint<'a>(canvas: &'a mut Canvas, (width, height): (usize, usize), mark: &Mark) -> Painted<BitMapBackend<'a>> {
-    let Canvas { pixels, glyphs } = canvas;
-    let sheet = |pixels: &'a mut [u8]| Sheet {
-        area: BitMapBackend::with_buffer(pixels, (width as u32, height as u32)).into_drawing_area(),
-        scale: SCALE,
-    };
-    match mark {
-        Mark::Line { points, colour, width } => paint_line(&sheet(pixels), points, *colour, *width),
-        Mark::Area { points, colour } => paint_area(&sheet(pixels), points, *colour),
-        Mark::Disc { at, radius, colour } => sheet(pixels).disc(*at, *radius, *colour),
-        Mark::Text(text) => {
-            paint_text(pixels.as_chunks_mut().0, (width, height), glyphs, text);
-            Ok(())
-        }
-    }
-}
-
-/// plotters fills a tall polygon column by column, which misses the cache at every pixel, but a rectangle row by row.
-fn paint_area<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: Colour) -> Painted<DB> {
-    if let [a, b, c, d] = *points {
-        let [a, b, c, d] = [sheet.pixel(a), sheet.pixel(b), sheet.pixel(c), sheet.pixel(d)];
-        let others = [(c.0, a.1), (a.0, c.1)];
-        if [b, d] == others || [d, b] == others {
-            let corners = [(a.0.min(c.0), a.1.min(c.1)), (a.0.max(c.0), a.1.max(c.1))];
-            return sheet.area.draw(&Rectangle::new(corners, rgba(colour).filled()));
-        }
-    }
-    sheet.area(points, colour)
-}
-
-/// Each segment by itself, with a disc at each bend: the outline that plotters makes of a whole line has spikes where
-/// segments are shorter than the line is wide. The line is opaque, so painting a pixel twice does not show.
-fn paint_line<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: Colour, width: f64) -> Painted<DB> {
-    let half = width / 2.0;
-    for pair in points.windows(2) {
-        let ((x0, y0), (x1, y1)) = (pair[0], pair[1]);
-        let (dx, dy) = (x1 - x0, y1 - y0);
-        let length = (dx * dx + dy * dy).sqrt();
-        if length > 0.0 {
-            let (nx, ny) = (-dy / length * half, dx / length * half);
-            paint_area(
-                sheet,
-                &[
-                    (x0 + nx, y0 + ny),
-                    (x1 + nx, y1 + ny),
-                    (x1 - nx, y1 - ny),
-                    (x0 - nx, y0 - ny),
-                ],
-                colour,
-            )?;
-        }
-    }
-    let bends = points.get(1..points.len() - 1).unwrap_or_default();
-    bends.iter().try_for_each(|bend| sheet.disc(*bend, half, colour))
-}
-
-fn paint_text(pixels: &mut [[u8; 3]], (width, height): (usize, usize), glyphs: &mut Glyphs, text: &Text) {
-    let (red, green, blue) = text.colour.rgb;
-    let opacity = (text.colour.alpha * 256.0).round() as u32;
-    // On whole pixels of the image, a glyph looks the same everywhere, which also compresses well.
-    let snapped = |position: f64| (position / SAMPLES as f64).round() as i32 * SAMPLES as i32;
-    let baseline = snapped(text.at.1 * SCALE);
-    let mut pen = text.left() * SCALE;
-    for character in text.text.chars() {
-        let (covered, advance) = glyphs.get(character, text.size * SCALE, text.bold);
-        let left = snapped(pen);
-        for &(right, down, coverage) in covered {
-            let x = left + i32::from(right);
-            let y = baseline + i32::from(down);
-            if x >= 0 && y >= 0 && (x as usize) < width && (y as usize) < height {
-                let alpha = u32::from(coverage) * opacity / 256;
-                let blend = |old: u8, new: u8| ((u32::from(old) * (256 - alpha) + u32::from(new) * alpha) / 256) as u8;
-                let pixel = &mut pixels[y as usize * width + x as usize];
-                *pixel = [blend(pixel[0], red), blend(pixel[1], green), blend(pixel[2], blue)];
+        let painted = match mark {
+            Mark::Line { points, colour, width } => canvas.line(points, *colour, *width),
+            Mark::Area { points, colour } => canvas.area(points, *colour),
+            Mark::Disc { at, radius, colour } => canvas.disc(*at, *radius, *colour),
+            Mark::Text(text) => {
+                canvas.text(&text.text, (text.left(), text.at.1), text.size, text.bold, text.colour);
+                Ok(())
             }
-        }
-        pen += advance;
+        };
+        painted.map_err(|error| error.to_string())?;
     }
-}
-
-/// The mean of every square of two by two pixels. It whitens each row while that is still in the cache.
-fn reduce(pixels: &mut [u8], width: usize) -> Runs {
-    let mut runs = Runs::new();
-    for rows in pixels.chunks_exact_mut(SAMPLES * width * 3) {
-        let (upper, lower) = rows.split_at_mut(width * 3);
-        reduce_block(upper, lower, &mut runs);
-    }
-    runs
-}
-
-/// Most of a plot is of one colour, so this halves two rows until a part is flat or short.
-fn reduce_block(upper: &mut [u8], lower: &mut [u8], runs: &mut Runs) {
-    const { assert!(SAMPLES == 2) };
-    const SHORT: usize = 12;
-    let squares = upper.len() / 6;
-    if upper[3..] == upper[..upper.len() - 3] && upper == lower {
-        let colour = [upper[0], upper[1], upper[2]];
-        runs.push(colour, squares);
-        if colour == [u8::MAX; 3] {
-            return;
-        }
-    } else if squares > SHORT {
-        let middle = squares / 2 * 6;
-        reduce_block(&mut upper[..middle], &mut lower[..middle], runs);
-        return reduce_block(&mut upper[middle..], &mut lower[middle..], runs);
-    } else {
-        let sum = |row: &[u8], at: usize| u16::from(row[at]) + u16::from(row[at + 3]);
-        let mean = |at: usize| ((sum(upper, at) + sum(lower, at)) / 4) as u8;
-        for square in 0..squares {
-            runs.push([mean(6 * square), mean(6 * square + 1), mean(6 * square + 2)], 1);
-        }
-    }
-    upper.fill(u8::MAX);
-    lower.fill(u8::MAX);
-}
-
-fn encode(runs: Runs, width: usize, height: usize) -> Result<Vec<u8>, png::EncodingError> {
-    let (palette, indices) = runs.indexed();
-    let mut bytes = Vec::new();
-    let mut encoder = png::Encoder::new(&mut bytes, width as u32, height as u32);
-    encoder.set_color(png::ColorType::Indexed);
-    encoder.set_palette(palette.as_flattened());
-    encoder.set_depth(png::BitDepth::Eight);
-    // Plots are white with a few colours: rows without a filter make the smallest files, and the quickest.
-    encoder.set_filter(png::Filter::NoFilter);
-    // Level 1 is faster, but its files are half as large again.
-    encoder.set_deflate_compression(png::DeflateCompression::Level(5));
-    let mut writer = encoder.write_header()?;
-    writer.write_image_data(&indices)?;
-    writer.finish()?;
-    Ok(bytes)
+    canvas.into_png().map_err(|error| error.to_string())
 }

@@ -3,6 +3,8 @@
 //! Layout decides here, in plain numbers that tests can look at; [`super::svg`] and [`super::raster`] only paint.
 //! Units are pixels of a sheet that is [`WIDTH`] by [`HEIGHT`], unless it says otherwise, from the upper left corner.
 
+pub use reports_paint::{Colour, Point};
+
 use super::text;
 use crate::escape;
 
@@ -13,33 +15,6 @@ pub const HEIGHT: f64 = 675.0;
 
 /// Bounds the size of an image. The longest topic name that Kafka allows fits.
 const LONGEST_TEXT: f64 = 2.0 * WIDTH;
-
-/// A point on the sheet.
-pub type Point = (f64, f64);
-
-/// A colour, with how much of what lies below it covers.
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Colour {
-    /// Red, green, blue.
-    pub rgb: (u8, u8, u8),
-    /// From 0, invisible, to 1.
-    pub alpha: f64,
-}
-
-impl Colour {
-    /// An opaque colour, from `0xRRGGBB`.
-    pub const fn hex(hex: u32) -> Colour {
-        Colour {
-            rgb: ((hex >> 16) as u8, (hex >> 8) as u8, hex as u8),
-            alpha: 1.0,
-        }
-    }
-
-    /// The same, letting through what lies below.
-    pub const fn alpha(self, alpha: f64) -> Colour {
-        Colour { alpha, ..self }
-    }
-}
 
 /// Which end of a text its position names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

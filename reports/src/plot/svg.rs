@@ -7,8 +7,8 @@ use plotters::element::PathElement;
 use plotters::prelude::{DrawingBackend, IntoDrawingArea, IntoFont};
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters::style::{Color, FontStyle, TextStyle};
+use reports_paint::sheet::{Painted, Sheet, rgba};
 
-use super::paint::{Painted, Sheet, rgba};
 use super::scene::{Anchor, Mark, Scene, Text};
 use super::text;
 use crate::escape;

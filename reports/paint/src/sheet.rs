@@ -6,7 +6,7 @@ use plotters::element::{Circle, Polygon};
 use plotters::prelude::{DrawingArea, DrawingBackend};
 use plotters::style::{Color, RGBAColor, ShapeStyle};
 
-use super::scene::{Colour, Point};
+use crate::{Colour, Point};
 
 /// Whether plotters could paint something.
 pub type Painted<DB> = Result<(), DrawingAreaErrorKind<<DB as DrawingBackend>::ErrorType>>;
