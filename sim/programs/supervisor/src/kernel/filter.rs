@@ -20,8 +20,8 @@ const HARMLESS: &[c_long] = &[
     // Files.
     SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_lseek, SYS_pread64, SYS_preadv,
     SYS_readlink, SYS_readlinkat, SYS_getdents, SYS_getcwd, SYS_chdir,
-    SYS_fchdir, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_umask, SYS_fadvise64, SYS_readahead, SYS_statfs,
-    SYS_fstatfs, SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_listxattr,
+    SYS_fchdir, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_umask, SYS_fadvise64, SYS_readahead,
+    SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_listxattr,
     SYS_llistxattr, SYS_flistxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr,
     // Other descriptors.
     SYS_pipe, SYS_pipe2, SYS_socketpair, SYS_shutdown, SYS_eventfd, SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1,
@@ -53,7 +53,7 @@ const WITH_IDS: &[c_long] = &[
 /// Those of the rest that name or list files, or change what a snapshot does not hold.
 #[rustfmt::skip]
 pub const REHEARSED: &[c_long] = &[
-    SYS_chdir, SYS_execve, SYS_execveat, SYS_statfs, SYS_getdents, SYS_getxattr, SYS_lgetxattr,
+    SYS_chdir, SYS_execve, SYS_execveat, SYS_getdents, SYS_getxattr, SYS_lgetxattr,
     SYS_listxattr, SYS_llistxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr,
     SYS_fremovexattr, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_inotify_init, SYS_inotify_init1,
     SYS_signalfd, SYS_signalfd4, SYS_pkey_alloc, SYS_setuid, SYS_setgid, SYS_setreuid, SYS_setregid, SYS_setresuid,

@@ -186,7 +186,7 @@ macro_rules! plain {
 plain! {
     u8, u16, i32, u32, u64,
     libc::timespec, libc::timeval, libc::sigevent, libc::pollfd, libc::rusage, libc::tms, libc::sysinfo, libc::utsname,
-    rustix::fs::Stat, rustix::fs::Statx, libc::itimerspec, ChildInfo,
+    rustix::fs::Stat, rustix::fs::Statx, rustix::fs::StatFs, libc::itimerspec, ChildInfo,
     libc::Elf64_Ehdr, libc::Elf64_Shdr, libc::Elf64_Sym,
     libc::iovec, libc::msghdr, libc::mmsghdr, libc::sockaddr_in, libc::linger,
 }

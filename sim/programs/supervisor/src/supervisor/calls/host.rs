@@ -1,6 +1,7 @@
-//! The machine that programs see: their cores, 8 GiB of memory, no load, and random numbers from the seed.
+//! The machine that programs see: their cores, fixed memory and disks, no load, and random numbers from the seed.
 
 use rand_core::Rng;
+use rustix::fs::StatFs;
 use rustix::io::{Errno, Result};
 
 use crate::clock::{ClockKind, SECOND};
@@ -10,6 +11,8 @@ use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
 pub(super) const MEMORY: u64 = 8 << 30;
+const DISK_SIZE: u64 = 100 << 30;
+const INODES: u64 = 1 << 22;
 /// A longer read of random bytes is cut short, as the kernel may do too.
 const MAX_RANDOM: usize = 32 << 20;
 
@@ -45,6 +48,25 @@ pub(super) fn sysinfo(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<
     info.procs = 1;
     info.mem_unit = 1;
     result.write(call.tracee(), &info).map(|()| Step::Return(0))
+}
+
+/// The host's free space changes between runs, and programs depend on it: MongoDB sizes its oplog by it.
+pub(super) fn disk_space(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<StatFs>) -> Result<Step> {
+    call.is_local = true;
+    if supervisor.make(call, call.args).is_err() {
+        return Ok(Step::Made);
+    }
+    let mut space = result.read(call.tracee())?;
+    // File systems such as `/proc` have no blocks.
+    if space.f_blocks > 0 {
+        space.f_blocks = (DISK_SIZE / space.f_frsize.max(1) as u64) as _;
+        space.f_bfree = space.f_blocks / 2;
+        space.f_bavail = space.f_bfree;
+        space.f_files = INODES as _;
+        space.f_ffree = space.f_files / 2;
+        result.write(call.tracee(), &space)?;
+    }
+    Ok(Step::Made)
 }
 
 /// Computing takes no time, so all usage is zero.

@@ -244,6 +244,7 @@ table! {
     SYS_getrandom (buffer, length) => host::fill(buffer, length),
     SYS_uname (result) => host::uname(result),
     SYS_sysinfo (result) => host::sysinfo(result),
+    SYS_statfs | SYS_fstatfs (_, result) => host::disk_space(result),
     SYS_getrusage (_, result) => host::usage(result),
     SYS_times (result) => host::times(result),
     SYS_sched_getaffinity (_, size, cores) => host::affinity(size, cores),

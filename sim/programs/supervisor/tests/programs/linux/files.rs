@@ -79,3 +79,13 @@ pub fn open_sockets_are_listed() {
     drop((listener, client));
     assert_eq!(rows("/proc/net/tcp"), [""; 0]);
 }
+
+pub fn free_disk_space_is_fixed() {
+    let folder = std::fs::File::open(".").unwrap();
+    for space in [rustix::fs::statvfs(".").unwrap(), rustix::fs::fstatvfs(folder).unwrap()] {
+        assert_eq!(space.f_blocks * space.f_frsize, 100 << 30);
+        assert_eq!(space.f_bavail * space.f_frsize, 50 << 30);
+    }
+    assert_eq!(rustix::fs::statvfs("/proc").unwrap().f_blocks, 0);
+    assert_eq!(rustix::fs::statvfs("missing").err(), Some(rustix::io::Errno::NOENT));
+}

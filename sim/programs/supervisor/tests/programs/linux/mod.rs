@@ -21,6 +21,7 @@ const SELF_CHECKING: Named = named![
     clocks::only_a_long_row_of_reads_is_uneven,
     files::all_calls_agree_on_which_files_exist,
     files::the_machine_is_a_container_without_limits,
+    files::free_disk_space_is_fixed,
     files::open_sockets_are_listed,
     sockets::a_dual_stack_listener_accepts_both_versions,
     sockets::an_ipv6_only_listener_leaves_ipv4_to_another,
