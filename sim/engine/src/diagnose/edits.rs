@@ -215,6 +215,27 @@ pub(super) fn long_gaps(document: &Document, failed_at: Duration) -> Vec<Edit> {
     cuts
 }
 
+/// One edit that starts each fault soon after the one before, and keeps their order and lengths.
+pub(super) fn faults_in_a_row(document: &Document, _: Duration) -> Vec<Edit> {
+    const SPACING: Duration = Duration::from_millis(500);
+    let mut starts = Vec::new();
+    for (path, fault) in document.items("faults") {
+        if let Some(at) = fault.get("at").and_then(duration) {
+            starts.push((at, path.key_of("at")));
+        }
+    }
+    starts.sort_by_key(|(at, _)| *at);
+    let mut edits = Vec::new();
+    let mut latest = Duration::MAX;
+    for (at, path) in starts {
+        if at > latest {
+            edits.push(Edit::Set(path, show(latest)));
+        }
+        latest = at.min(latest).saturating_add(SPACING);
+    }
+    vec![Edit::All(edits)]
+}
+
 /// One edit that moves every moment to the next tenth of a second.
 pub(super) fn round_moments(document: &Document, _: Duration) -> Vec<Edit> {
     let round = |time: Duration| Duration::from_millis((time.as_millis() as u64).next_multiple_of(100));

@@ -96,7 +96,18 @@ impl Search<'_> {
 
     fn remove_faults(&mut self) {
         self.repeat(&[(edits::faults, 1)]);
+        self.remove_bridging_faults();
         self.repeat(&[(edits::faults, SEEDS)]);
+    }
+
+    /// Some faults only prolong an outage until a later one begins. They can go once that one begins sooner.
+    fn remove_bridging_faults(&mut self) {
+        if self.is_cut_off || self.judge.scope == Scope::Removals || self.fault_count() < 3 {
+            return;
+        }
+        if self.first_that_fails(edits::faults_in_a_row, 0, 1).is_some() {
+            self.repeat(&[(edits::faults, 1)]);
+        }
     }
 
     fn isolate_and_reduce(&mut self) {
@@ -109,6 +120,7 @@ impl Search<'_> {
 
     fn reduce(&mut self) {
         self.repeat(&[(edits::faults, 1), (edits::bursts, 1)]);
+        self.remove_bridging_faults();
         self.repeat(&[(edits::long_gaps, 1)]);
         self.repeat(&[(edits::round_moments, 1)]);
         self.repeat(&[(edits::faults, SEEDS), (edits::long_gaps, 1)]);

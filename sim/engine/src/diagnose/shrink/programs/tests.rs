@@ -10,15 +10,16 @@ const SCENARIO: &str = "duration = '12s'\ncluster = { brokers = 3 }\nfaults = [\
     { at = '8s', for = '1s', pause = 'broker 2' }, \
     { at = '8s', for = '1s', pause = 'broker 3' }]";
 
+/// Takes the number of faults, their time in milliseconds, and the seed.
 type Condition = fn(usize, u128, u64) -> bool;
 
-/// Stands in for a program whose failure depends on the number of faults, their time in milliseconds, and the seed.
-struct Program {
-    fails: Condition,
+/// Stands in for a program that fails with some scenarios and seeds.
+struct Program<F> {
+    fails: F,
     passed: Outcome,
 }
 
-impl Executor for Program {
+impl<F: Fn(&Scenario, u64) -> bool + Send + Sync> Executor for Program<F> {
     fn is_deterministic(&self) -> bool {
         true
     }
@@ -30,9 +31,7 @@ impl Executor for Program {
     fn execute(&self, scenario: &Scenario, seed: u64, _: Wanted<'_>) -> io::Result<Finished> {
         let mut outcome = self.passed.clone();
         outcome.seed = seed;
-        if let Some(first) = scenario.faults.first()
-            && (self.fails)(scenario.faults.len(), first.at.as_millis(), seed)
-        {
+        if !scenario.faults.is_empty() && (self.fails)(scenario, seed) {
             outcome.judgement.word = Word::Violation;
             outcome.judgement.signature = Some("the program failed".to_owned());
         }
@@ -45,7 +44,14 @@ fn shrunk(fails: Condition) -> Scenario {
 }
 
 fn shrunk_with(fails: Condition, fails_warm: Option<Condition>) -> Scenario {
-    let scenario = document::read("race", SCENARIO, &[]).unwrap();
+    let predicate = |fails: Condition| {
+        move |scenario: &Scenario, seed| fails(scenario.faults.len(), scenario.faults[0].at.as_millis(), seed)
+    };
+    shrunk_from(SCENARIO, predicate(fails), fails_warm.map(predicate))
+}
+
+fn shrunk_from<F: Fn(&Scenario, u64) -> bool + Send + Sync>(text: &str, fails: F, fails_warm: Option<F>) -> Scenario {
+    let scenario = document::read("race", text, &[]).unwrap();
     let passed = run(&scenario, 0, Wanted::default());
     let warm = fails_warm.map(|fails| Program {
         fails,
@@ -95,4 +101,18 @@ fn cold_trials_shrink_a_race_that_differs_in_warm_ones() {
     for fails_warm in [never, with_one_fault] {
         assert_eq!(shrunk_with(fails_cold, Some(fails_warm)).faults.len(), 2);
     }
+}
+
+#[test]
+fn a_fault_that_only_bridges_two_others_is_removed() {
+    let text = "duration = '4s'\ncluster = { brokers = 3 }\nfaults = [\
+        { at = '500ms', for = '1200ms', pause = 'broker 1' }, \
+        { at = '1500ms', for = '1200ms', pause = 'broker 2' }, \
+        { at = '2500ms', for = '1200ms', pause = 'broker 3' }]";
+    let fails = |scenario: &Scenario, _| {
+        let text = to_toml(scenario);
+        let mut gaps = scenario.faults.windows(2).map(|pair| pair[1].at - pair[0].at);
+        text.contains("broker 1") && text.contains("broker 3") && gaps.all(|gap| gap <= Duration::from_secs(1))
+    };
+    assert_eq!(shrunk_from(text, fails, None).faults.len(), 2);
 }
