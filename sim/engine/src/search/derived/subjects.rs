@@ -9,7 +9,7 @@ use sim_history::history::SimTime;
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::DatabaseKind;
-use sim_scenario::scenario::{Listed, ProgramGroup, Ready, Request, Scenario, Time};
+use sim_scenario::scenario::{Listed, ProgramGroup, Ready, Request, Scenario, Time, VolumeSource};
 
 use super::prices::Prices;
 use super::seconds;
@@ -360,7 +360,28 @@ pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) ->
     };
     let groups = doubled.programs.iter().filter(|group| group.count > 1);
     let hint = "`TRIAL_PROGRAM` tells the instances apart";
-    groups
-        .filter_map(|group| Some((group.name.clone(), format!("{}; {hint}", reason(group)?))))
-        .collect()
+    let mut reasons = BTreeMap::new();
+    for group in groups {
+        if let Some(reason) = reason(group) {
+            reasons.insert(group.name.clone(), format!("{reason}; {hint}"));
+        } else if has_queried_private_store(doubled, group, observation) {
+            let reason = "a query sees only the first one's container; instances share a named volume";
+            reasons.insert(group.name.clone(), reason.to_owned());
+        }
+    }
+    reasons
+}
+
+/// Whether a query runs in the first instance's container, where it would miss what other instances have stored.
+fn has_queried_private_store(scenario: &Scenario, group: &ProgramGroup, observation: &Observation) -> bool {
+    let mut listings = scenario.queries().filter_map(|(query, _)| scenario.listed_by(query));
+    let is_queried =
+        listings.any(|listed| matches!(listed, Listed::InProgram { program, .. } if *program == group.name));
+    let mut volumes = group.volumes.iter();
+    let shares_volume = volumes.any(|volume| matches!(volume.source, VolumeSource::Named(_)) && !volume.is_read_only);
+    let stores_remotely = instances(group)
+        .iter()
+        .filter_map(|name| observation.clients.get(name))
+        .any(|client| !client.calls.is_empty() && client.state.is_none());
+    is_queried && group.image.is_some() && !shares_volume && !stores_remotely
 }

@@ -455,6 +455,23 @@ fn a_second_instance_runs_only_if_it_can() {
 }
 
 #[test]
+fn a_second_instance_runs_only_if_the_sink_sees_its_outputs() {
+    for (volume, writes_files, is_single) in [
+        ("/data", true, true),
+        ("ids:/data", true, false),
+        ("/data", false, false),
+    ] {
+        let keys = format!("image = 'billing', count = 2, volumes = ['{volume}']");
+        let text = SCENARIO.replace(r#"command = "billing""#, &keys)
+            + "pipelines = [{ input = 'orders', sink = { program = 'billing', command = 'ids' }, match = 'json:id' }]";
+        let mut observation = observation();
+        observation.clients.get_mut("billing/1").unwrap().state = writes_files.then(|| updates(200));
+        let reasons = single_instance_reasons(&scenario(&text), &observation);
+        assert_eq!(reasons.contains_key("billing"), is_single, "{volume}, {writes_files}");
+    }
+}
+
+#[test]
 fn faults_outlast_a_command_that_is_a_load_but_not_one_that_reads() {
     let mut scenario = scenario(&format!("{SCENARIO}command = {{ run = 'test' }}"));
     scenario.producers.clear();
