@@ -365,7 +365,7 @@ pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) ->
         if let Some(reason) = reason(group) {
             reasons.insert(group.name.clone(), format!("{reason}; {hint}"));
         } else if has_queried_private_store(doubled, group, observation) {
-            let reason = "a query sees only the first one's container; instances share a named volume";
+            let reason = "a query sees only the first instance's files; use a named volume to share them";
             reasons.insert(group.name.clone(), reason.to_owned());
         }
     }
