@@ -59,6 +59,38 @@ fn only_kafka_3_9_may_ignore_a_commit_and_only_after_its_timeout() {
 }
 
 #[test]
+fn an_offset_may_expire_soon_after_a_commit_only_if_kafka_3_9_ignored_that_commit() {
+    for (release, state, expected) in [
+        (KafkaVersion::V3_9, " is uncommitted", 0),
+        (KafkaVersion::V3_9, "", 1),
+        (KafkaVersion::V4_1, " is uncommitted", 1),
+    ] {
+        let script = format!(
+            "{BEGIN}{ONE}; w1 does a@0 b@1; w1 commits 0 1 1; wait 70; w1 asks 0 2; w1 taken 0 2 1{state}
+            w1 gives 0; remove w1 Left; wait 11; expire 0; unsettled; cut off"
+        );
+        let findings = judge(&script.replace(';', "\n"), Contract { release, ..AFTER }).findings;
+        assert_eq!(findings.violations(Check::G5), expected, "{release:?}{state}");
+    }
+}
+
+#[test]
+fn a_deleted_topic_may_leave_an_offset_only_if_kafka_3_9_ignored_its_commit() {
+    for (release, state, expected) in [
+        (KafkaVersion::V3_9, " is uncommitted", 0),
+        (KafkaVersion::V3_9, "", 1),
+        (KafkaVersion::V4_1, " is uncommitted", 1),
+    ] {
+        let script = format!(
+            "{BEGIN}{ONE}; w1 does a@0 b@1; w1 asks 0 2; w1 taken 0 2 1{state}
+            wait 11; delete; wait 1; tick; unsettled; cut off"
+        );
+        let findings = judge(&script.replace(';', "\n"), Contract { release, ..AFTER }).findings;
+        assert_eq!(findings.violations(Check::G5), expected, "{release:?}{state}");
+    }
+}
+
+#[test]
 fn a_move_waits_for_a_lagging_replica_only_if_the_replication_factor_falls() {
     const MOVING: &str = "isr 1,3; isr 1,3 replicas 1,2,4,3 adding 4 removing 3";
     for (end, expected) in [
