@@ -365,7 +365,7 @@ pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) ->
         if let Some(reason) = reason(group) {
             reasons.insert(group.name.clone(), format!("{reason}; {hint}"));
         } else if has_queried_private_store(doubled, group, observation) {
-            let reason = "a query sees only the first instance's files; use a named volume to share them";
+            let reason = "a query sees only the first instance's files; let its command read a named volume by path";
             reasons.insert(group.name.clone(), reason.to_owned());
         }
     }
@@ -375,13 +375,30 @@ pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) ->
 /// Whether a query runs in the first instance's container, where it would miss what other instances have stored.
 fn has_queried_private_store(scenario: &Scenario, group: &ProgramGroup, observation: &Observation) -> bool {
     let mut listings = scenario.queries().filter_map(|(query, _)| scenario.listed_by(query));
-    let is_queried =
-        listings.any(|listed| matches!(listed, Listed::InProgram { program, .. } if *program == group.name));
-    let mut volumes = group.volumes.iter();
-    let shares_volume = volumes.any(|volume| matches!(volume.source, VolumeSource::Named(_)) && !volume.is_read_only);
+    let may_read_private_files = listings.any(|listed| match listed {
+        Listed::InProgram { program, command } => {
+            *program == group.name && !reads_shared_volume(group, &command.argv())
+        }
+        _ => false,
+    });
     let stores_remotely = instances(group)
         .iter()
         .filter_map(|name| observation.clients.get(name))
         .any(|client| !client.calls.is_empty() && client.state.is_none());
-    is_queried && group.image.is_some() && !shares_volume && !stores_remotely
+    may_read_private_files && group.image.is_some() && !stores_remotely
+}
+
+/// Whether a command has the path of a writable volume, and all instances share each such volume.
+fn reads_shared_volume(group: &ProgramGroup, argv: &[String]) -> bool {
+    let mut is_shared = false;
+    for volume in &group.volumes {
+        if volume.is_read_only || !argv.iter().any(|word| word.contains(&volume.target)) {
+            continue;
+        }
+        if !matches!(volume.source, VolumeSource::Named(_)) {
+            return false;
+        }
+        is_shared = true;
+    }
+    is_shared
 }

@@ -459,11 +459,16 @@ fn a_second_instance_runs_only_if_the_sink_sees_its_outputs() {
     for (volume, writes_files, is_single) in [
         ("/data", true, true),
         ("ids:/data", true, false),
+        ("ids:/data', '/cache", true, false),
+        ("/data', 'cache:/cache", true, true),
+        // The sink reads a volume that only the image declares.
+        ("cache:/cache", true, true),
         ("/data", false, false),
     ] {
         let keys = format!("image = 'billing', count = 2, volumes = ['{volume}']");
         let text = SCENARIO.replace(r#"command = "billing""#, &keys)
-            + "pipelines = [{ input = 'orders', sink = { program = 'billing', command = 'ids' }, match = 'json:id' }]";
+            + "pipelines = [{ input = 'orders', match = 'json:id', \
+               sink = { program = 'billing', command = 'cat /data/ids' } }]";
         let mut observation = observation();
         observation.clients.get_mut("billing/1").unwrap().state = writes_files.then(|| updates(200));
         let reasons = single_instance_reasons(&scenario(&text), &observation);
