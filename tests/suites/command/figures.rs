@@ -15,6 +15,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_include_the_lag_that_added_workers_drain,
     figures_include_a_peak_that_begins_before_start_up_has_drained,
     figures_from_the_wire_have_lag_before_the_first_commit,
+    figures_of_lag_count_only_replicated_commits,
     figures_begin_after_the_first_automatic_commit,
     figures_of_latency_and_rebalances_leave_out_start_up,
     figures_of_recovery_follow_each_outage,
@@ -295,4 +296,17 @@ fn figures_from_the_wire_have_lag_before_the_first_commit(place: &Place) {
     let prompt = format!("{SHOP}evidence = 'wire'\nmeasures = [{{ that = 'time_lag(billing)', below = '20s' }}]");
     run(place, &prompt, 0);
     run(place, &prompt.replace(r#"processing = "5ms""#, commits), 1);
+}
+
+fn figures_of_lag_count_only_replicated_commits(place: &Place) {
+    let scenario = r#"
+        duration = "60s"
+        cluster = { config = { "min.insync.replicas" = 3 } }
+        topics = [{ name = "orders", partitions = 3, config = { "min.insync.replicas" = 2 } }]
+        producers = [{ name = "shop", topic = "orders", rate = 20 }]
+        workers = [{ name = "billing", topics = ["orders"], commit = "auto" }]
+        faults = [{ at = "15s", for = "35s", stop = "broker 1" }]
+        measures = [{ that = "time_lag(billing)", below = "20s" }]"#;
+    run(place, scenario, 1);
+    run(place, &scenario.replace(r#"replicas" = 3"#, r#"replicas" = 2"#), 0);
 }

@@ -10,6 +10,7 @@
 
 use core::time::Duration;
 
+use broker_core::config::{BrokerConfig, KafkaVersion};
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, TopicPartition};
 use reports::record::{
@@ -22,6 +23,7 @@ use crate::scenario::measures::{Measure, Quantity};
 
 mod bands;
 mod buckets;
+mod commits;
 mod conditions;
 mod events;
 mod exact;
@@ -50,6 +52,7 @@ mod work;
 mod zones;
 
 use bands::Bands;
+use commits::Commits;
 pub use conditions::Conditions;
 use groups::Groups;
 use health::Health;
@@ -93,6 +96,7 @@ pub struct Metrics {
     /// By the index of the program.
     consumers: IndexedMap<usize, Consumer>,
     consumer_groups: Groups,
+    commits: Commits,
     share_groups: SortedMap<GroupId, ShareGroup>,
     /// Whether any leader has appended a transactional batch.
     has_transactions: bool,
@@ -184,6 +188,7 @@ impl Metrics {
             probes: SortedSet::new(),
             consumers: IndexedMap::new(),
             consumer_groups: Groups::default(),
+            commits: Commits::default(),
             share_groups: SortedMap::new(),
             has_transactions: false,
             disks: SortedMap::new(),
@@ -200,6 +205,14 @@ impl Metrics {
     #[must_use]
     pub fn with_names(mut self, names: SortedMap<NodeId, String>) -> Metrics {
         self.names.nodes = names;
+        self
+    }
+
+    /// Counts offset commits as this cluster's coordinators serve them.
+    pub(crate) fn with_cluster(mut self, config: &BrokerConfig) -> Metrics {
+        if config.version == KafkaVersion::V3_9 {
+            self.commits.timeout = Some(Duration::from_millis(config.offsets_commit_timeout_ms));
+        }
         self
     }
 

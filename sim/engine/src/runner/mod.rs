@@ -446,6 +446,7 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
             Metrics::new(Metrics::BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
+                .with_cluster(&scenario.cluster.config)
                 .with_details(wanted.record, &scenario.measures)
         }),
         journey: None,

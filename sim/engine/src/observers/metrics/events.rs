@@ -47,6 +47,9 @@ impl Observer for Metrics {
         if !self.moves.is_empty() || matches!(event, Event::PartitionReassigning(_) | Event::LogStartRaised(_)) {
             self.move_fact(at.time, node, event);
         }
+        let groups = &mut self.consumer_groups;
+        self.commits
+            .fact(at.time, node, event, &mut |commit| groups.committed(at.time, commit));
         match event {
             Event::HighWatermarkChanged(trace::HighWatermarkChanged {
                 partition,
@@ -96,8 +99,6 @@ impl Observer for Metrics {
             }
             Event::SharePartitionChanged(fact) => self.share_fact(at.time, node, fact),
             Event::GroupChanged(_)
-            | Event::OffsetCommitted(_)
-            | Event::TxnOffsetApplied(_)
             | Event::PartitionsAssigned(_)
             | Event::PartitionsRevoked(_)
             | Event::PartitionsLost(_)

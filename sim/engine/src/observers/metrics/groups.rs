@@ -5,6 +5,7 @@ use broker_core::trace::{self, Event};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand};
 
+use super::commits::Commit;
 use super::names::Names;
 use super::progress::Reader;
 use super::readers::{Position, Readers};
@@ -80,23 +81,6 @@ impl Groups {
             Event::MemberRemoved(trace::MemberRemoved { group, member, .. }) => {
                 self.groups.entry(group.clone()).or_default().members.remove(member);
             }
-            Event::OffsetCommitted(trace::OffsetCommitted {
-                group,
-                partition,
-                offset,
-                ..
-            })
-            | Event::TxnOffsetApplied(trace::TxnOffsetApplied {
-                group,
-                partition,
-                offset,
-                ..
-            }) => {
-                let group = self.groups.entry(group.clone()).or_default();
-                let begin = || Steps::starting_at(group.begins.get(partition).copied().unwrap_or(offset.0));
-                let position = group.committed.entry(*partition).or_insert_with(begin);
-                position.set(time, offset.0);
-            }
             Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
                 self.began(node, *partition, *to);
             }
@@ -117,6 +101,14 @@ impl Groups {
             }
             _ => {}
         }
+    }
+
+    /// A coordinator serves a commit from now on.
+    pub fn committed(&mut self, time: SimTime, commit: Commit) {
+        let group = self.groups.entry(commit.group).or_default();
+        let begin = || Steps::starting_at(group.begins.get(&commit.partition).copied().unwrap_or(commit.offset.0));
+        let position = group.committed.entry(commit.partition).or_insert_with(begin);
+        position.set(time, commit.offset.0);
     }
 
     /// A client began to read a partition. Until its group commits, lag counts from the first such offset.
