@@ -10,6 +10,7 @@ use broker_core::types::{GroupEpoch, NodeId, TopicPartition};
 use super::{after_state_loss, fencing};
 use crate::history::PolledRecord;
 use crate::model::groups::coordinators::Term;
+use crate::model::groups::owners::Owner;
 use crate::model::groups::{Group, request_of};
 use crate::model::reads::Poll;
 use crate::model::witness::{Evidence, Notes};
@@ -87,6 +88,9 @@ impl Rule for Ownership {
                 for partition in partitions {
                     self.unreported.remove(&(scene.node, *partition));
                     self.withdrawn.remove(&(scene.node, *partition));
+                    if matches!(event, Event::PartitionsRevoked(_)) {
+                        self.revoked(scene, group, *partition);
+                    }
                 }
             }
             _ => {
@@ -184,11 +188,7 @@ impl Ownership {
                     Clause::StaticMemberMissedRebalance.into(),
                     "a static member has not learned of a rebalance yet",
                 )
-            } else if members.upgraded_at > Some(other.since)
-                && members
-                    .get(&other.member)
-                    .is_none_or(|of| !of.assigned.contains(&partition) && !of.revoking.contains(&partition))
-            {
+            } else if is_forgotten_in_upgrade(group, other, partition) {
                 self.outlived
                     .insert((other.node, partition), Clause::UpgradedWhileRevoking);
                 let ruling = if members.upgraded_early_at > Some(other.since) {
@@ -227,6 +227,20 @@ impl Ownership {
                     other.since.time
                 ))
             });
+        }
+    }
+
+    /// A coordinator does not wait for a revocation that it does not know of, so the next owner may start before the
+    /// member's last commit arrives.
+    fn revoked(&mut self, scene: &Scene<'_>, group: &Group, partition: TopicPartition) {
+        for owner in group.owners.live(scene.nodes, partition) {
+            if owner.node == scene.node
+                && group.members.get(&owner.member).is_some()
+                && is_forgotten_in_upgrade(group, owner, partition)
+            {
+                self.outlived
+                    .insert((owner.node, partition), Clause::UpgradedWhileRevoking);
+            }
         }
     }
 
@@ -273,6 +287,13 @@ impl Ownership {
             });
         }
     }
+}
+
+/// Whether this ownership predates the group's upgrade to the consumer protocol, and the coordinator lacks it.
+fn is_forgotten_in_upgrade(group: &Group, owner: &Owner, partition: TopicPartition) -> bool {
+    let member = group.members.get(&owner.member);
+    group.members.upgraded_at > Some(owner.since)
+        && member.is_none_or(|member| !member.assigned.contains(&partition) && !member.revoking.contains(&partition))
 }
 
 /// Whether the coordinator does not know of this ownership, since it goes by topic ids and members by names.

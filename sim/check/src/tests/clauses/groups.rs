@@ -236,6 +236,14 @@ pub(super) fn membership() -> Vec<Pair> {
             &[Check::OverlappingOwners, Check::StaleOwnerCommit],
         )
         .unless("w1 1 -", "w1 1 - releasing 0"),
+        // The owners never overlap, but the new one starts while the old one's last commit is in flight.
+        group(
+            AFTER,
+            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; w1 gives 0; w1 asks 0 0
+            member w2 2 0; w2 owns 0; w1 taken 0 0 1",
+        )
+        .allows(Clause::UpgradedWhileRevoking, Check::StaleOwnerCommit)
+        .unless("w1 1 -; w1 gives 0", "w1 1 - releasing 0; w1 gives 0; member w1 1 -"),
         // The member was assigned the new partition after it had given up the old one.
         group(AFTER, "delete; recreate; w1 owns n; member w2 2 n; w2 owns n")
             .allows(Clause::RecreatedTopic, Check::OverlappingOwners)
