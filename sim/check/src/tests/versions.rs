@@ -38,56 +38,40 @@ fn an_older_epoch_may_commit_a_partition_that_was_held_throughout() {
     }
 }
 
-#[test]
-fn only_kafka_3_9_may_ignore_a_commit_and_only_after_its_timeout() {
+/// Asserts that the steps violate the check, unless Kafka 3.9 has failed to replicate the commit between them.
+fn assert_needs_ignored_commit(before: &str, after: &str, check: Check) {
     for (release, state, expected) in [
         (KafkaVersion::V3_9, " is uncommitted", 0),
         (KafkaVersion::V3_9, "", 1),
         (KafkaVersion::V4_1, " is uncommitted", 1),
     ] {
-        let script = format!(
-            "{BEGIN}{ONE}; w1 does a@0 b@1; w1 commits 0 1 1; w1 asks 0 2; w1 taken 0 2 1{state}
-            wait 11; w1 fetched 0 1; unsettled; cut off"
-        );
+        let script = format!("{BEGIN}{ONE}; {before}; w1 asks 0 2; w1 taken 0 2 1{state}; {after}; unsettled; cut off");
         let findings = judge(&script.replace(';', "\n"), Contract { release, ..AFTER }).findings;
-        assert_eq!(
-            findings.violations(Check::LostCommittedOffset),
-            expected,
-            "{release:?}{state}"
-        );
+        assert_eq!(findings.violations(check), expected, "{release:?}{state}");
     }
+}
+
+#[test]
+fn only_kafka_3_9_may_ignore_a_commit_and_only_after_its_timeout() {
+    assert_needs_ignored_commit(
+        "w1 does a@0 b@1; w1 commits 0 1 1",
+        "wait 11; w1 fetched 0 1",
+        Check::LostCommittedOffset,
+    );
 }
 
 #[test]
 fn an_offset_may_expire_soon_after_a_commit_only_if_kafka_3_9_ignored_that_commit() {
-    for (release, state, expected) in [
-        (KafkaVersion::V3_9, " is uncommitted", 0),
-        (KafkaVersion::V3_9, "", 1),
-        (KafkaVersion::V4_1, " is uncommitted", 1),
-    ] {
-        let script = format!(
-            "{BEGIN}{ONE}; w1 does a@0 b@1; w1 commits 0 1 1; wait 70; w1 asks 0 2; w1 taken 0 2 1{state}
-            w1 gives 0; remove w1 Left; wait 11; expire 0; unsettled; cut off"
-        );
-        let findings = judge(&script.replace(';', "\n"), Contract { release, ..AFTER }).findings;
-        assert_eq!(findings.violations(Check::G5), expected, "{release:?}{state}");
-    }
+    assert_needs_ignored_commit(
+        "w1 does a@0 b@1; w1 commits 0 1 1; wait 70",
+        "w1 gives 0; remove w1 Left; wait 11; expire 0",
+        Check::G5,
+    );
 }
 
 #[test]
 fn a_deleted_topic_may_leave_an_offset_only_if_kafka_3_9_ignored_its_commit() {
-    for (release, state, expected) in [
-        (KafkaVersion::V3_9, " is uncommitted", 0),
-        (KafkaVersion::V3_9, "", 1),
-        (KafkaVersion::V4_1, " is uncommitted", 1),
-    ] {
-        let script = format!(
-            "{BEGIN}{ONE}; w1 does a@0 b@1; w1 asks 0 2; w1 taken 0 2 1{state}
-            wait 11; delete; wait 1; tick; unsettled; cut off"
-        );
-        let findings = judge(&script.replace(';', "\n"), Contract { release, ..AFTER }).findings;
-        assert_eq!(findings.violations(Check::G5), expected, "{release:?}{state}");
-    }
+    assert_needs_ignored_commit("w1 does a@0 b@1", "wait 11; delete; wait 1; tick", Check::G5);
 }
 
 #[test]
