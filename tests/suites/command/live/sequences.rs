@@ -244,13 +244,16 @@ fn the_first_sentence_says_that_a_service_has_stopped_only_if_it_has(place: &Pla
         &said,
         &["printed `discarding", "that succeeded had an acknowledged output"],
     );
-    assert_omits(&said, &["for good", "neighbour"]);
+    assert_omits(&said, &["for good", "rest of the trial", "neighbour"]);
 }
 
 fn the_first_sentence_names_the_missing_topic_but_no_optional_one(place: &Place) {
     assert_leads(&forward(place, "misroutes"), &["topic refunds does not exist"]);
     let said = forward(place, "stalls");
-    assert_leads(&said, &["stopped for good", "printed `the listener ended`"]);
+    assert_leads(
+        &said,
+        &["stopped for the rest of the trial", "printed `the listener ended`"],
+    );
     assert_omits(&said, &["topic optional does not exist"]);
 }
 

@@ -202,7 +202,7 @@ impl Case<'_> {
         if has_resumed {
             "processing stood still"
         } else {
-            "processing stopped for good"
+            "processing stopped for the rest of the trial"
         }
     }
 }
