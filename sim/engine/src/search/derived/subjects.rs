@@ -392,7 +392,7 @@ fn has_queried_private_store(scenario: &Scenario, group: &ProgramGroup, observat
 fn reads_shared_volume(group: &ProgramGroup, argv: &[String]) -> bool {
     let mut is_shared = false;
     for volume in &group.volumes {
-        if volume.is_read_only || !argv.iter().any(|word| word.contains(&volume.target)) {
+        if volume.is_read_only || !argv.iter().any(|word| has_path_within(word, &volume.target)) {
             continue;
         }
         if !matches!(volume.source, VolumeSource::Named(_)) {
@@ -401,4 +401,14 @@ fn reads_shared_volume(group: &ProgramGroup, argv: &[String]) -> bool {
         is_shared = true;
     }
     is_shared
+}
+
+/// Whether an argument, which may be a script or a URL, has this absolute path or a path below it.
+fn has_path_within(argument: &str, folder: &str) -> bool {
+    let is_in_name = |character: char| character.is_alphanumeric() || "._-".contains(character);
+    argument
+        .match_indices(folder.trim_end_matches('/'))
+        .any(|(start, path)| {
+            !argument[..start].ends_with(is_in_name) && !argument[start + path.len()..].starts_with(is_in_name)
+        })
 }

@@ -463,6 +463,9 @@ fn a_second_instance_runs_only_if_the_sink_sees_its_outputs() {
         ("/data', 'cache:/cache", true, true),
         // The sink reads a volume that only the image declares.
         ("cache:/cache", true, true),
+        ("ids:/dat", true, true),
+        ("ids:/ids", true, true),
+        ("ids:/data/", true, false),
         ("/data", false, false),
     ] {
         let keys = format!("image = 'billing', count = 2, volumes = ['{volume}']");
