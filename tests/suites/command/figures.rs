@@ -16,6 +16,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_include_a_peak_that_begins_before_start_up_has_drained,
     figures_from_the_wire_have_lag_before_the_first_commit,
     figures_of_lag_count_only_replicated_commits,
+    figures_of_lag_omit_the_commits_that_kafka_3_9_ignores,
     figures_begin_after_the_first_automatic_commit,
     figures_of_latency_and_rebalances_leave_out_start_up,
     figures_of_recovery_follow_each_outage,
@@ -309,4 +310,22 @@ fn figures_of_lag_count_only_replicated_commits(place: &Place) {
         measures = [{ that = "time_lag(billing)", below = "20s" }]"#;
     run(place, scenario, 1);
     run(place, &scenario.replace(r#"replicas" = 3"#, r#"replicas" = 2"#), 0);
+}
+
+/// The group's last commits time out, and are replicated at 35 s.
+fn figures_of_lag_omit_the_commits_that_kafka_3_9_ignores(place: &Place) {
+    let scenario = r#"
+        duration = "60s"
+        cluster = { version = "3.9", dedicated_controllers = 1 }
+        internal_topics = [{ name = "__consumer_offsets", replicas = [[1, 2, 3]] }]
+        topics = [{ name = "orders", replicas = [[1]] }]
+        producers = [{ name = "shop", topic = "orders", rate = 20, stop = "17s" }]
+        workers = [{ name = "billing", topics = ["orders"], commit = "auto" }]
+        faults = [
+            { at = "15s", for = "20s", hold = { from = "broker 2", to = "broker 1", api = "Fetch" } },
+            { at = "27s", kill = "client billing/1" },
+        ]
+        measures = [{ that = "lag(billing)", from = "40s", until = "50s", below = 1 }]"#;
+    assert_eq!(run(place, scenario, 1)["verdict"], "missed");
+    run(place, &scenario.replace("3.9", "4.1"), 0);
 }

@@ -145,7 +145,7 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use broker_core::trace;
-    use broker_core::types::{GroupEpoch, PartitionEpoch, TopicId};
+    use broker_core::types::{GroupEpoch, PartitionEpoch, ProducerId, TopicId};
 
     use super::*;
 
@@ -193,6 +193,13 @@ mod tests {
                     offset,
                     at: (partition, offset),
                 }),
+                "marks" => Event::TxnOffsetApplied(trace::TxnOffsetApplied {
+                    group: "billing".into(),
+                    partition: TopicPartition::new(TopicId(100), 0),
+                    offset,
+                    producer_id: ProducerId(1),
+                    at: (partition, offset),
+                }),
                 verb => panic!("unknown verb {verb}"),
             };
             let time = SimTime::after(Duration::from_secs(second));
@@ -209,6 +216,13 @@ mod tests {
         );
         // A single replica advances its high watermark before the commit is traced.
         assert_eq!(visible(None, "1 loads 0; 1 replicates 0; 1 appends 0"), [0]);
+    }
+
+    #[test]
+    fn a_transactional_commit_counts_once_its_marker_is_replicated_however_late() {
+        for timeout in [None, Some(1)] {
+            assert_eq!(visible(timeout, "1 loads 0; 1 marks 0; 1 marks 1; 1 replicates 0"), [0]);
+        }
     }
 
     #[test]
