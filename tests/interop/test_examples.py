@@ -59,6 +59,11 @@ def test_a_library_commits_for_a_partition_that_it_has_lost(library, tmp_path):
     assert "stale-owner-commit" in [finding["check"] for finding in result["findings"]]
 
 
+def test_librdkafka_stalls_after_it_misses_an_assignment(tmp_path):
+    result = trial("exec", PROGRAMS / "librdkafka-lost-assignment.toml", "--no-plots", "--out", tmp_path)
+    assert "stalled-consumer" in [finding["check"] for finding in result["findings"]]
+
+
 def test_streams_duplicates_without_transactions(tmp_path):
     result = trial("exec", PROGRAMS / "streams-at-least-once.toml", "--virtual-time", "--out", tmp_path)
     assert [finding["check"] for finding in result["findings"]] == ["duplicate-output"]
