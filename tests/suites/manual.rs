@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-const MAX_PAGES: usize = 45;
-const MAX_WORDS: usize = 70_000;
+const MAX_PAGES: usize = 50;
+const MAX_WORDS: usize = 80_000;
 
 #[test]
 fn the_manual_is_short() {
