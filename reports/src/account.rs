@@ -41,6 +41,8 @@ pub struct Topic {
     pub acknowledged: Amount,
     /// Their sends ended with an error, or with their producer's process. Some may have been stored.
     pub failed: Amount,
+    /// The scenario's load offered them, but their producer never sent them.
+    pub not_sent: Amount,
     /// They were acknowledged, but their transaction was aborted.
     pub aborted: Amount,
     /// They were acknowledged, and are not in the log.
@@ -93,6 +95,7 @@ pub enum Count {
     Duplicated,
     Reordered,
     Failed,
+    NotSent,
     Repeated,
     OutOfOrder,
     Remaining,
@@ -125,6 +128,7 @@ impl Count {
         Count::Duplicated,
         Count::Reordered,
         Count::Failed,
+        Count::NotSent,
         Count::Repeated,
         Count::OutOfOrder,
     ];
@@ -138,6 +142,7 @@ impl Count {
             Count::Duplicated => "duplicated",
             Count::Reordered => "reordered",
             Count::Failed => "failed",
+            Count::NotSent => "not sent",
             Count::Repeated => "repeated",
             Count::OutOfOrder => "out of order",
             Count::Remaining => "remaining",
@@ -184,6 +189,7 @@ impl Topic {
         Some(match count {
             Count::Acknowledged => self.acknowledged,
             Count::Failed => self.failed,
+            Count::NotSent => self.not_sent,
             Count::Aborted => self.aborted,
             Count::Lost => self.lost,
             Count::Duplicated => self.duplicated,
@@ -195,6 +201,7 @@ impl Topic {
     fn merge(&mut self, other: &Topic) {
         self.acknowledged += other.acknowledged;
         self.failed += other.failed;
+        self.not_sent += other.not_sent;
         self.aborted += other.aborted;
         self.lost += other.lost;
         self.duplicated += other.duplicated;

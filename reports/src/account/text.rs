@@ -10,7 +10,13 @@ use crate::table::{Cell, Table};
 const NAMED: usize = 3;
 
 /// The columns that a table has only if they are not all zero.
-const RARE: [Count; 4] = [Count::Aborted, Count::DeadLettered, Count::Remaining, Count::OutOfOrder];
+const RARE: [Count; 5] = [
+    Count::NotSent,
+    Count::Aborted,
+    Count::DeadLettered,
+    Count::Remaining,
+    Count::OutOfOrder,
+];
 
 impl Account {
     /// Explains the tables of several trials.
@@ -118,6 +124,7 @@ impl Row for Topic {
     const COUNTS: &[Count] = &[
         Count::Acknowledged,
         Count::Failed,
+        Count::NotSent,
         Count::Aborted,
         Count::Lost,
         Count::Duplicated,
