@@ -813,6 +813,10 @@ pub trait Observer {
     #[doc(hidden)]
     fn wall_clock(&mut self, _node: NodeId, _period: ClockPeriod) {}
 
+    /// A record was due at this time, but its producer's program could not hand it over until later.
+    #[doc(hidden)]
+    fn overdue(&mut self, _uid: Uid, _due: SimTime) {}
+
     /// A machine was woken so often within a second, and did nothing.
     fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}
 

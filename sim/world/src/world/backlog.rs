@@ -12,7 +12,7 @@ use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, What};
+use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
 
 /// So many things are shown at a time.
 const AT_A_TIME: usize = 256;
@@ -39,6 +39,7 @@ enum Seen {
     Commit(At, Link, RequestId, Commit),
     NotDurable(At, NodeId, TopicPartition, Range<Offset>),
     Neglected(At, NodeId, NodeId, Neglect),
+    Overdue(Uid, SimTime),
     Stored(At, NodeId, u64, u64),
     Congested(At, NodeId, SimTime),
 }
@@ -97,6 +98,10 @@ impl<'a> Backlog<'a> {
 
     pub(super) fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
         self.add(Seen::Neglected(at, node, client, how));
+    }
+
+    pub(super) fn overdue(&mut self, uid: Uid, due: SimTime) {
+        self.add(Seen::Overdue(uid, due));
     }
 
     pub(super) fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
@@ -165,6 +170,7 @@ impl<'a> Backlog<'a> {
                     observer.not_durable(at, node, partition, offsets.clone())
                 }
                 Seen::Neglected(at, node, client, how) => observer.neglected(at, node, client, how),
+                Seen::Overdue(uid, due) => observer.overdue(uid, due),
                 Seen::Stored(at, node, bytes, segments) => observer.stored(at, node, bytes, segments),
                 Seen::Congested(at, node, until) => observer.node_congested(at, node, until),
             }

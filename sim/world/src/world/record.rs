@@ -182,7 +182,11 @@ impl World<'_> {
         }
         if self.observer.is_from_wire {
             // What happens inside of clients is not evidence in such a trial.
+            self.station.overdue.clear();
             return self.station.entries.clear();
+        }
+        for (uid, due) in self.station.overdue.drain(..) {
+            self.observer.overdue(uid, due);
         }
         let mut entries = std::mem::take(&mut self.station.entries);
         self.pass_on(&mut entries);

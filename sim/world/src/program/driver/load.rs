@@ -14,7 +14,7 @@ use super::probe::Probe;
 use super::records::RecordShape;
 use super::transactions::Transactor;
 use super::{Pause, Step};
-use crate::history::{Decision, SimTime};
+use crate::history::{Decision, SimTime, Uid};
 use crate::program::station::Station;
 use crate::scaled::exponential;
 use crate::scenario::{ProducerGroup, RateCurve};
@@ -111,7 +111,12 @@ impl Load {
         if let Some(transactor) = &mut self.transactor {
             transactor.before_send(station);
         }
-        match station.offer(self.client, &record) {
+        let offered = station.offer(self.client, &record);
+        // A full buffer, the end of a transaction or a pause holds records back. That wait is part of their latency.
+        if station.at.time.0.saturating_sub(due) > 2 * TICK || matches!(offered, Err(SendRefused::BufferFull)) {
+            station.overdue.push((Uid(station.records), SimTime(due)));
+        }
+        match offered {
             Ok(taken) => _ = station.sent(self.client, taken, record, false),
             Err(SendRefused::BufferFull) => {
                 let record = Blocked::new(record, station, self.shape.group.config.max_block_ms, false);

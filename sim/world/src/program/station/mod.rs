@@ -39,7 +39,7 @@ use super::client::{ClientMachine, NewClient};
 use crate::address;
 use crate::clocks::NodeClocks;
 use crate::codec_time;
-use crate::history::{At, Entry, SendPromise, SendUnknown, ShareStep, SimTime, What};
+use crate::history::{At, Entry, SendPromise, SendUnknown, ShareStep, SimTime, Uid, What};
 use crate::panics::Panic;
 use crate::scenario::Scenario;
 
@@ -108,6 +108,8 @@ pub(crate) struct Station {
     pub(crate) panicked: Vec<(usize, Panic)>,
     /// History that the world has not passed on yet.
     pub(crate) entries: Vec<Entry>,
+    /// Records that a load sends late, with when they were due. The world passes them on with the history.
+    pub(crate) overdue: Vec<(Uid, SimTime)>,
     /// Alarms that the world has not scheduled yet.
     pub(crate) new_timers: Vec<(SimTime, SleeperId)>,
     /// Clients whose machines were used and may have outputs.
@@ -271,6 +273,7 @@ impl Station {
             ended: Vec::new(),
             panicked: Vec::new(),
             entries: Vec::new(),
+            overdue: Vec::new(),
             new_timers: Vec::new(),
             sleepers: Vec::new(),
             free_sleepers: Vec::new(),
