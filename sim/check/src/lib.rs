@@ -64,6 +64,8 @@ mod throttling;
 mod traffic;
 mod transactions;
 mod verdict;
+#[doc(hidden)]
+pub mod view;
 mod wire;
 
 use core::ops::Range;
@@ -414,6 +416,10 @@ impl Observer for Checks {
 
     fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
         self.nodes.disks.read(node, segments);
+    }
+
+    fn overdue(&mut self, uid: history::Uid, due: history::SimTime) {
+        self.model.sends.overdue.insert(uid, due);
     }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {

@@ -57,6 +57,7 @@ impl Checks {
             self.nodes.disturbances.moved(at, node);
         }
         self.apply_fact(at, node, event);
+        self.model.track_position(&scene!(self, at, node), event);
         if self.model.contract.is_from_wire {
             self.model.external.claims.apply(&scene!(self, at, node), event);
             self.model.external.handling.apply(at, node, event);

@@ -72,6 +72,21 @@ impl Readers {
         }
     }
 
+    /// Whether a consumer group or a share group has processed a record, or the original of which it is a retry.
+    pub fn has_processed(&self, model: &Model, id: &GroupId, uid: Uid) -> bool {
+        if let Some(work) = self.share_groups.get(id) {
+            return work.processed.contains(uid);
+        }
+        let Some(group) = model.groups.find(id) else {
+            return false;
+        };
+        let copy = model.groups.copies.get(uid);
+        let retry = copy.filter(|copy| copy.group == Some(group.index));
+        let original = retry.map_or(uid, |retry| retry.hop.origin);
+        let work = self.groups.get(group.index);
+        work.is_some_and(|work| work.processed.contains(original))
+    }
+
     /// A scenario's consumers without a group process what they poll.
     pub fn polled(&mut self, model: &Model, at: At, node: NodeId, records: &[PolledRecord]) {
         let Some(entry) = *self.entries.entry(node).or_insert_with(|| entry_of(model, node)) else {

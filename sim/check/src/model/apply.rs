@@ -102,7 +102,7 @@ impl Model {
                 let index = self.place(fact.partition);
                 self.ever_led.entry(scene.node).or_default().insert(index);
                 let change = replica!(fact, lead);
-                self.note_losses(scene, index);
+                self.ledger_changed(scene, index);
                 // The new leader acts on its log in this very step.
                 self.assess_losses(u64::MAX);
                 change
@@ -110,7 +110,7 @@ impl Model {
             Event::BecameFollower(fact) => replica!(fact, follow),
             Event::HighWatermarkChanged(fact) => {
                 let (index, change) = (self.place(fact.partition), replica!(fact, set_high_watermark));
-                self.note_losses(scene, index);
+                self.ledger_changed(scene, index);
                 change
             }
             Event::FollowerFetched(fact) => replica!(fact, record_fetch),
@@ -131,9 +131,16 @@ impl Model {
     }
 
     #[inline]
-    fn note_losses(&mut self, scene: &Scene<'_>, index: usize) {
-        if !self.partitions[index].ledger.newly_lost.is_empty() {
+    fn ledger_changed(&mut self, scene: &Scene<'_>, index: usize) {
+        let partition = &self.partitions[index];
+        if !partition.ledger.newly_lost.is_empty() {
             self.unassessed.push((scene.at, index));
+            if let Some(lost) = partition.ledger.versions.last().filter(|lost| lost.at == scene.at) {
+                self.rewind_groups(scene.at.time, partition.id, lost.base);
+            }
+        }
+        if self.partitions[index].is_internal {
+            self.serve_commits(scene.at.time, index);
         }
     }
 

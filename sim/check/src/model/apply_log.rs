@@ -93,7 +93,7 @@ impl<'a> Partition {
             self.replicas[slot].mirror.append_originals(originals.as_slice());
             self.replicas[slot].mirror.is_cleaned = true;
             self.note_missed_markers(scene, slot, batch, &originals);
-            change.compacted = Some(self.ledger.compact(batch, Offset::ZERO));
+            change.compacted = Some(self.ledger.compact(scene.at.time, batch, Offset::ZERO));
             return Update::Appended(change);
         }
         // A follower's batch is usually its leader's buffer, whose checksum is known.
@@ -236,7 +236,8 @@ impl<'a> Partition {
     pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {
         let &LogStartRaised { from, to, .. } = fact;
         if !self.replica(slot).has_lost_records() {
-            self.ledger.start = self.ledger.start.max(to.min(self.ledger.end()));
+            let start = self.ledger.start.max(to.min(self.ledger.end()));
+            self.ledger.set_start(scene.at.time, start);
         }
         let replica = &mut self.replicas[slot];
         if replica.leading.is_some() {
@@ -249,7 +250,7 @@ impl<'a> Partition {
         Update::StartRaised(fact, replace(&mut mirror.start, to))
     }
 
-    pub(super) fn clean_segment(&mut self, _: &Scene<'_>, slot: usize, fact: &'a SegmentCleaned) -> Update<'a> {
+    pub(super) fn clean_segment(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a SegmentCleaned) -> Update<'a> {
         let is_stale = self.replica(slot).has_lost_records();
         let replica = &mut self.replicas[slot];
         (self.is_cleaned, replica.mirror.is_cleaned) = (true, true);
@@ -260,7 +261,7 @@ impl<'a> Partition {
         let mut removed = Vec::new();
         for batch in &fact.batches {
             if !is_stale {
-                removed.extend(self.ledger.compact(batch, replica.mirror.start));
+                removed.extend(self.ledger.compact(scene.at.time, batch, replica.mirror.start));
             }
             // Below its log start offset a replica may have other records than were committed.
             if is_stale || batch.base_offset() < replica.mirror.start {

@@ -7,6 +7,7 @@
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use codecs::CODECS;
+use sim_history::steps::Steps;
 
 use crate::history::{At, SimTime};
 use crate::model::keys::Keys;
@@ -33,6 +34,10 @@ pub(crate) struct Ledger {
     pub ever_end: Offset,
     /// Its records below this offset were deleted. After a loss, new records may take lower offsets than deleted ones had.
     pub start: Offset,
+    /// Every value that `start` has had.
+    pub starts: Steps,
+    /// When compaction first removed each record, in that order.
+    pub compacted: Vec<(SimTime, Offset)>,
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
     pub transactions: TransactionIndex,
@@ -221,6 +226,11 @@ impl Ledger {
         self.batches.get(self.count_below(offset))?.producer()
     }
 
+    pub fn set_start(&mut self, now: SimTime, start: Offset) {
+        self.start = start;
+        self.starts.set(now, start.0);
+    }
+
     /// Takes all batches from index `first` on out of what is committed.
     pub fn lose(&mut self, first: usize, rulings: Vec<Ruling>, at: At, notes: Vec<Note>, epoch: LeaderEpoch) {
         let base = self.batches[first].base;
@@ -248,7 +258,8 @@ impl Ledger {
             keys.lose(base);
         }
         self.placed = self.placed.min(first);
-        self.start = self.start.min(base);
+        self.set_start(at.time, self.start.min(base));
+        self.compacted.retain(|(_, offset)| *offset < base);
         self.transactions = TransactionIndex::default();
         (0..first).for_each(|index| self.index(index));
         self.floor = self.floor.max(epoch);
@@ -321,12 +332,13 @@ impl Ledger {
     }
 
     /// Marks the records from `start` on that a cleaned batch lacks. Returns those that no replica had removed before.
-    pub fn compact(&mut self, batch: &RecordBatch, start: Offset) -> Vec<Offset> {
+    pub fn compact(&mut self, now: SimTime, batch: &RecordBatch, start: Offset) -> Vec<Offset> {
         let mut removed = gaps(batch);
         removed.retain(|offset| {
             let record = self.at_mut(*offset).filter(|record| *offset >= start && record.visible);
             record.is_some_and(|record| !core::mem::replace(&mut record.is_removed, true))
         });
+        self.compacted.extend(removed.iter().map(|offset| (now, *offset)));
         removed
     }
 

@@ -32,6 +32,7 @@ pub(crate) mod nodes;
 mod partition;
 pub(crate) mod placement;
 pub(crate) mod places;
+mod positions;
 pub(crate) mod promise;
 pub(crate) mod quorum;
 pub(crate) mod reads;
@@ -76,6 +77,7 @@ use limits::Limits;
 pub(crate) use mirror::{Batch, Found, Mirror, bytes, chain, count_below, originals, span};
 pub(crate) use nodes::{DiskLoss, Named, Nodes};
 pub(crate) use partition::*;
+use positions::Positions;
 use promise::Promise;
 pub(crate) use quorum::{Quorum, Voter};
 use reads::Reads;
@@ -140,6 +142,7 @@ pub(crate) struct Model {
     pub reads: Reads,
     pub clients: Clients,
     pub groups: Groups,
+    pub positions: Positions,
     pub shares: Shares,
     pub transactions: Transactions,
     /// Takes the place of `reads`, `clients` and `groups` in a trial that is judged from the wire.
@@ -208,6 +211,7 @@ impl Model {
             reads: Reads::default(),
             clients: Clients::default(),
             groups: Groups::new(contract),
+            positions: Positions::default(),
             shares: Shares::default(),
             transactions: Transactions::default(),
             external: External::new(contract),

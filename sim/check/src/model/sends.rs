@@ -11,7 +11,9 @@ use reports::record::Totals;
 use sim_history::sparse::SparseVec;
 
 use crate::contract::Contract;
-use crate::history::{At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, TransactionNumber, Uid};
+use crate::history::{
+    At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, SimTime, TransactionNumber, Uid,
+};
 use crate::model::names::error_text;
 use crate::model::nodes::{Named, Nodes};
 use crate::model::send_counts::SendCounts;
@@ -37,6 +39,8 @@ pub(crate) struct Sends {
     pub lost: BTreeMap<Uid, (usize, usize, Offset)>,
     /// The transaction of each send that has one.
     pub transactions: SortedMap<Uid, TransactionNumber>,
+    /// When each record was due that its program sent late.
+    pub overdue: SortedMap<Uid, SimTime>,
     /// Runs of producers' programs.
     programs: IndexedMap<(NodeId, u32), u32>,
     /// The node of each of them, by [`Send::program`].
@@ -171,6 +175,7 @@ impl Sends {
             promised: 0,
             lost: BTreeMap::new(),
             transactions: SortedMap::new(),
+            overdue: SortedMap::new(),
             programs: IndexedMap::new(),
             nodes: Vec::new(),
             promises: IndexedMap::new(),
@@ -393,6 +398,11 @@ impl Sends {
         Some(&self.sends[self.place_of(uid)?])
     }
 
+    /// When the record of a send was offered.
+    pub fn offered(&self, send: &Send) -> SimTime {
+        self.overdue.get(&send.uid).copied().unwrap_or(send.invoked.time)
+    }
+
     /// Forgets the sends with these indexes.
     pub(super) fn forget(&mut self, mut indexes: Vec<usize>) {
         // A stable sort merges the runs of the partitions.
@@ -417,6 +427,7 @@ impl Sends {
         let end = self.last_forgotten.map_or(0, |uid| uid.0 as usize + 1);
         self.by_uid.retain_below(end, |_, number| *number != u32::MAX);
         self.texts.retain(|uid, _| !self.by_uid.is_gap(uid.0 as usize));
+        self.overdue.retain(|uid, _| !self.by_uid.is_gap(uid.0 as usize));
         self.forget_acks(acks_end);
     }
 
@@ -443,7 +454,7 @@ impl Sends {
 
     /// About how many bytes all this takes.
     pub fn bytes(&self) -> usize {
-        let maps = 80 * self.texts.len() + 32 * self.transactions.len();
+        let maps = 80 * self.texts.len() + 32 * self.transactions.len() + 16 * self.overdue.len();
         self.sends.bytes() + self.by_uid.bytes() + self.keys.bytes() + self.acks.bytes() + maps
     }
 
@@ -522,6 +533,14 @@ impl Sends {
     pub fn oldest_of_each(&self) -> impl Iterator<Item = (NodeId, usize)> {
         let open = self.nodes.iter().zip(&self.open);
         open.filter_map(|(node, open)| Some((*node, *open.front()? as usize)))
+    }
+
+    /// The sends that have not ended, of one node or of all.
+    pub fn pending_sends(&self, node: Option<NodeId>) -> impl Iterator<Item = &Send> {
+        let programs = self.nodes.iter().zip(&self.open);
+        let programs = programs.filter(move |(of, _)| node.is_none_or(|node| node == **of));
+        let sends = programs.flat_map(|(_, open)| open.iter().filter_map(|index| self.sends.get(*index as usize)));
+        sends.filter(|send| send.outcome == Outcome::Pending)
     }
 
     /// Whether its program does nothing but send, and leaves partitions to its producer.

@@ -99,6 +99,11 @@ impl TransactionIndex {
         Some(&self.spans[index])
     }
 
+    /// Every span, by its first offset.
+    pub fn spans(&self) -> &[Span] {
+        &self.spans
+    }
+
     /// The spans without a marker, oldest first.
     pub fn open(&self) -> impl Iterator<Item = &Span> {
         self.open.iter().map(|index| &self.spans[*index])

@@ -7,11 +7,14 @@ use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicId, TopicPartit
 
 use super::Reads;
 use crate::history::At;
+use crate::model::groups::owners::Owners;
 use crate::model::{Model, Partition, Scene};
 
 #[derive(Default)]
 pub(crate) struct Claims {
     claims: SortedMap<(GroupId, TopicPartition), Claim>,
+    /// What the members of each group have been told to own.
+    pub owners: SortedMap<GroupId, Owners>,
     /// The nodes that have joined each group, or have committed for it.
     users: SortedMap<GroupId, SortedSet<NodeId>>,
     /// The topics for which each group has tried to commit.
@@ -80,12 +83,15 @@ impl Claims {
     pub fn apply(&mut self, scene: &Scene<'_>, event: &Event) {
         match event {
             Event::PartitionsAssigned(fact) => {
+                self.owners.entry(fact.group.clone()).or_default().assigned(scene, fact);
                 for partition in &fact.partitions {
                     self.claim(scene, &fact.group, Some(fact.member.clone()), *partition);
                 }
             }
             Event::PartitionsRevoked(fact) => {
+                let owners = self.owners.entry(fact.group.clone()).or_default();
                 for partition in &fact.partitions {
+                    owners.released(scene.at, scene.node, *partition);
                     let claim = self.claims.get_mut(&(fact.group.clone(), *partition));
                     if let Some(claim) = claim.filter(|claim| claim.member.as_ref() == Some(&fact.member)) {
                         claim.released = Some(scene.at);
@@ -110,6 +116,15 @@ impl Claims {
 }
 
 impl Model {
+    /// The wire shows no reset of a position, so a group begins where the owner of a partition first fetches.
+    pub(super) fn begin_groups(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
+        for (group, owners) in &self.external.claims.owners {
+            if owners.owner(scene.nodes, partition) == Some(scene.node) {
+                self.positions.begin(group, partition, offset);
+            }
+        }
+    }
+
     /// The claims that groups have to work off, and those of the topics that they have paused on purpose.
     ///
     /// The wire does not show a pause. A group is taken to have paused a topic if it works on another and not on this

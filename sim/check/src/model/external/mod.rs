@@ -188,6 +188,7 @@ impl Model {
                 }
                 for wanted in &body.partitions {
                     self.note_position(scene, wanted.partition, wanted.fetch_offset);
+                    self.begin_groups(scene, wanted.partition, wanted.fetch_offset);
                 }
             }
             _ => external.members.asked(scene, request, &mut external.derived),

@@ -29,7 +29,7 @@ pub(crate) struct Copied {
     /// The attempt that its sender was at.
     pub attempt: Option<u32>,
     /// Where the original record was read.
-    origin: (TopicPartition, Offset),
+    pub origin: (TopicPartition, Offset),
 }
 
 impl Copied {

@@ -115,6 +115,11 @@ impl Groups {
         Some(&self.list[*self.of_node.get(&node)?])
     }
 
+    /// The group with this id, if any event has named it.
+    pub fn find(&self, id: &GroupId) -> Option<&Group> {
+        Some(&self.list[*self.indexes.get(id)?])
+    }
+
     /// The group of this name, if any event has named it.
     pub fn named(&self, name: &str) -> Option<&Group> {
         self.list.iter().find(|group| *group.id.0 == *name)

@@ -4,7 +4,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::PartitionsAssigned;
 use broker_core::types::{MemberId, NodeId, TopicPartition};
 
-use crate::history::At;
+use crate::history::{At, SimTime};
 use crate::model::Scene;
 use crate::model::nodes::Nodes;
 
@@ -17,6 +17,8 @@ pub(crate) struct Owners {
     newest: SortedMap<TopicPartition, NodeId>,
     /// When each node last gave up each partition.
     released: SortedMap<(NodeId, TopicPartition), At>,
+    /// The owners that are no longer in `owners`, each with its partition and when it was removed from there.
+    former: Vec<(TopicPartition, Owner, SimTime)>,
     /// When the first partition was assigned.
     pub began: Option<At>,
 }
@@ -28,7 +30,57 @@ pub(crate) struct Owner {
     life: usize,
 }
 
+/// A time in which a node owned a partition.
+#[non_exhaustive]
+pub struct Tenure {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Its owner.
+    pub node: NodeId,
+    /// When it was assigned.
+    pub from: SimTime,
+    /// When it was revoked or lost, or the process or the trial ended.
+    pub to: SimTime,
+}
+
 impl Owners {
+    /// Every node that has received an assignment, even an empty one.
+    pub fn members(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes.values().map(|(node, _)| *node)
+    }
+
+    /// Every tenure of a trial that ended at `end`.
+    pub fn tenures(&self, nodes: &Nodes, end: SimTime) -> Vec<Tenure> {
+        let mut owners = Vec::from_iter(
+            self.former
+                .iter()
+                .map(|(partition, owner, to)| (*partition, owner, *to)),
+        );
+        for (partition, current) in &self.owners {
+            owners.extend(current.iter().map(|owner| (*partition, owner, end)));
+        }
+        owners.sort_by_key(|(partition, owner, _)| (*partition, owner.node, owner.since));
+        let mut tenures: Vec<Tenure> = Vec::new();
+        for (partition, owner, removed) in owners {
+            let node = owner.node;
+            let from = owner.since.time;
+            let to = nodes
+                .end_of_run(node, owner.life)
+                .map_or(removed, |ended| ended.min(removed));
+            match tenures.last_mut() {
+                // A member may be assigned what it already owns.
+                Some(last) if (last.partition, last.node, last.to) == (partition, node, from) => last.to = to,
+                _ => tenures.push(Tenure {
+                    partition,
+                    node,
+                    from,
+                    to,
+                }),
+            }
+        }
+        tenures
+    }
+
     /// The owners of a partition whose processes are running, oldest first.
     pub fn live<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> impl Iterator<Item = &'a Owner> {
         let owners = self.owners.get(&partition).into_iter().flatten();
@@ -77,14 +129,17 @@ impl Owners {
         }
     }
 
-    pub(super) fn assigned(&mut self, scene: &Scene<'_>, fact: &PartitionsAssigned) {
+    pub(in crate::model) fn assigned(&mut self, scene: &Scene<'_>, fact: &PartitionsAssigned) {
         let (node, life) = (scene.node, scene.nodes.life(scene.node));
         self.nodes.insert(fact.member.clone(), (node, Some(life)));
         self.began.get_or_insert(scene.at);
         for partition in &fact.partitions {
             self.newest.insert(*partition, node);
             let owners = self.owners.entry(*partition).or_default();
-            owners.retain(|owner| owner.node != node && scene.nodes.is_in_run(owner.node, owner.life));
+            let is_gone = |owner: &mut Owner| owner.node == node || !scene.nodes.is_in_run(owner.node, owner.life);
+            for owner in owners.extract_if(.., is_gone) {
+                self.former.push((*partition, owner, scene.at.time));
+            }
             let (member, since) = (fact.member.clone(), scene.at);
             owners.push(Owner {
                 node,
@@ -95,10 +150,12 @@ impl Owners {
         }
     }
 
-    pub(super) fn released(&mut self, at: At, node: NodeId, partition: TopicPartition) {
+    pub(in crate::model) fn released(&mut self, at: At, node: NodeId, partition: TopicPartition) {
         self.released.insert((node, partition), at);
         if let Some(owners) = self.owners.get_mut(&partition) {
-            owners.retain(|owner| owner.node != node);
+            for owner in owners.extract_if(.., |owner| owner.node == node) {
+                self.former.push((partition, owner, at.time));
+            }
         }
     }
 

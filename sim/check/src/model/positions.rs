@@ -1,0 +1,158 @@
+//! The offset from which each group has yet to work, at every moment. Lag counts from there.
+//!
+//! It is the committed offset that a coordinator serves. A coordinator traces a commit when it appends it, but serves it
+//! only once it is in the ledger of the offsets topic. While that topic lacks replicas, lag therefore grows although the
+//! group keeps committing. A reset moves the position too, since the group then gives up or repeats the records between.
+
+use broker_core::config::millis;
+use broker_core::sorted::{IndexedMap, SortedMap};
+use broker_core::trace::{Event, PositionReset, ResetCause};
+use broker_core::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
+use sim_history::steps::Steps;
+
+use super::groups::{commit_of, group_of};
+use super::{Model, Scene};
+use crate::history::SimTime;
+use crate::kafka::Change;
+
+#[derive(Default)]
+pub(crate) struct Positions {
+    groups: IndexedMap<GroupId, SortedMap<TopicPartition, Steps>>,
+    /// The commits that are not replicated yet, oldest first, by the index of their partition of the offsets topic.
+    unreplicated: SortedMap<usize, Vec<Commit>>,
+    /// The commits that Kafka 3.9 ignores until their coordinator loads again, because they timed out.
+    ignored: Vec<(usize, Commit)>,
+}
+
+struct Commit {
+    group: GroupId,
+    partition: TopicPartition,
+    offset: Offset,
+    /// The leader epoch and the offset of its record in the offsets topic.
+    stored: (LeaderEpoch, Offset),
+    /// When its request times out, if that makes the coordinator ignore it.
+    deadline: Option<SimTime>,
+}
+
+impl Positions {
+    pub fn all(&self) -> impl Iterator<Item = (&GroupId, &SortedMap<TopicPartition, Steps>)> {
+        self.groups.iter()
+    }
+
+    /// A member reads a partition. If it is the first to do so, the group has been at this offset from the start.
+    pub(super) fn begin(&mut self, group: &GroupId, partition: TopicPartition, offset: Offset) -> &mut Steps {
+        let partitions = self.groups.entry(group.clone()).or_default();
+        partitions
+            .entry(partition)
+            .or_insert_with(|| Steps::starting_at(offset.0))
+    }
+}
+
+impl Model {
+    /// Applies a fact of a coordinator or a consumer.
+    pub(crate) fn track_position(&mut self, scene: &Scene<'_>, event: &Event) {
+        match event {
+            Event::OffsetCommitted(_) | Event::TxnOffsetApplied(_) => self.commit_appended(scene, event),
+            Event::PositionReset(fact) => self.position_reset(scene, fact),
+            Event::CoordinatorLoaded(fact) => {
+                let log = self.place(fact.partition);
+                let ignored = self.positions.ignored.extract_if(.., |(of, _)| *of == log);
+                for (_, commit) in Vec::from_iter(ignored) {
+                    self.move_group(scene.at.time, &commit.group, commit.partition, commit.offset);
+                }
+                for commit in self.positions.unreplicated.get_mut(&log).into_iter().flatten() {
+                    commit.deadline = None;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn commit_appended(&mut self, scene: &Scene<'_>, event: &Event) {
+        let Some((group, (partition, offset, (log, log_offset)))) = group_of(event).zip(commit_of(event)) else {
+            return;
+        };
+        // The facts of real nodes have a commit only once it is served.
+        if self.contract.has_real_brokers {
+            return self.move_group(scene.at.time, group, partition, offset);
+        }
+        let index = self.place(log);
+        let log = &self.partitions[index];
+        let Some(slot) = log.slot_of(scene.node) else { return };
+        let may_be_ignored =
+            matches!(event, Event::OffsetCommitted(_)) && !Change::TimedOutCommitsApplied.applies(&self.config);
+        let commit = Commit {
+            group: group.clone(),
+            partition,
+            offset,
+            stored: (log.replicas[slot].epoch, log_offset),
+            deadline: may_be_ignored.then(|| scene.at.time + millis(self.config.offsets_commit_timeout_ms)),
+        };
+        self.positions.unreplicated.entry(index).or_default().push(commit);
+        // A single replica advances its high watermark before the commit is traced.
+        self.serve_commits(scene.at.time, index);
+    }
+
+    /// Serves the commits that the ledger of this partition of the offsets topic has reached.
+    pub(super) fn serve_commits(&mut self, now: SimTime, index: usize) {
+        let Some(waiting) = self.positions.unreplicated.get_mut(&index) else {
+            return;
+        };
+        let end = self.partitions[index].ledger.end();
+        let reached = Vec::from_iter(waiting.extract_if(.., |commit| commit.stored.1 < end));
+        for commit in reached {
+            let ledger = &self.partitions[index].ledger;
+            let (epoch, log_offset) = commit.stored;
+            // A later leader has written something else at that offset.
+            if ledger.batches[ledger.count_below(log_offset)].epoch != epoch {
+                continue;
+            }
+            self.positions
+                .ignored
+                .retain(|(_, earlier)| (&earlier.group, earlier.partition) != (&commit.group, commit.partition));
+            if commit.deadline.is_some_and(|deadline| deadline <= now) {
+                self.positions.ignored.push((index, commit));
+            } else {
+                self.move_group(now, &commit.group, commit.partition, commit.offset);
+            }
+        }
+    }
+
+    fn position_reset(&mut self, scene: &Scene<'_>, fact: &PositionReset) {
+        let Some(group) = self.groups.of_member(scene.node) else {
+            return;
+        };
+        if !group.owns(scene.nodes, scene.node, fact.partition) {
+            return;
+        }
+        let group = group.id.clone();
+        match fact.cause {
+            // These may lie beyond records that the group has received and not finished.
+            ResetCause::Seek | ResetCause::Truncated => _ = self.positions.begin(&group, fact.partition, fact.to),
+            ResetCause::NoPosition | ResetCause::OutOfRange | ResetCause::Committed | ResetCause::Recreated => {
+                self.move_group(scene.at.time, &group, fact.partition, fact.to);
+            }
+        }
+    }
+
+    fn move_group(&mut self, now: SimTime, group: &GroupId, partition: TopicPartition, offset: Offset) {
+        // An offset of a truncated or deleted log says nothing about the records that have taken its place.
+        let is_obsolete = self.find(partition).is_some_and(|log| {
+            offset > log.ledger.end() && (!log.ledger.versions.is_empty() || self.predecessors(log).next().is_some())
+        });
+        if is_obsolete {
+            self.positions.begin(group, partition, Offset::ZERO);
+        } else {
+            self.positions.begin(group, partition, offset).set(now, offset.0);
+        }
+    }
+
+    /// A partition has lost its records from `end` on. Every group has yet to read those that replace them.
+    pub(super) fn rewind_groups(&mut self, now: SimTime, partition: TopicPartition, end: Offset) {
+        for partitions in self.positions.groups.values_mut() {
+            if let Some(position) = partitions.get_mut(&partition) {
+                position.set(now, position.last().min(end.0));
+            }
+        }
+    }
+}

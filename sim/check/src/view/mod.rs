@@ -1,0 +1,245 @@
+//! A read-only view of the model, from which a trial's figures are computed.
+//!
+//! The counts of records read the same model, so lag, latency and throughput cannot disagree with them about what was
+//! sent, committed, deleted or processed.
+
+mod log;
+
+use broker_core::config::IsolationLevel;
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicName, TopicPartition};
+use sim_history::steps::Steps;
+
+use crate::history::{SimTime, Uid};
+use crate::model::groups::owners::Owners;
+use crate::model::sends::{Outcome, Send};
+use crate::{Checks, Contract};
+
+pub use crate::model::groups::owners::Tenure;
+pub use log::{Log, Reader};
+
+/// The model as it is now.
+#[derive(Clone, Copy)]
+pub struct View<'a>(&'a Checks);
+
+/// A send that has no result yet.
+#[non_exhaustive]
+pub struct OpenSend<'a> {
+    /// Where its record goes.
+    pub topic: &'a TopicName,
+    /// When it began.
+    pub sent: SimTime,
+}
+
+/// Where the latencies of a record begin.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Life {
+    /// When it was handed to its producer.
+    pub sent: SimTime,
+    /// When it was due to be sent. For a retry, that is when its original was.
+    pub offered: SimTime,
+    /// The topic of the original, if it is a retry.
+    pub first_topic: Option<TopicId>,
+}
+
+/// What a consumer group did with its partitions during the whole trial.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct GroupHistory {
+    /// The offset from which it had yet to work, in each partition that it read or had to read.
+    pub positions: SortedMap<TopicPartition, Steps>,
+    /// Who owned each partition, and when.
+    pub tenures: Vec<Tenure>,
+    /// Every node that received an assignment.
+    pub members: SortedSet<NodeId>,
+    /// Whether any member is `read_committed`.
+    pub reads_committed: bool,
+}
+
+impl Checks {
+    /// A model that judges nothing, for figures outside a trial.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_rules() -> Checks {
+        Checks::of(&Contract::default()).with_rules(|_| false)
+    }
+
+    /// What is known so far.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn view(&self) -> View<'_> {
+        View(self)
+    }
+}
+
+impl Life {
+    /// A record that was sent as soon as it was offered.
+    #[must_use]
+    pub fn sent_at(time: SimTime) -> Life {
+        Life {
+            sent: time,
+            offered: time,
+            first_topic: None,
+        }
+    }
+}
+
+impl<'a> View<'a> {
+    /// Whether a program has sent a record with this uid. A user's value may only look as if it had one.
+    #[must_use]
+    pub fn is_sent(self, uid: Uid) -> bool {
+        uid < self.0.model.sends.next_uid()
+    }
+
+    /// Whether a record only shows that its sender reaches a partition.
+    #[must_use]
+    pub fn is_probe(self, uid: Uid) -> bool {
+        self.0.model.sends.find(uid).is_some_and(|send| send.is_probe)
+    }
+
+    /// The send of a record, unless it has ended or is a probe.
+    #[must_use]
+    pub fn open_send(self, uid: Uid) -> Option<OpenSend<'a>> {
+        self.if_open(self.0.model.sends.find(uid)?)
+    }
+
+    /// Every send without a result, other than probes.
+    #[must_use]
+    pub fn open_sends(self) -> Vec<OpenSend<'a>> {
+        let sends = &self.0.model.sends;
+        let mut open = Vec::from_iter(sends.pending_sends(None).filter_map(|send| self.if_open(send)));
+        open.sort_by_key(|send| send.sent);
+        open
+    }
+
+    fn if_open(self, send: &'a Send) -> Option<OpenSend<'a>> {
+        if send.outcome != Outcome::Pending || send.is_probe {
+            return None;
+        }
+        Some(OpenSend {
+            topic: self.0.model.sends.topic(send),
+            sent: send.invoked.time,
+        })
+    }
+
+    /// Whether the load has ended, and all that this producer can still be sending is probes.
+    #[must_use]
+    pub fn sends_only_probes(self, node: NodeId) -> bool {
+        let model = &self.0.model;
+        !model.contract.is_from_wire
+            && model.sends.are_healed()
+            && model.sends.pending_sends(Some(node)).all(|send| send.is_probe)
+    }
+
+    /// Where the latencies of a record begin; `None` for a probe, and for a uid that nobody has sent.
+    #[must_use]
+    pub fn life(self, uid: Uid) -> Option<Life> {
+        let model = &self.0.model;
+        let send = model.sends.find(uid).filter(|send| !send.is_probe)?;
+        let mut life = Life::sent_at(send.invoked.time);
+        life.offered = model.sends.offered(send);
+        if let Some(retry) = model.groups.copies.get(uid).filter(|copy| !copy.hop.dead_letter)
+            && let Some(original) = model.sends.find(retry.hop.origin)
+        {
+            life.offered = model.sends.offered(original);
+            life.first_topic = Some(retry.origin.0.topic);
+        }
+        Some(life)
+    }
+
+    /// Whether a group has processed a record before, or the original of which it is a retry.
+    #[must_use]
+    pub fn has_processed(self, group: &GroupId, uid: Uid) -> bool {
+        self.0.counter.readers.has_processed(&self.0.model, group, uid)
+    }
+
+    /// The offset after the last committed record of a partition.
+    #[must_use]
+    pub fn committed_end(self, partition: TopicPartition) -> Offset {
+        self.0
+            .model
+            .find(partition)
+            .map_or(Offset::ZERO, |log| log.ledger.end())
+    }
+
+    /// The history of each partition that programs have written to.
+    #[must_use]
+    pub fn logs(self) -> SortedMap<TopicPartition, Log> {
+        let mut logs = SortedMap::new();
+        for partition in self.0.model.partitions.iter() {
+            if !partition.is_internal && partition.ledger.ever_end > Offset::ZERO {
+                logs.insert(partition.id, Log::of(partition));
+            }
+        }
+        logs
+    }
+
+    /// The history of each consumer group, in a trial that ended at `end`.
+    #[must_use]
+    pub fn groups(self, end: SimTime) -> SortedMap<GroupId, GroupHistory> {
+        let model = &self.0.model;
+        let mut groups: SortedMap<GroupId, GroupHistory> = SortedMap::new();
+        for (id, positions) in model.positions.all() {
+            groups.entry(id.clone()).or_default().positions = positions.clone();
+        }
+        for (id, owners) in &model.external.claims.owners {
+            let group = groups.entry(id.clone()).or_default();
+            self.add_owners(group, owners, end);
+            group.reads_committed = group.tenures.iter().any(|tenure| {
+                model.external.reads.cursor(tenure.node, tenure.partition).isolation == IsolationLevel::ReadCommitted
+            });
+        }
+        for known in model.groups.list() {
+            let subscribed = self.subscribed_partitions(&known.id, false);
+            if known.owners.began.is_none() && subscribed.is_empty() {
+                continue;
+            }
+            let group = groups.entry(known.id.clone()).or_default();
+            self.add_owners(group, &known.owners, end);
+            group.reads_committed = known.work.isolation == IsolationLevel::ReadCommitted;
+            for partition in subscribed {
+                group.positions.entry(partition).or_default();
+            }
+        }
+        groups
+    }
+
+    fn add_owners(self, group: &mut GroupHistory, owners: &Owners, end: SimTime) {
+        group.tenures = owners.tenures(&self.0.nodes, end);
+        group.members.extend(owners.members());
+        // A partition that is owned and never read is behind as well.
+        for tenure in &group.tenures {
+            group.positions.entry(tenure.partition).or_default();
+        }
+    }
+
+    /// The partitions that the scenario's workers have to read for a consumer group, or for a share group.
+    #[must_use]
+    pub fn subscribed_partitions(self, group: &GroupId, is_share: bool) -> Vec<TopicPartition> {
+        let mut partitions = Vec::new();
+        for workers in self.0.model.groups.workers.of_group(group) {
+            if workers.is_share() == is_share {
+                partitions.extend(workers.subscription().flat_map(|topic| self.partitions_of(topic)));
+            }
+        }
+        partitions
+    }
+
+    /// The partitions that the scenario's consumers of this name have to read.
+    #[must_use]
+    pub fn consumed_partitions(self, name: &str) -> Vec<TopicPartition> {
+        let mut consumers = self.0.model.contract.consumers.iter();
+        match consumers.find(|consumers| consumers.name == name) {
+            Some(consumers) => self.partitions_of(&consumers.topic).collect(),
+            None => Vec::new(),
+        }
+    }
+
+    /// A client may name a partition that never existed, which the controller has no state for.
+    fn partitions_of(self, topic: &'a str) -> impl Iterator<Item = TopicPartition> + 'a {
+        let partitions = self.0.model.partitions_of(topic);
+        partitions.filter(|log| log.state.is_some()).map(|log| log.id)
+    }
+}
