@@ -1,30 +1,30 @@
 //! Throughput, lag and the other quantities of a trial: exact for figures and measures, and thinned for plots.
 //!
 //! ```text
-//! events ─▶ Metrics ─▶ finish ─▶ exact values ─▶ figures, measures
-//!                                             └▶ buckets of the run record
+//! the checks' model ─┬▶ finish ─▶ exact values ─▶ figures, measures
+//! events ─▶ Gatherer ┘                         └▶ buckets of the run record
 //! ```
 //!
-//! [`Metrics`] keeps every change of a level, at a few bytes for each batch or commit, and counts records by the
-//! millisecond. Only the buckets depend on the length of the trial.
+//! The model knows every send, what is committed in each partition, and each group's offsets and owners. The
+//! [`Gatherer`] adds when programs did their work, by the millisecond, and the levels that no check reads. Only the
+//! buckets depend on the length of the trial.
 
 use core::time::Duration;
 
-use broker_core::config::{BrokerConfig, KafkaVersion};
-use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{GroupId, NodeId, TopicPartition};
 use reports::record::{
     DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, Operations, StableSeries, Throughput,
 };
 use sim_history::{curve, steps};
 
-use crate::history::{SimTime, Uid};
+use crate::history::SimTime;
 use crate::scenario::measures::{Measure, Quantity};
 
 mod bands;
 mod buckets;
-mod commits;
 mod conditions;
+mod deliveries;
 mod events;
 mod exact;
 mod figures;
@@ -36,7 +36,6 @@ mod measured;
 mod moves;
 mod names;
 mod operations;
-mod progress;
 mod readers;
 mod requests;
 mod sampled;
@@ -44,33 +43,33 @@ mod samples;
 mod send_times;
 mod sends;
 mod share;
+mod standalone;
 mod start_up;
+mod stride;
 mod times;
-mod transactions;
 mod wall_clock;
-mod work;
 mod zones;
 
 use bands::Bands;
-use commits::Commits;
 pub use conditions::Conditions;
+use deliveries::Distinct;
 use groups::Groups;
 use health::Health;
 pub use measured::Length;
 use moves::Moves;
 use names::Names;
 use operations::{Stored, Throttle};
-use progress::Progress;
 use requests::Requests;
 pub(crate) use send_times::SendTimes;
 use sends::Sends;
 use share::ShareGroup;
+pub use standalone::{Metrics, Timer};
 use steps::Steps;
-pub use times::{Timer, Times};
-use work::{Distinct, Pending};
+pub(crate) use times::Stopwatch;
+pub use times::Times;
 
-/// Gathers the series of one trial. Feed it every fact and every entry in order, then take [`Metrics::finish`].
-pub struct Metrics {
+/// Gathers the series of one trial. It sees each event before the model does.
+pub(crate) struct Gatherer {
     /// The nanoseconds over which a rate is taken, and the least width of a bucket.
     interval: u64,
     names: Names,
@@ -79,27 +78,17 @@ pub struct Metrics {
     /// Running totals, by the index of the program; none for the nodes of no program.
     work: IndexedMap<(Quantity, Option<usize>), Steps>,
     sends: Sends,
-    /// The highest uid that was sent.
-    last_uid: Uid,
-    pending: Pending,
     health: Health,
     /// If false, it gathers only what [`Series::figures`] needs.
-    pub(crate) is_detailed: bool,
+    is_detailed: bool,
     /// If false, the series get no buckets.
     is_drawn: bool,
     /// Whether time lag and offset lag are wanted.
     has_all_lags: bool,
-    /// What is committed in each data partition.
-    committed: IndexedMap<TopicPartition, Progress>,
-    /// The names of records that only probe: they are nobody's work, and count nowhere.
-    probes: SortedSet<Uid>,
     /// By the index of the program.
     consumers: IndexedMap<usize, Consumer>,
     consumer_groups: Groups,
-    commits: Commits,
     share_groups: SortedMap<GroupId, ShareGroup>,
-    /// Whether any leader has appended a transactional batch.
-    has_transactions: bool,
     /// What each node has on its disk.
     disks: SortedMap<NodeId, Stored>,
     /// The bytes that each broker has received and sent so far.
@@ -159,38 +148,23 @@ struct Consumer {
     reads_committed: bool,
 }
 
-impl Metrics {
-    /// The usual width of a bucket.
-    pub const BUCKET: Duration = Duration::from_millis(500);
-    /// More buckets than a plot has room for are never kept.
-    pub const MAX_BUCKETS: usize = 400;
-
+impl Gatherer {
     /// Begins with buckets of this width; `clients` maps the client nodes to the groups of the scenario.
-    ///
-    /// # Panics
-    /// If `bucket` is zero.
-    #[must_use]
-    pub fn new(bucket: Duration, clients: SortedMap<NodeId, String>) -> Metrics {
+    pub fn new(bucket: Duration, clients: SortedMap<NodeId, String>) -> Gatherer {
         assert!(!bucket.is_zero(), "a bucket of no width");
-        Metrics {
+        Gatherer {
             interval: bucket.as_nanos() as u64,
             names: Names::new(clients),
             zones: SortedMap::new(),
             work: IndexedMap::new(),
             sends: Sends::default(),
-            last_uid: Uid(0),
-            pending: Pending::default(),
             health: Health::default(),
             is_detailed: true,
             is_drawn: true,
             has_all_lags: true,
-            committed: IndexedMap::new(),
-            probes: SortedSet::new(),
             consumers: IndexedMap::new(),
             consumer_groups: Groups::default(),
-            commits: Commits::default(),
             share_groups: SortedMap::new(),
-            has_transactions: false,
             disks: SortedMap::new(),
             network: SortedMap::new(),
             moves: Moves::default(),
@@ -202,24 +176,15 @@ impl Metrics {
     }
 
     /// Calls nodes by these names in fault bands. A node without one goes by its group, or as `node <id>`.
-    #[must_use]
-    pub fn with_names(mut self, names: SortedMap<NodeId, String>) -> Metrics {
+    pub fn with_names(mut self, names: SortedMap<NodeId, String>) -> Gatherer {
         self.names.nodes = names;
         self
     }
 
-    /// Counts offset commits as this cluster's coordinators serve them.
-    pub(crate) fn with_cluster(mut self, config: &BrokerConfig) -> Metrics {
-        if config.version == KafkaVersion::V3_9 {
-            self.commits.timeout = Some(Duration::from_millis(config.offsets_commit_timeout_ms));
-        }
-        self
-    }
-
     /// Unless the trial is drawn, it gathers only what [`Series::figures`] and these measures need.
-    pub(crate) fn with_details(self, is_drawn: bool, measures: &[Measure]) -> Metrics {
+    pub fn with_details(self, is_drawn: bool, measures: &[Measure]) -> Gatherer {
         let is_other_lag = |measure: &Measure| matches!(measure.quantity, Quantity::TimeLag | Quantity::OffsetLag);
-        Metrics {
+        Gatherer {
             is_detailed: is_drawn || !measures.is_empty(),
             is_drawn,
             has_all_lags: is_drawn || measures.iter().any(is_other_lag),

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use sim_check::Checks;
 
 use super::own_checks::OwnWatch;
-use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic};
+use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid};
 use crate::observers::causes::Causes;
 use crate::observers::journey::Journey;
-use crate::observers::metrics::{Metrics, SendTimes, Timer};
+use crate::observers::metrics::{Gatherer, SendTimes, Stopwatch};
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::verdict::{Check, Ruling};
@@ -21,13 +21,13 @@ pub(super) struct FanOut {
     pub checks: Checks,
     /// The checks that the scenario allows or expects to fail.
     pub tolerated: Vec<Check>,
-    pub timer: Timer,
+    pub timer: Stopwatch,
     /// In a trial that is judged from the wire.
     pub send_times: Option<SendTimes>,
     pub causes: Causes,
     pub own: Option<OwnWatch>,
     pub reached: Option<Reached>,
-    pub metrics: Option<Metrics>,
+    pub metrics: Option<Gatherer>,
     pub journey: Option<Journey>,
     pub timeline: Option<Recorder>,
 }
@@ -43,6 +43,7 @@ impl FanOut {
 }
 
 /// Defines callbacks that call the same on each observer. Dispatch is static, so one that ignores a callback costs nothing.
+/// The timer and the metrics are left out, since they also need the checks' model.
 macro_rules! forward {
     ($(fn $callback:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $callback(&mut self, $($argument: $type),*) {
@@ -50,10 +51,9 @@ macro_rules! forward {
         }
     )*};
     (@all $self:ident $callback:ident $arguments:tt) => {
-        let FanOut { checks, tolerated: _, timer, send_times, causes, own, reached, metrics, journey, timeline } = $self;
-        forward!(@call $callback timer $arguments);
+        let FanOut { checks, tolerated: _, timer: _, send_times, causes, own, reached, metrics: _, journey, timeline } = $self;
         forward!(@call $callback causes $arguments);
-        forward!(@each $callback $arguments: send_times, own, reached, metrics, journey);
+        forward!(@each $callback $arguments: send_times, own, reached, journey);
         forward!(@call $callback checks $arguments);
         if let Some(timeline) = timeline {
             forward!(@call $callback timeline $arguments);
@@ -93,10 +93,13 @@ impl Observer for FanOut {
         } = self;
         let converted = entry.as_consumer_entry();
         let common = converted.as_ref().unwrap_or(entry);
-        timer.entry(common);
+        let model = checks.view();
+        timer.entry(common, &|uid| model.life(uid));
         causes.entry(common);
         forward!(@each entry (common): send_times, own, reached, journey, timeline);
-        forward!(@each entry (entry): metrics);
+        if let Some(metrics) = metrics {
+            metrics.entry(model, entry);
+        }
         checks.entry(entry);
         if self.timeline.as_ref().is_some_and(Recorder::is_full) {
             self.thin_timeline();
@@ -114,24 +117,36 @@ impl Observer for FanOut {
 
     /// This is the most frequent callback, and in most trials only the checks read it.
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        match self {
-            FanOut {
-                reached: None,
-                timeline: None,
-                metrics: None | Some(Metrics { is_detailed: false, .. }),
-                checks,
-                ..
-            } => checks.traffic(at, link, traffic),
-            _ => {
-                forward!(@all self traffic (at, link, traffic));
-            }
+        if let Some(metrics) = &mut self.metrics {
+            metrics.traffic(self.checks.view(), at, link, traffic);
+        }
+        if self.reached.is_none() && self.timeline.is_none() {
+            self.checks.traffic(at, link, traffic);
+        } else {
+            forward!(@all self traffic (at, link, traffic));
         }
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        forward!(@all self look (at, awaited, hindered));
-        // The checks forget records only at a tick.
-        self.timer.follow(&self.checks);
+    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.timer.fact(event);
+        if let Some(metrics) = &mut self.metrics {
+            metrics.fact(self.checks.view(), at, node, event);
+        }
+        forward!(@all self fact (at, node, event));
+    }
+
+    fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
+        if let Some(metrics) = &mut self.metrics {
+            metrics.stored(at, node, bytes, segments);
+        }
+        forward!(@all self stored (at, node, bytes, segments));
+    }
+
+    fn carried(&mut self, at: At, node: NodeId, received: u64, sent: u64) {
+        if let Some(metrics) = &mut self.metrics {
+            metrics.carried(at, node, received, sent);
+        }
+        forward!(@all self carried (at, node, received, sent));
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
@@ -139,19 +154,18 @@ impl Observer for FanOut {
     }
 
     forward! {
-        fn fact(at: At, node: NodeId, event: &Event);
+        fn look(at: At, awaited: &[NodeId], hindered: &[NodeId]);
         fn segments(node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]);
         fn spins(at: At, node: NodeId, wakes: u32);
         fn neglected(at: At, node: NodeId, client: NodeId, how: Neglect);
-        fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
-        fn carried(at: At, node: NodeId, received: u64, sent: u64);
+        fn overdue(uid: Uid, due: SimTime);
         fn congested(at: At);
         fn wall_clock(node: NodeId, period: ClockPeriod);
         fn node_congested(at: At, node: NodeId, until: SimTime);
     }
 
     fn wants_stored(&self) -> bool {
-        self.metrics.as_ref().is_some_and(Metrics::wants_stored)
+        self.metrics.as_ref().is_some_and(Gatherer::wants_stored)
     }
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
@@ -185,16 +199,6 @@ impl Observer for FanOut {
 
     fn is_settled(&self, now: At) -> bool {
         self.checks.is_settled(now)
-    }
-}
-
-impl Observer for Timer {
-    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
-        Timer::fact(self, event);
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        Timer::entry(self, entry);
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use sim_check::Derived;
 
 use super::fan_out::FanOut;
-use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic};
+use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid};
 use crate::observers::observation::Observation;
 
 /// Replaces what clients report of themselves with the history that the checks derive from their traffic.
@@ -91,7 +91,7 @@ impl Observer for FromWire {
             return self.observers.traffic(at, Link { number, ..link }, traffic);
         }
         if let Some(metrics) = &mut self.observers.metrics {
-            metrics.traffic(at, link, traffic);
+            metrics.traffic(self.observers.checks.view(), at, link, traffic);
         }
         if let Some(timeline) = &mut self.observers.timeline {
             timeline.traffic(at, link, traffic);
@@ -116,6 +116,9 @@ impl Observer for FromWire {
     fn wall_clock(&mut self, node: NodeId, period: ClockPeriod) {
         self.observers.wall_clock(node, period);
     }
+
+    /// The wire does not show when a record was due.
+    fn overdue(&mut self, _uid: Uid, _due: SimTime) {}
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
         if self.is_server(node) {

@@ -17,7 +17,7 @@ use crate::history::SimTime;
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Conditions, Length, Metrics, SendTimes, Series, Timer};
+use crate::observers::metrics::{Conditions, Gatherer, Length, Metrics, SendTimes, Series, Stopwatch};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
@@ -239,6 +239,15 @@ fn conclude(
         .filter(|fault| fault.fired)
         .map(|fault| fault.from)
         .min();
+    let (times, untimed) = match observers.send_times {
+        Some(send_times) => send_times.finish(observers.timer.finish()),
+        None => (observers.timer.finish(), Vec::new()),
+    };
+    let latencies = times.latencies();
+    let model = observers.checks.view();
+    let series = observers
+        .metrics
+        .map(|metrics| metrics.finish(model, conditions(scenario, &report), report.sim_time, times));
     let mut judged = observers.checks.with_first_fault(first_fault).finish(Finish {
         settled: report.end == End::Settled,
         cut_off: match &report.end {
@@ -256,14 +265,6 @@ fn conclude(
         own.finish(&mut judged.findings);
     }
     let undecided = apply_allowances(scenario, &report, &mut judged);
-    let (times, untimed) = match observers.send_times {
-        Some(send_times) => send_times.finish(observers.timer.finish()),
-        None => (observers.timer.finish(), Vec::new()),
-    };
-    let latencies = times.latencies();
-    let series = observers
-        .metrics
-        .map(|metrics| metrics.finish_under(conditions(scenario, &report), report.sim_time, times));
     let length = Length {
         duration: scenario.duration,
         end: report.sim_time,
@@ -435,7 +436,7 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
     FanOut {
         checks: standard_checks(scenario, own.programs, &names),
         tolerated: tolerated.filter_map(|name| Check::from_name(name)).collect(),
-        timer: Timer::new(warm_up, clients.clone(), has_series || is_from_wire),
+        timer: Stopwatch::new(warm_up, clients.clone(), has_series || is_from_wire),
         send_times: is_from_wire.then(|| SendTimes::new(warm_up, clients.clone())),
         causes: Causes::default(),
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
@@ -443,10 +444,9 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         timeline: (wanted.record && wanted.timeline)
             .then(|| Recorder::new(names.clone(), scenario.cluster.first_client(), !is_from_wire)),
         metrics: (has_series || wanted.figures).then(|| {
-            Metrics::new(Metrics::BUCKET, clients)
+            Gatherer::new(Metrics::BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
-                .with_cluster(&scenario.cluster.config)
                 .with_details(wanted.record, &scenario.measures)
         }),
         journey: None,

@@ -290,7 +290,7 @@ impl Quantity {
             Whose::ProgramsOrTopic,
             Reading::Time,
             "ms",
-            "from the send of a record to each poll that returns it",
+            "from when a record was due to be sent to each poll that returns it or one of its retries",
         ),
         (
             Quantity::ProcessedLatency,
@@ -298,7 +298,7 @@ impl Quantity {
             Whose::ProgramsOrTopic,
             Reading::Time,
             "ms",
-            "from the send of a record to the end of its processing",
+            "from when a record was due to be sent to the end of its processing, across retries",
         ),
         (
             Quantity::Gap,

@@ -1,84 +1,66 @@
-//! Routes the facts and the history of a running trial to the parts of [`Metrics`].
+//! Routes the facts and the history of a running trial to the parts of a [`Gatherer`].
 
-use broker_core::protocol::{RecordBatch, Response};
-use broker_core::trace::{self, Event, ReplicaRole, StartCause};
-use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
+use broker_core::protocol::Response;
+use broker_core::trace::{self, Event, StartCause};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_check::view::View;
 
-use super::Metrics;
-use super::progress::Progress;
+use super::Gatherer;
 use super::steps::Steps;
 use crate::history::{
-    At, Entry, Environment, Link, Observer, PolledRecord, SendFailed, SendUnknown, SendsOk, SimTime, Sought, Traffic,
-    What,
+    At, Entry, Environment, Link, PolledRecord, SendFailed, SendUnknown, SendsOk, SimTime, Sought, Traffic, What,
 };
 use crate::scenario::measures::Quantity;
 
-impl Observer for Metrics {
-    fn wants_stored(&self) -> bool {
+impl Gatherer {
+    pub fn wants_stored(&self) -> bool {
         self.is_detailed
     }
 
     #[inline]
-    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+    pub fn traffic(&mut self, model: View<'_>, at: At, link: Link, traffic: Traffic<'_>) {
         if !self.is_detailed {
             return;
         }
         self.count_cross_zone(at, link, traffic);
         if let Traffic::Answered(_, Response::Produce(body)) = traffic {
-            for _ in body.partitions.iter().filter(|result| !result.error.is_ok()) {
-                self.did(at.time, link.client, Quantity::ProduceErrors, 1);
+            let errors = body.partitions.iter().filter(|result| !result.error.is_ok()).count() as u64;
+            if errors > 0 && !model.sends_only_probes(link.client) {
+                self.did(at.time, link.client, Quantity::ProduceErrors, errors);
             }
         }
     }
 
-    fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
+    pub fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
         let stored = self.disks.entry(node).or_default();
         stored.bytes.set(at.time, bytes as i64);
         stored.segments.set(at.time, segments as i64);
     }
 
-    fn carried(&mut self, at: At, node: NodeId, received: u64, sent: u64) {
+    pub fn carried(&mut self, at: At, node: NodeId, received: u64, sent: u64) {
         let totals = self.network.entry(node).or_default();
         totals[0].set(at.time, received as i64);
         totals[1].set(at.time, sent as i64);
     }
 
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    pub fn fact(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
         if !self.moves.is_empty() || matches!(event, Event::PartitionReassigning(_) | Event::LogStartRaised(_)) {
-            self.move_fact(at.time, node, event);
+            self.move_fact(model, at.time, node, event);
         }
-        let groups = &mut self.consumer_groups;
-        self.commits
-            .fact(at.time, node, event, &mut |commit| groups.committed(at.time, commit));
         match event {
-            Event::HighWatermarkChanged(trace::HighWatermarkChanged {
-                partition,
-                role: ReplicaRole::Leader,
-                to,
-                ..
-            }) => {
-                self.high_watermark(at.time, *partition, *to);
-            }
-            Event::Appended(fact) if fact.role == ReplicaRole::Leader => self.appended(fact.partition, &fact.batch),
             Event::PartitionChanged(fact) if self.is_detailed => {
                 self.health.changed(at.time, fact);
             }
             Event::TopicDeleted(fact) => {
                 self.health.topic_deleted(at.time, fact);
             }
-            Event::BatchSent(fact) if fact.attempt > 1 => {
+            Event::BatchSent(fact) if fact.attempt > 1 && !model.sends_only_probes(node) => {
                 self.did(at.time, node, Quantity::ProduceRetries, fact.records.into());
-            }
-            Event::BecameLeader(fact) => self.last_stable_offset(at.time, fact.partition, None),
-            Event::LastStableOffsetChanged(fact) => {
-                let is_behind = fact.last_stable_offset < fact.high_watermark;
-                self.last_stable_offset(at.time, fact.partition, is_behind.then_some(fact.last_stable_offset));
             }
             Event::FetchServed(fact) if fact.stable.is_some() => {
                 if let Some(program) = self.names.clients.get(&fact.reader) {
                     self.consumers.entry(*program).or_default().reads_committed = true;
                 }
-                self.consumer_groups.reads_committed(fact.reader);
             }
             Event::ClientThrottled(fact) if self.is_detailed => {
                 self.throttles.entry(fact.client).or_default().add(at.time, fact.delay);
@@ -95,43 +77,35 @@ impl Observer for Metrics {
             // A consumer that has a position is behind from then on, even if it never gets a record.
             Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
                 self.position(at.time, node, *partition, *to, *to);
-                self.consumer_groups.fact(at.time, node, event);
             }
             Event::SharePartitionChanged(fact) => self.share_fact(at.time, node, fact),
-            Event::GroupChanged(_)
-            | Event::PartitionsAssigned(_)
-            | Event::PartitionsRevoked(_)
-            | Event::PartitionsLost(_)
-            | Event::MemberChanged(_)
-            | Event::MemberRemoved(_) => self.consumer_groups.fact(at.time, node, event),
+            Event::GroupChanged(_) | Event::MemberChanged(_) | Event::MemberRemoved(_) => {
+                self.consumer_groups.fact(at.time, event);
+            }
             _ => {}
         }
     }
 
-    fn entry(&mut self, entry: &Entry) {
+    pub fn entry(&mut self, model: View<'_>, entry: &Entry) {
         let time = entry.at.time;
         match &entry.what {
-            What::SendInvoked(record) if record.is_probe => {
-                self.probes.insert(record.uid);
-            }
-            What::SendInvoked(record) => {
-                self.last_uid = self.last_uid.max(record.uid);
+            What::SendInvoked(record) if !record.is_probe => {
                 self.sends.sent(time, entry.process, record);
                 self.did(time, entry.process, Quantity::Sent, 1);
             }
-            What::SendsOk(ok) => self.acked(time, entry.process, ok),
-            What::SendFailed(SendFailed { uid, partition, .. }) if !self.probes.contains(uid) => {
-                self.sends.failed(time, *uid, partition.map(|id| id.partition));
+            What::SendsOk(ok) => self.acked(model, time, entry.process, ok),
+            What::SendFailed(SendFailed { uid, partition, .. }) if !model.is_probe(*uid) => {
+                self.sends.failed(model, time, *uid, *partition);
                 self.did(time, entry.process, Quantity::Failed, 1);
             }
-            What::SendUnknown(SendUnknown { uid, partition, .. }) if !self.probes.contains(uid) => {
-                self.sends.failed(time, *uid, partition.map(|id| id.partition));
+            What::SendUnknown(SendUnknown { uid, partition, .. }) if !model.is_probe(*uid) => {
+                self.sends.failed(model, time, *uid, *partition);
                 self.did(time, entry.process, Quantity::Unknown, 1);
             }
-            What::Polled(records) => self.polled(time, entry.process, records),
+            What::Polled(records) => self.polled(model, time, entry.process, records),
             What::Sought(Sought { partition, to }) => self.position(time, entry.process, *partition, *to, *to),
-            What::ProcessEnded(ended) => self.consumer_groups.ended(time, ended, self.last_uid),
-            What::Share(event) => self.share_entry(entry, event),
+            What::ProcessEnded(ended) => self.consumer_groups.ended(model, time, ended),
+            What::Share(event) => self.share_entry(model, entry, event),
             What::Environment(event) => {
                 if matches!(event, Environment::Killed) {
                     self.sends.end_transaction(time, entry.process);
@@ -139,7 +113,8 @@ impl Observer for Metrics {
                 self.environment(time, entry.process, event);
             }
             What::Transaction(event) => self.sends.transaction_step(time, entry.process, &event.step),
-            What::ProducerOpened(_)
+            What::SendInvoked(_)
+            | What::ProducerOpened(_)
             | What::ConsumerOpened(_)
             | What::ConsumerClosed(_)
             | What::BufferHeld(_)
@@ -157,52 +132,11 @@ impl Observer for Metrics {
             | What::ServiceCalled(_) => {}
         }
     }
-}
 
-impl Metrics {
-    fn high_watermark(&mut self, time: SimTime, partition: TopicPartition, to: Offset) {
-        if let Some(progress) = self.progress(partition) {
-            progress.reach(time, to);
-        }
-    }
-
-    /// The progress of a partition, unless its topic is internal.
-    fn progress(&mut self, partition: TopicPartition) -> Option<&mut Progress> {
-        let is_internal = self
-            .names
-            .topics
-            .get(&partition.topic)
-            .is_some_and(TopicName::is_internal);
-        if partition == TopicPartition::CLUSTER_METADATA || is_internal {
-            return None;
-        }
-        Some(self.committed.entry(partition).or_default())
-    }
-
-    fn appended(&mut self, partition: TopicPartition, batch: &RecordBatch) {
-        self.has_transactions |= batch.is_transactional();
-        if self.has_transactions
-            && let Some(progress) = self.progress(partition)
-        {
-            progress.transactions.append(batch);
-        }
-    }
-
-    fn last_stable_offset(&mut self, time: SimTime, partition: TopicPartition, behind_at: Option<Offset>) {
-        if self.has_transactions
-            && let Some(progress) = self.progress(partition)
-        {
-            progress.transactions.hold_back(time, behind_at);
-        }
-    }
-
-    fn move_fact(&mut self, time: SimTime, node: NodeId, event: &Event) {
+    fn move_fact(&mut self, model: View<'_>, time: SimTime, node: NodeId, event: &Event) {
         match event {
             Event::PartitionReassigning(fact) => self.moves.announced(fact),
-            Event::PartitionChanged(fact) => {
-                let committed = self.committed.get(&fact.partition).map_or(0, Progress::high_watermark);
-                self.moves.changed(time, fact, committed);
-            }
+            Event::PartitionChanged(fact) => self.moves.changed(time, fact, model.committed_end(fact.partition).0),
             Event::Appended(fact) => self.moves.copied(time, fact.partition, node, fact.batch.next_offset()),
             Event::HighWatermarkChanged(fact) => self.moves.committed(time, fact.partition, fact.to),
             Event::LogStartRaised(fact) => self.moves.start_raised(time, fact.partition, fact.to),
@@ -215,62 +149,29 @@ impl Metrics {
         if !self.is_detailed && !matches!(what, Quantity::Sent | Quantity::Consumed) {
             return;
         }
-        if matches!(what, Quantity::ProduceErrors | Quantity::ProduceRetries) && self.only_probes(process) {
-            return;
-        }
         let program = self.names.clients.get(&process).copied();
         let total = self.work.entry((what, program)).or_default();
-        if !self.is_detailed {
-            // Figures need only the time of a program's first record.
-            if total.last() == 0 {
-                total.count(time, count);
-            }
-            return;
-        }
-        total.count(time, count);
-        match what {
-            Quantity::Sent => self.pending.update(time, process, |pending| pending + count),
-            Quantity::Acked | Quantity::Failed | Quantity::Unknown => {
-                self.pending
-                    .update(time, process, |pending| pending.saturating_sub(count));
-            }
-            _ => {}
+        // Figures need only the time of a program's first record.
+        if self.is_detailed || total.last() == 0 {
+            total.count(time, count);
         }
     }
 
-    /// Whether all that a producer can still be sending is probes.
-    fn only_probes(&self, process: NodeId) -> bool {
-        !self.probes.is_empty() && self.pending.of(process) == 0
+    fn acked(&mut self, model: View<'_>, time: SimTime, process: NodeId, ok: &SendsOk) {
+        self.sends.acked(model, time, ok);
+        if self.is_detailed {
+            let count = ok.uids.iter().filter(|uid| !model.is_probe(**uid)).count();
+            self.did(time, process, Quantity::Acked, count as u64);
+        }
     }
 
-    fn acked(&mut self, time: SimTime, process: NodeId, ok: &SendsOk) {
-        let mut count = ok.uids.len() as u64;
-        if !self.probes.is_empty() {
-            for (nth, _) in ok.uids.iter().enumerate().filter(|(_, uid)| self.probes.contains(uid)) {
-                count -= 1;
-                if let Some(offset) = ok.offset(nth) {
-                    self.committed.entry(ok.partition).or_default().has_probe(offset);
-                }
-            }
-        }
-        self.sends.acked(time, ok);
-        self.did(time, process, Quantity::Acked, count);
-    }
-
-    fn polled(&mut self, time: SimTime, process: NodeId, records: &[PolledRecord]) {
-        let mut count = records.len() as u64;
-        for probe in records.iter().filter(|record| record.is_probe) {
-            count -= 1;
-            self.committed
-                .entry(probe.partition)
-                .or_default()
-                .has_probe(probe.offset);
-        }
-        self.did(time, process, Quantity::Consumed, count);
+    fn polled(&mut self, model: View<'_>, time: SimTime, process: NodeId, records: &[PolledRecord]) {
+        let for_programs = records.iter().filter(|record| !record.is_probe);
+        self.did(time, process, Quantity::Consumed, for_programs.clone().count() as u64);
         if let Some(program) = self.names.clients.get(&process) {
             let received = &mut self.consumers.entry(*program).or_default().received;
-            for record in records.iter().filter(|record| !record.is_probe) {
-                received.add(time, record.partition.topic, record.uid, self.last_uid);
+            for record in for_programs {
+                received.add(model, time, record);
             }
         }
         for run in records.chunk_by(|a, b| a.partition == b.partition) {
@@ -281,33 +182,13 @@ impl Metrics {
 
     fn position(&mut self, time: SimTime, process: NodeId, partition: TopicPartition, from: Offset, to: Offset) {
         if let Some(program) = self.names.clients.get(&process) {
-            let begin = || {
-                // The wire shows no reset of a position.
-                self.consumer_groups.began(process, partition, from);
-                Steps::starting_at(from.0)
-            };
             let positions = &mut self.consumers.entry(*program).or_default().positions;
-            positions.entry(partition).or_insert_with(begin).set(time, to.0);
+            let position = positions.entry(partition).or_insert_with(|| Steps::starting_at(from.0));
+            position.set(time, to.0);
         }
     }
 
     fn environment(&mut self, time: SimTime, node: NodeId, event: &Environment) {
-        if matches!(
-            event,
-            Environment::Killed
-                | Environment::PowerLost { .. }
-                | Environment::DiskReplaced { .. }
-                | Environment::Halted
-                | Environment::DamageFound
-                | Environment::DiskFailed { .. }
-                | Environment::DiskFull { .. }
-                | Environment::Ended
-                | Environment::Failed(_)
-                | Environment::Panicked { .. }
-        ) {
-            self.consumer_groups.died(time, node);
-            self.pending.update(time, node, |_| 0);
-        }
         match event {
             Environment::RequestEnded(result) => self.requests.add(time, result),
             Environment::Healed => self.healed = Some(time),

@@ -1,37 +1,35 @@
-//! Turns what [`Metrics`] gathered into the exact values of a trial, and thins those into the series of its record.
+//! Turns what a [`Gatherer`] has and what the model knows into the exact values of a trial, and thins those into the
+//! series of its record.
 
 use core::mem::take;
 
 use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::TopicPartition;
 use reports::record::{
     DiskSeries, Indicator, IndicatorSeries, LagRange, LagSeries, MoveSeries, NetworkSeries, StableSeries,
     ThrottleSeries, Throughput,
 };
+use sim_check::view::{Log, Reader, View};
 
 use super::buckets::Buckets;
 use super::exact::{Exact, shape_of};
-use super::progress::Reader;
+use super::groups::programs;
 use super::readers::{Position, Readers};
 use super::steps::{MILLISECOND, Steps};
-use super::{Conditions, Metrics, Series, Times};
+use super::{Conditions, Gatherer, Metrics, Series, Times};
 use crate::history::SimTime;
 use crate::scenario::measures::Quantity;
 
-impl Metrics {
+impl Gatherer {
     /// The series of a trial that ended at `end`, which is not before its last event, and had these times.
-    #[must_use]
-    pub fn finish(self, end: SimTime, times: Times) -> Series {
-        self.finish_under(Conditions::default(), end, times)
-    }
-
-    /// The same for a trial whose scenario is known.
-    pub(crate) fn finish_under(mut self, conditions: Conditions, end: SimTime, times: Times) -> Series {
+    pub fn finish(mut self, model: View<'_>, conditions: Conditions, end: SimTime, times: Times) -> Series {
+        let logs = model.logs();
         let drawn_until = if self.is_drawn { end } else { SimTime(0) };
         let buckets = Buckets::covering(drawn_until, self.interval, Metrics::MAX_BUCKETS);
         let mut exact = Exact {
             end,
             interval: self.interval,
-            sends: take(&mut self.sends).finish(end),
+            sends: take(&mut self.sends).finish(model, end),
             ..Exact::default()
         };
         let mut series = Series {
@@ -42,13 +40,13 @@ impl Metrics {
             times,
             ..Series::default()
         };
-        self.add_counts(&mut exact);
+        self.add_counts(&logs, &mut exact);
         series.counts = counts(&exact, buckets);
-        self.add_readers(&mut exact, &mut series, buckets);
+        self.add_readers(model, &logs, &mut exact, &mut series, buckets);
         self.add_operations(&mut exact, &mut series, buckets);
         if self.is_drawn {
-            series.pending = buckets.levels(&self.pending.total);
-            series.stable = self.stable_series(buckets);
+            series.pending = buckets.levels(&pending(&exact));
+            series.stable = self.stable_series(&logs, buckets);
             series.latencies = series.times.series(buckets);
             series.operations.indicators = indicators(&exact, buckets);
             series.operations.indicators.extend(self.requests.series(buckets));
@@ -60,26 +58,19 @@ impl Metrics {
     }
 
     /// Adds what programs did, and what was committed in each topic.
-    fn add_counts(&mut self, exact: &mut Exact) {
+    fn add_counts(&mut self, logs: &SortedMap<TopicPartition, Log>, exact: &mut Exact) {
         for ((quantity, program), total) in take(&mut self.work) {
             exact.add(quantity, program.map_or("", |index| &self.names.programs[index]), total);
         }
-        for progress in self.committed.values_mut() {
-            progress.transactions.resolve();
-        }
         let mut topics: SortedMap<String, Vec<_>> = SortedMap::new();
-        for (partition, progress) in &self.committed {
+        for (partition, log) in logs {
             let name = self.names.topics.get(&partition.topic).map(ToString::to_string);
-            topics.entry(name.unwrap_or_default()).or_default().push(progress);
+            topics.entry(name.unwrap_or_default()).or_default().push(log);
         }
         for (topic, partitions) in topics {
-            let total = |reader| {
-                Steps::sum(&Vec::from_iter(
-                    partitions.iter().map(|progress| progress.total(reader)),
-                ))
-            };
+            let total = |reader| Steps::sum(&Vec::from_iter(partitions.iter().map(|log| log.total(reader))));
             let committed = total(Reader::ReadUncommitted);
-            let written = if self.has_transactions {
+            let written = if partitions.iter().any(|log| log.has_transactions()) {
                 total(Reader::Group)
             } else {
                 committed.clone()
@@ -89,20 +80,28 @@ impl Metrics {
         }
     }
 
-    fn add_readers(&mut self, exact: &mut Exact, series: &mut Series, buckets: Buckets) {
+    fn add_readers(
+        &mut self,
+        model: View<'_>,
+        logs: &SortedMap<TopicPartition, Log>,
+        exact: &mut Exact,
+        series: &mut Series,
+        buckets: Buckets,
+    ) {
         let mut readers = Readers {
             exact,
             names: &self.names,
-            committed: &self.committed,
+            logs,
             buckets,
             has_all_lags: self.has_all_lags,
             strides: SortedMap::new(),
             work: Vec::new(),
         };
-        let members = self.consumer_groups.programs(&self.names);
+        let histories = model.groups(readers.exact.end);
+        let members = SortedSet::from_iter(histories.values().flat_map(|group| programs(group, &self.names)));
         let consumers: SortedSet<usize> = self.consumers.keys().copied().collect();
         let received = |program: usize| self.consumers.get(&program).map(|consumer| &consumer.received.totals);
-        series.groups = take(&mut self.consumer_groups).finish(&mut readers, received);
+        series.groups = take(&mut self.consumer_groups).finish(histories, &mut readers, received);
         let mut share_lags = Vec::new();
         for (id, group) in take(&mut self.share_groups) {
             let name = id.to_string();
@@ -112,14 +111,18 @@ impl Metrics {
                     .share_groups
                     .push(group.deliveries(&name, &mut readers, &mut share_lags));
             }
-            series.groups.push(group.finish(name, &mut readers));
+            let subscribed = model.subscribed_partitions(&id, true);
+            series.groups.push(group.finish(name, &subscribed, &mut readers));
         }
-        for (program, consumer) in take(&mut self.consumers) {
+        for (program, mut consumer) in take(&mut self.consumers) {
             let is_plain = !members.contains(&program) && !consumer.positions.is_empty();
             let name = &self.names.programs[program];
             let may_be_measured = self.is_detailed && readers.exact.get(Quantity::Lag, name).is_none();
             if !is_plain && !self.is_drawn && !may_be_measured {
                 continue;
+            }
+            for partition in model.consumed_partitions(name) {
+                consumer.positions.entry(partition).or_default();
             }
             let positions = Vec::from_iter(consumer.positions.iter().map(Position::new));
             let reader = if consumer.reads_committed {
@@ -204,13 +207,17 @@ impl Metrics {
         }
     }
 
-    fn stable_series(&self, buckets: Buckets) -> Vec<StableSeries> {
+    /// The last stable offset and the high watermark of each partition that had transactions.
+    fn stable_series(&self, logs: &SortedMap<TopicPartition, Log>, buckets: Buckets) -> Vec<StableSeries> {
         let mut by_name = SortedMap::new();
-        for (partition, progress) in &self.committed {
+        for (partition, log) in logs.iter().filter(|(_, log)| log.has_transactions()) {
             let name = self.names.partition(*partition);
-            if let Some(series) = progress.stable_series(name.to_string(), buckets) {
-                by_name.insert(name, series);
-            }
+            let series = StableSeries {
+                partition: name.to_string(),
+                last_stable_offset: buckets.levels(&log.last_stable_offset()),
+                high_watermark: buckets.levels(log.high_watermark()),
+            };
+            by_name.insert(name, series);
         }
         by_name.into_values().collect()
     }
@@ -248,6 +255,15 @@ impl Series {
             self.offset_lags.insert(name.clone(), buckets.levels(offsets));
         }
     }
+}
+
+/// The sends without a result.
+fn pending(exact: &Exact) -> Steps {
+    let results = [Quantity::Acked, Quantity::Failed, Quantity::Unknown].map(|quantity| exact.total(quantity));
+    let ended = Steps::sum(results.iter().map(|total| &**total));
+    exact
+        .total(Quantity::Sent)
+        .combine(&ended, |sent, ended| (sent - ended).max(0))
 }
 
 fn useful_rates(exact: &Exact, buckets: Buckets) -> Vec<f64> {

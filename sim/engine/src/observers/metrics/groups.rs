@@ -1,17 +1,16 @@
-//! What consumer groups do: work, lag of committed positions, owners, rebalances.
+//! What consumer groups do: their work and rebalances, and their lag and owners as the model has them.
 
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{self, Event};
-use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicPartition};
+use broker_core::types::{GroupEpoch, GroupId, MemberId};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand};
+use sim_check::view::{GroupHistory, Reader, Tenure, View};
 
-use super::commits::Commit;
+use super::deliveries::ByTopic;
 use super::names::Names;
-use super::progress::Reader;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
-use super::work::{ByTopic, Distinct};
-use crate::history::{ProcessEnded, ProcessOutcome, SimTime, Uid};
+use crate::history::{ProcessEnded, ProcessOutcome, SimTime};
 use crate::scenario::measures::Quantity;
 
 /// At most so many rebalances of a group are drawn.
@@ -19,48 +18,28 @@ const KEPT: usize = 2_000;
 
 /// Every consumer group that ever said anything.
 #[derive(Default)]
-pub(super) struct Groups {
-    groups: IndexedMap<GroupId, Gathered>,
-    /// The group that each member's node is in.
-    of_node: SortedMap<NodeId, GroupId>,
-}
+pub(super) struct Groups(IndexedMap<GroupId, Gathered>);
 
 #[derive(Default)]
 struct Gathered {
     processed: Steps,
     retried: Steps,
     given_up: Steps,
-    /// The records that were processed, if its members report their work.
-    useful: Option<Distinct>,
-    /// Every node that was assigned partitions.
-    nodes: SortedSet<NodeId>,
+    /// The distinct records that were processed, if its members report their work.
+    useful: Option<ByTopic>,
     totals: GroupTotals,
     epoch: Option<GroupEpoch>,
-    reads_committed: bool,
     rebalances: Vec<SimTime>,
     rebalance_count: Steps,
-    committed: SortedMap<TopicPartition, Steps>,
-    /// Where members first began to read.
-    begins: SortedMap<TopicPartition, i64>,
-    owning: SortedMap<(TopicPartition, NodeId), SimTime>,
-    /// All of them, since the measure `unowned` needs exact gaps. The run record keeps fewer.
-    owned: Vec<Owned>,
     /// Its members, and whether they may own anything.
     members: SortedMap<MemberId, bool>,
 }
 
-struct Owned {
-    partition: TopicPartition,
-    node: NodeId,
-    from: SimTime,
-    to: SimTime,
-}
-
 impl Groups {
-    pub fn fact(&mut self, time: SimTime, node: NodeId, event: &Event) {
+    pub fn fact(&mut self, time: SimTime, event: &Event) {
         match event {
             Event::GroupChanged(trace::GroupChanged { group, epoch, .. }) => {
-                let group = self.groups.entry(group.clone()).or_default();
+                let group = self.0.entry(group.clone()).or_default();
                 if group.epoch.replace(*epoch) != Some(*epoch) {
                     group.totals.rebalances += 1;
                     group.rebalance_count.count(time, 1);
@@ -75,64 +54,21 @@ impl Groups {
                 assigned,
                 ..
             }) => {
-                let group = self.groups.entry(group.clone()).or_default();
+                let group = self.0.entry(group.clone()).or_default();
                 group.members.insert(member.clone(), !assigned.is_empty());
             }
             Event::MemberRemoved(trace::MemberRemoved { group, member, .. }) => {
-                self.groups.entry(group.clone()).or_default().members.remove(member);
-            }
-            Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
-                self.began(node, *partition, *to);
-            }
-            Event::PartitionsAssigned(trace::PartitionsAssigned { group, partitions, .. }) => {
-                self.of_node.insert(node, group.clone());
-                let group = self.groups.entry(group.clone()).or_default();
-                group.nodes.insert(node);
-                for partition in partitions {
-                    group.owning.entry((*partition, node)).or_insert(time);
-                }
-            }
-            Event::PartitionsRevoked(trace::PartitionsRevoked { group, partitions, .. })
-            | Event::PartitionsLost(trace::PartitionsLost { group, partitions, .. }) => {
-                let group = self.groups.entry(group.clone()).or_default();
-                for partition in partitions {
-                    group.release(time, *partition, node);
-                }
+                self.0.entry(group.clone()).or_default().members.remove(member);
             }
             _ => {}
         }
     }
 
-    /// A coordinator serves a commit from now on.
-    pub fn committed(&mut self, time: SimTime, commit: Commit) {
-        let group = self.groups.entry(commit.group).or_default();
-        let begin = || Steps::starting_at(group.begins.get(&commit.partition).copied().unwrap_or(commit.offset.0));
-        let position = group.committed.entry(commit.partition).or_insert_with(begin);
-        position.set(time, commit.offset.0);
-    }
-
-    /// A client began to read a partition. Until its group commits, lag counts from the first such offset.
-    pub fn began(&mut self, node: NodeId, partition: TopicPartition, offset: Offset) {
-        if let Some(group) = self.of_node.get(&node).and_then(|id| self.groups.get_mut(id)) {
-            group.begins.entry(partition).or_insert(offset.0);
-        }
-    }
-
-    /// A client fetched with `read_committed`.
-    pub fn reads_committed(&mut self, node: NodeId) {
-        if let Some(group) = self.of_node.get(&node).and_then(|id| self.groups.get_mut(id)) {
-            group.reads_committed = true;
-        }
-    }
-
     /// Work on a record ended.
-    pub fn ended(&mut self, time: SimTime, ended: &ProcessEnded, last_uid: Uid) {
-        let Some(group) = &ended.processing.group else { return };
-        let group = self.groups.entry(group.clone()).or_default();
-        let useful = group.useful.get_or_insert_default();
-        if ended.outcome == ProcessOutcome::Processed {
-            useful.add(time, ended.processing.partition.topic, ended.processing.uid, last_uid);
-        }
+    pub fn ended(&mut self, model: View<'_>, time: SimTime, ended: &ProcessEnded) {
+        let Some(id) = &ended.processing.group else { return };
+        let group = self.0.entry(id.clone()).or_default();
+        count_useful(group.useful.get_or_insert_default(), model, time, id, ended);
         let (counts, total) = match ended.outcome {
             ProcessOutcome::WillRetry => return,
             ProcessOutcome::Processed => (&mut group.processed, &mut group.totals.processed),
@@ -144,52 +80,38 @@ impl Groups {
         *total += 1;
     }
 
-    /// A process ended: it owns nothing any more.
-    pub fn died(&mut self, time: SimTime, node: NodeId) {
-        let Some(id) = self.of_node.remove(&node) else { return };
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        let owned: Vec<TopicPartition> = group
-            .owning
-            .keys()
-            .filter(|(_, by)| *by == node)
-            .map(|(of, _)| *of)
-            .collect();
-        for partition in owned {
-            group.release(time, partition, node);
-        }
-    }
-
-    /// The programs that were members of any group.
-    pub fn programs(&self, names: &Names) -> SortedSet<usize> {
-        self.groups.values().flat_map(|group| group.programs(names)).collect()
-    }
-
     /// The series of all groups. What programs have `received` stands in for work that they do not report.
     pub fn finish<'a>(
-        self,
+        mut self,
+        mut histories: SortedMap<GroupId, GroupHistory>,
         readers: &mut Readers<'_>,
         received: impl Fn(usize) -> Option<&'a ByTopic>,
     ) -> Vec<GroupSeries> {
+        for id in histories.keys() {
+            self.0.entry(id.clone()).or_default();
+        }
         let mut all = Vec::new();
-        for (id, mut group) in self.groups {
+        for (id, group) in self.0 {
             let name = id.to_string();
-            group.close(readers.exact.end);
-            let positions = Vec::from_iter(group.committed.iter().map(Position::new));
-            if let Some(useful) = group.useful.take() {
-                let finished = Steps::sum(useful.totals.values().chain([&group.retried, &group.given_up]));
-                readers.add_work(&name, &positions, useful.totals, Some(finished), group.reads_committed);
+            let history = histories.remove(&id).unwrap_or_default();
+            let positions = Vec::from_iter(history.positions.iter().map(Position::new));
+            if let Some(useful) = group.useful {
+                let finished = Steps::sum(useful.values().chain([&group.retried, &group.given_up]));
+                readers.add_work(&name, &positions, useful, Some(finished), history.reads_committed);
             } else {
-                let useful = group
-                    .programs(readers.names)
-                    .into_iter()
-                    .filter_map(&received)
-                    .flat_map(Clone::clone);
-                readers.add_work(&name, &positions, useful, None, group.reads_committed);
+                let programs = programs(&history, readers.names);
+                let useful = programs.into_iter().filter_map(&received).flat_map(Clone::clone);
+                readers.add_work(&name, &positions, useful, None, history.reads_committed);
             }
+            let reader = if history.reads_committed {
+                Reader::Group
+            } else {
+                Reader::ReadUncommitted
+            };
             all.push(GroupSeries {
                 group: name.clone(),
-                lag: readers.add_lag(&name, &positions, group.reader()),
-                owners: group.owner_bands(readers.names),
+                lag: readers.add_lag(&name, &positions, reader),
+                owners: owner_bands(history.tenures, readers.names),
                 totals: group.totals,
                 processed: readers.buckets.rates(&group.processed),
                 retried: readers.buckets.rates(&group.retried),
@@ -207,59 +129,27 @@ impl Groups {
     }
 }
 
-impl Gathered {
-    fn programs(&self, names: &Names) -> SortedSet<usize> {
-        self.nodes
-            .iter()
-            .filter_map(|node| names.clients.get(node))
-            .copied()
-            .collect()
+/// Counts a record that a consumer group or a share group has just processed for the first time.
+pub(super) fn count_useful(totals: &mut ByTopic, model: View<'_>, now: SimTime, group: &GroupId, ended: &ProcessEnded) {
+    let record = &ended.processing;
+    if ended.outcome == ProcessOutcome::Processed && !record.uid.is_some_and(|uid| model.has_processed(group, uid)) {
+        totals.entry(record.partition.topic).or_default().count(now, 1);
     }
+}
 
-    fn owner_bands(&mut self, names: &Names) -> Vec<OwnerBand> {
-        self.owned
-            .sort_by_cached_key(|owned| (owned.from, names.partition(owned.partition), owned.node));
-        let bands = self.owned.iter().map(|owned| OwnerBand {
-            partition: names.partition(owned.partition).to_string(),
-            owner: names.instance(owned.node),
-            from: owned.from.seconds(),
-            to: owned.to.seconds(),
-        });
-        bands.collect()
-    }
+/// The indexes of the programs that were members of a group.
+pub(super) fn programs(group: &GroupHistory, names: &Names) -> SortedSet<usize> {
+    let members = group.members.iter();
+    members.filter_map(|node| names.clients.get(node)).copied().collect()
+}
 
-    fn reader(&self) -> Reader {
-        if self.reads_committed {
-            Reader::Group
-        } else {
-            Reader::ReadUncommitted
-        }
-    }
-
-    /// The trial has ended.
-    fn close(&mut self, end: SimTime) {
-        let owning: Vec<(TopicPartition, NodeId)> = self.owning.keys().copied().collect();
-        for (partition, node) in owning {
-            self.release(end, partition, node);
-        }
-        // What is owned and never committed is behind as well.
-        for owned in &self.owned {
-            let begin = self.begins.get(&owned.partition).copied().unwrap_or(0);
-            self.committed
-                .entry(owned.partition)
-                .or_insert_with(|| Steps::starting_at(begin));
-        }
-    }
-
-    fn release(&mut self, time: SimTime, partition: TopicPartition, node: NodeId) {
-        let Some(from) = self.owning.remove(&(partition, node)) else {
-            return;
-        };
-        self.owned.push(Owned {
-            partition,
-            node,
-            from,
-            to: time,
-        });
-    }
+fn owner_bands(mut tenures: Vec<Tenure>, names: &Names) -> Vec<OwnerBand> {
+    tenures.sort_by_cached_key(|tenure| (tenure.from, names.partition(tenure.partition), tenure.node));
+    let bands = tenures.iter().map(|tenure| OwnerBand {
+        partition: names.partition(tenure.partition).to_string(),
+        owner: names.instance(tenure.node),
+        from: tenure.from.seconds(),
+        to: tenure.to.seconds(),
+    });
+    bands.collect()
 }

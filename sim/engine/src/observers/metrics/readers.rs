@@ -3,14 +3,15 @@
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{TopicId, TopicPartition};
 use reports::record::PartitionLag;
+use sim_check::view::{Log, Reader};
 
 use super::Conditions;
 use super::buckets::Buckets;
 use super::curve::oldest;
 use super::exact::{Consumption, Exact};
 use super::names::Names;
-use super::progress::{Progress, Reader, stride};
 use super::steps::Steps;
+use super::stride::stride;
 use crate::scenario::measures::Quantity;
 
 /// Where a group or plain consumers stood in one partition.
@@ -35,7 +36,7 @@ impl<'a> Position<'a> {
 pub(super) struct Readers<'a> {
     pub exact: &'a mut Exact,
     pub names: &'a Names,
-    pub committed: &'a SortedMap<TopicPartition, Progress>,
+    pub logs: &'a SortedMap<TopicPartition, Log>,
     pub buckets: Buckets,
     /// Whether time lag and offset lag are wanted.
     pub has_all_lags: bool,
@@ -50,10 +51,10 @@ type TopicTotal = (TopicId, Steps);
 impl Readers<'_> {
     /// The lag in one partition.
     pub fn lag(&self, position: &Position<'_>, reader: Reader) -> Steps {
-        let Some(progress) = self.committed.get(&position.partition) else {
+        let Some(log) = self.logs.get(&position.partition) else {
             return Steps::default();
         };
-        let lag = progress.lag(position.offsets, reader);
+        let lag = log.lag(position.offsets, reader);
         match position.finished {
             Some(finished) if reader != Reader::Exporter => {
                 lag.combine(finished, |all, finished| (all - finished).max(0))
@@ -74,13 +75,18 @@ impl Readers<'_> {
                 self.add_offset_and_time_lag(name, positions, reader);
             }
         }
-        let names = positions
-            .iter()
-            .map(|position| self.names.partition(position.partition));
-        let by_name: SortedMap<_, _> = names.zip(&lags).collect();
-        let series = by_name.into_iter().map(|(partition, lag)| PartitionLag {
+        // The partitions of a topic that was deleted and created again have the same names.
+        let mut by_name: SortedMap<_, Vec<&Steps>> = SortedMap::new();
+        for (position, lag) in positions.iter().zip(&lags) {
+            let partition = self.names.partition(position.partition);
+            by_name.entry(partition).or_default().push(lag);
+        }
+        let series = by_name.into_iter().map(|(partition, lags)| PartitionLag {
             partition: partition.to_string(),
-            records: self.buckets.levels(lag),
+            records: match lags[..] {
+                [only] => self.buckets.levels(only),
+                _ => self.buckets.levels(&Steps::sum(lags)),
+            },
         });
         series.collect()
     }
@@ -90,8 +96,8 @@ impl Readers<'_> {
         let mut ages = Vec::new();
         for position in positions {
             offsets.push(self.lag(position, Reader::Exporter));
-            if let Some(progress) = self.committed.get(&position.partition) {
-                ages.push(progress.age(position.offsets, reader));
+            if let Some(log) = self.logs.get(&position.partition) {
+                ages.push(log.age(position.offsets, reader));
             }
         }
         self.exact.add(Quantity::OffsetLag, name, Steps::sum(&offsets));

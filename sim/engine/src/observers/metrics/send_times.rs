@@ -10,10 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Timestamp, TopicName, TopicPartition};
+use sim_check::view::Life;
 
 use super::steps::MILLISECOND;
 use super::wall_clock::WallClock;
-use super::{Timer, Times};
+use super::{Stopwatch, Times};
 use crate::history::{At, ClockPeriod, Entry, Link, Observer, SentRecord, SimTime, Uid, What};
 
 /// Parts of the names that libraries state in ApiVersions, if they stamp a record in `send`. Others, such as KafkaJS,
@@ -26,7 +27,7 @@ const REORDERING_MS: i64 = 50;
 
 pub(crate) struct SendTimes {
     /// Sees each send at the time of its timestamp.
-    timer: Timer,
+    timer: Stopwatch,
     /// The name of each client's program.
     programs: SortedMap<NodeId, String>,
     /// For each real client, whether each of its connections has named a library of [`STAMP_IN_SEND`].
@@ -34,8 +35,8 @@ pub(crate) struct SendTimes {
     clocks: SortedMap<NodeId, WallClock>,
     /// The partition and the timestamp of the next send.
     next: Option<(TopicPartition, Timestamp)>,
-    /// By uid, from 1.
-    timestamps: Vec<Timestamp>,
+    /// Each record's timestamp, and when its producer's clock showed that. By uid, from 1.
+    timestamps: Vec<(Timestamp, Option<SimTime>)>,
     /// The timestamps of the records that each program has fetched.
     fetched: BTreeMap<String, BTreeSet<Timestamp>>,
     latest: SortedMap<(NodeId, TopicPartition), Timestamp>,
@@ -72,10 +73,10 @@ enum Doubt {
 }
 
 impl SendTimes {
-    /// The arguments are those of [`Timer::new`].
+    /// The arguments are those of [`Stopwatch::new`].
     pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>) -> SendTimes {
         SendTimes {
-            timer: Timer::new(warm_up, programs.clone(), true),
+            timer: Stopwatch::new(warm_up, programs.clone(), true),
             programs,
             libraries: SortedMap::new(),
             clocks: SortedMap::new(),
@@ -129,7 +130,8 @@ impl SendTimes {
         let (partition, timestamp) = self.next.take().expect("each send is announced");
         let node = entry.process;
         let now = entry.at.time;
-        self.timestamps.push(timestamp);
+        let sent = self.clocks.get_mut(&node).and_then(|clock| clock.when(timestamp, now));
+        self.timestamps.push((timestamp, sent));
 
         let program = self.program(node);
         let is_copied = self.fetched.get(&program).is_some_and(|all| all.contains(&timestamp));
@@ -139,39 +141,34 @@ impl SendTimes {
         let previous = self.latest.insert((node, partition), timestamp).unwrap_or(timestamp);
         stream.out_of_order += u64::from(previous.0.saturating_sub(timestamp.0) > REORDERING_MS);
         stream.senders.insert(node);
-        let Some(sent) = self.clocks.get_mut(&node).and_then(|clock| clock.when(timestamp, now)) else {
+        let Some(sent) = sent else {
             stream.has_impossible_time = true;
             return;
         };
         stream.has_fresh_record |= now.0 - sent.0 <= LONGEST_LINGER;
-        self.timer.sent(record.uid, sent);
     }
 
     fn program(&self, node: NodeId) -> String {
         self.programs.get(&node).cloned().unwrap_or_default()
     }
-
-    fn timestamp(&self, uid: Uid) -> Option<Timestamp> {
-        self.timestamps.get((uid.0 as usize).checked_sub(1)?).copied()
-    }
 }
 
 impl Observer for SendTimes {
     fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
-        Timer::fact(&mut self.timer, event);
+        self.timer.fact(event);
     }
 
     fn entry(&mut self, entry: &Entry) {
-        match &entry.what {
-            What::SendInvoked(record) => return self.sent(entry, record),
-            What::Polled(records) => {
-                let timestamps = Vec::from_iter(records.iter().filter_map(|record| self.timestamp(record.uid?)));
-                let program = self.program(entry.process);
-                self.fetched.entry(program).or_default().extend(timestamps);
-            }
-            _ => {}
+        if let What::SendInvoked(record) = &entry.what {
+            return self.sent(entry, record);
         }
-        self.timer.entry(entry);
+        let stamped = |uid: Uid| self.timestamps.get((uid.0 as usize).checked_sub(1)?).copied();
+        if let What::Polled(records) = &entry.what {
+            let timestamps = records.iter().filter_map(|record| Some(stamped(record.uid?)?.0));
+            let program = self.program(entry.process);
+            self.fetched.entry(program).or_default().extend(timestamps);
+        }
+        self.timer.entry(entry, &|uid| stamped(uid)?.1.map(Life::sent_at));
     }
 
     fn wall_clock(&mut self, node: NodeId, period: ClockPeriod) {

@@ -1,9 +1,8 @@
 //! How long the sends to each topic wait, and for how long its partitions take no writes.
 
-use std::collections::VecDeque;
-
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
-use broker_core::types::{NodeId, PartitionIndex, TopicName};
+use broker_core::types::{NodeId, PartitionIndex, TopicName, TopicPartition};
+use sim_check::view::View;
 
 use super::curve::waiting_since;
 use super::gaps::Gaps;
@@ -15,29 +14,18 @@ const IDLE: u64 = 10 * SECOND;
 /// A new topic's partitions do not get their leaders at once. Sends this soon after its first write may wait for one.
 const NEW_TOPIC: u64 = SECOND;
 
-/// Follows each send from its start to its result.
+/// The waits of each topic's sends. The model knows when each of them began.
 #[derive(Default)]
 pub(super) struct Sends {
-    /// The sends without a result, by uid from `first_uid` on. Uids are consecutive.
-    open: VecDeque<Option<OpenSend>>,
-    first_uid: u64,
-    /// Indexes into `topics`.
-    indexes: IndexedMap<TopicName, u32>,
-    topics: Vec<TopicSends>,
+    topics: IndexedMap<TopicName, TopicSends>,
     transactions: SortedMap<NodeId, OpenTransaction>,
 }
 
 /// A producer sends nothing while its transaction is ending, so that wait is an outage too.
 #[derive(Default)]
 struct OpenTransaction {
-    topics: SortedSet<u32>,
+    topics: SortedSet<TopicName>,
     ending_since: Option<SimTime>,
-}
-
-#[derive(Clone, Copy)]
-struct OpenSend {
-    time: SimTime,
-    topic: u32,
 }
 
 /// The sends to one topic.
@@ -78,42 +66,32 @@ pub(super) struct Waits(Vec<(SimTime, SimTime)>);
 
 impl Sends {
     pub fn sent(&mut self, time: SimTime, sender: NodeId, record: &SentRecord) {
-        let index = self.index_of(&record.topic);
-        let topic = &mut self.topics[index as usize];
+        if !self.topics.contains_key(&record.topic) {
+            self.topics.entry(record.topic.clone()).or_default().has_only_copies = true;
+        }
+        let topic = self.topic(&record.topic);
         topic.senders.insert(sender);
         topic.has_only_copies &= record.hop.is_some();
         topic.last_sent = time;
         if record.transaction.is_some() {
-            self.transactions.entry(sender).or_default().topics.insert(index);
-        }
-
-        if self.open.is_empty() {
-            self.first_uid = record.uid.0;
-        }
-        // A send that waited for room in its producer's buffer comes after later uids.
-        while record.uid.0 < self.first_uid {
-            self.open.push_front(None);
-            self.first_uid -= 1;
-        }
-        let slot = (record.uid.0 - self.first_uid) as usize;
-        while self.open.len() <= slot {
-            self.open.push_back(None);
-        }
-        self.open[slot] = Some(OpenSend { time, topic: index });
-    }
-
-    pub fn acked(&mut self, now: SimTime, ok: &SendsOk) {
-        let closed = ok.uids.iter().filter_map(|uid| self.close(*uid));
-        if let Some(oldest) = closed.min_by_key(|send| send.time) {
-            self.topics[oldest.topic as usize].written(oldest.time, now, ok.partition.partition);
+            let transaction = self.transactions.entry(sender).or_default();
+            transaction.topics.insert(record.topic.clone());
         }
     }
 
-    pub fn failed(&mut self, now: SimTime, uid: Uid, partition: Option<PartitionIndex>) {
-        if let Some(send) = self.close(uid) {
-            let topic = &mut self.topics[send.topic as usize];
+    pub fn acked(&mut self, model: View<'_>, now: SimTime, ok: &SendsOk) {
+        // A batch holds its records in the order in which they were sent.
+        if let Some(oldest) = ok.uids.iter().find_map(|uid| model.open_send(*uid)) {
+            self.topic(oldest.topic)
+                .written(oldest.sent, now, ok.partition.partition);
+        }
+    }
+
+    pub fn failed(&mut self, model: View<'_>, now: SimTime, uid: Uid, partition: Option<TopicPartition>) {
+        if let Some(send) = model.open_send(uid) {
+            let topic = self.topic(send.topic);
             topic.failures.count(now, 1);
-            topic.not_written(send.time, now, partition);
+            topic.not_written(send.sent, now, partition.map(|id| id.partition));
         }
     }
 
@@ -133,45 +111,26 @@ impl Sends {
         if let Some(transaction) = self.transactions.remove(&sender)
             && let Some(since) = transaction.ending_since
         {
-            for index in transaction.topics.iter() {
-                self.topics[*index as usize].note_outage(since, now);
+            for topic in transaction.topics.iter() {
+                self.topic(topic).note_outage(since, now);
             }
         }
     }
 
     /// The sends of each topic. Those that are still open have waited until `end`.
-    pub fn finish(mut self, end: SimTime) -> SortedMap<String, TopicSends> {
+    pub fn finish(mut self, model: View<'_>, end: SimTime) -> SortedMap<String, TopicSends> {
         for sender in Vec::from_iter(self.transactions.keys().copied()) {
             self.end_transaction(end, sender);
         }
-        for send in self.open.into_iter().flatten() {
-            self.topics[send.topic as usize].not_written(send.time, end, None);
+        for send in model.open_sends() {
+            self.topic(send.topic).not_written(send.sent, end, None);
         }
-        let named =
-            |(name, index): (TopicName, u32)| (name.to_string(), core::mem::take(&mut self.topics[index as usize]));
-        self.indexes.into_iter().map(named).collect()
+        let topics = self.topics.into_iter();
+        topics.map(|(name, sends)| (name.to_string(), sends)).collect()
     }
 
-    fn index_of(&mut self, topic: &TopicName) -> u32 {
-        if let Some(index) = self.indexes.get(topic) {
-            return *index;
-        }
-        let index = self.topics.len() as u32;
-        self.indexes.insert(topic.clone(), index);
-        self.topics.push(TopicSends {
-            has_only_copies: true,
-            ..TopicSends::default()
-        });
-        index
-    }
-
-    fn close(&mut self, uid: Uid) -> Option<OpenSend> {
-        let send = self.open.get_mut(uid.0.checked_sub(self.first_uid)? as usize)?.take();
-        while let Some(None) = self.open.front() {
-            self.open.pop_front();
-            self.first_uid += 1;
-        }
-        send
+    fn topic(&mut self, name: &TopicName) -> &mut TopicSends {
+        self.topics.get_mut(name).expect("a send is seen before its result")
     }
 }
 

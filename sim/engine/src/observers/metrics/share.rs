@@ -7,12 +7,13 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{RecordCause, RecordsChanged, SharePartitionChange, SharePartitionChanged};
 use broker_core::types::{LeaderEpoch, NodeId, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, LagSeries, ShareSeries};
+use sim_check::view::{Reader, View};
 
-use super::Metrics;
-use super::progress::Reader;
+use super::Gatherer;
+use super::deliveries::{ByTopic, Distinct};
+use super::groups::count_useful;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
-use super::work::Distinct;
 use crate::history::{Entry, ProcessOutcome, ShareEvent, ShareStep, SimTime};
 use crate::scenario::measures::Quantity;
 
@@ -24,7 +25,7 @@ pub(super) struct ShareGroup {
     reads_committed: bool,
     received: Distinct,
     /// The records that were processed, if its members report their work.
-    useful: Option<Distinct>,
+    useful: Option<ByTopic>,
     processed: Steps,
     redelivered: Steps,
     dead_letters: Steps,
@@ -44,8 +45,8 @@ struct SharePartition {
     finished_counts: Steps,
 }
 
-impl Metrics {
-    pub(super) fn share_entry(&mut self, entry: &Entry, event: &ShareEvent) {
+impl Gatherer {
+    pub(super) fn share_entry(&mut self, model: View<'_>, entry: &Entry, event: &ShareEvent) {
         let time = entry.at.time;
         let group = self.share_groups.entry(event.group.clone()).or_default();
         group.has_history = true;
@@ -55,12 +56,7 @@ impl Metrics {
                     .iter()
                     .filter(|delivered| !delivered.is_renewed && !delivered.record.is_probe);
                 for delivered in new.clone() {
-                    group.received.add(
-                        time,
-                        delivered.record.partition.topic,
-                        delivered.record.uid,
-                        self.last_uid,
-                    );
+                    group.received.add(model, time, &delivered.record);
                 }
                 self.did(time, entry.process, Quantity::Consumed, new.count() as u64);
                 if let Some(program) = self.names.clients.get(&entry.process) {
@@ -68,14 +64,8 @@ impl Metrics {
                 }
             }
             ShareStep::ProcessEnded(ended) => {
-                let useful = group.useful.get_or_insert_default();
+                count_useful(group.useful.get_or_insert_default(), model, time, &event.group, ended);
                 if ended.outcome == ProcessOutcome::Processed {
-                    useful.add(
-                        time,
-                        ended.processing.partition.topic,
-                        ended.processing.uid,
-                        self.last_uid,
-                    );
                     group.processed.count(time, 1);
                 }
             }
@@ -158,13 +148,18 @@ impl ShareGroup {
         share
     }
 
-    /// The series that consumer groups have too.
-    pub fn finish(self, name: String, readers: &mut Readers<'_>) -> GroupSeries {
-        let positions = Vec::from_iter(self.partitions.iter().map(|(id, partition)| Position {
+    /// The series that consumer groups have too. The group is behind in all of the `subscribed` partitions that no
+    /// leader has loaded for it.
+    pub fn finish(self, name: String, subscribed: &[TopicPartition], readers: &mut Readers<'_>) -> GroupSeries {
+        let log_start = Steps::default();
+        let mut positions = Vec::from_iter(self.partitions.iter().map(|(id, partition)| Position {
             partition: *id,
             offsets: &partition.start,
             finished: Some(&partition.finished_counts),
         }));
+        for id in subscribed.iter().filter(|id| !self.partitions.contains_key(id)) {
+            positions.push(Position::new((id, &log_start)));
+        }
         let given_up = Steps::sum([&self.dead_letters, &self.dropped]);
         let series = GroupSeries {
             group: name.clone(),
@@ -183,11 +178,11 @@ impl ShareGroup {
         let finished = self
             .useful
             .as_ref()
-            .map(|useful| Steps::sum(useful.totals.values().chain([&given_up])));
+            .map(|useful| Steps::sum(useful.values().chain([&given_up])));
         readers.add_work(
             &name,
             &positions,
-            self.useful.unwrap_or(self.received).totals,
+            self.useful.unwrap_or(self.received.totals),
             finished,
             self.reads_committed,
         );
@@ -258,8 +253,11 @@ impl SharePartition {
 
     fn change_records(&mut self, time: SimTime, records: &RecordsChanged) {
         self.reach(time, records.last_offset.0 + 1);
-        // The lag leaves out markers and aborted records anyway.
-        let is_in_lag = !matches!(records.cause, RecordCause::Gap | RecordCause::Aborted);
+        // The lag leaves out markers, and aborted or removed records, anyway.
+        let is_in_lag = !matches!(
+            records.cause,
+            RecordCause::Gap | RecordCause::Aborted | RecordCause::Compacted | RecordCause::LogStart
+        );
         for offset in records.first_offset.0.max(self.start.last())..=records.last_offset.0 {
             self.acquired.remove(&offset);
             self.finished.remove(&offset);

@@ -1,6 +1,9 @@
-use broker_core::protocol::{Acks, ErrorCode, RecordBatch};
+use broker_core::protocol::record_batch::BatchBuilder;
+use broker_core::protocol::{Acks, ErrorCode, Header, RecordBatch};
 use broker_core::trace::{self, Event, GroupState, ReplicaRole, ResetCause, StartCause};
-use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use broker_core::types::{
+    GroupEpoch, GroupId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
+};
 
 use super::*;
 use crate::history::{
@@ -8,8 +11,10 @@ use crate::history::{
     SendUnknown, SendsOk, SentRecord, Sought, Uid, What,
 };
 
+mod commits;
 mod exactness;
 mod operations;
+mod removals;
 mod share;
 mod transactions;
 
@@ -32,6 +37,14 @@ pub(super) fn sent_record(uid: u64, is_probe: bool) -> SentRecord {
         is_probe,
         transaction: None,
     }
+}
+
+fn batch_of(count: i64, headers: &[Header]) -> RecordBatch {
+    let mut builder = BatchBuilder::new();
+    for _ in 0..count {
+        builder.push(Timestamp(0), None, Some(b"x"), headers);
+    }
+    builder.build()
 }
 
 /// Feeds one trial, with times in milliseconds.
@@ -68,7 +81,62 @@ impl Feed {
         self.entry(ms, PRODUCER, What::SendInvoked(sent));
     }
 
+    fn create(&mut self, ms: u64, name: &str, topic: TopicId) {
+        let fact = trace::TopicCreated {
+            offset: Offset(topic.0 as i64),
+            name: name.into(),
+            topic,
+            config: Box::default(),
+        };
+        self.fact(ms, BROKER, Event::TopicCreated(fact));
+    }
+
+    /// Broker *n* leads in epoch *n* - 1, and has a log that ends at `end`.
+    fn lead(&mut self, ms: u64, node: NodeId, partition: TopicPartition, end: i64) {
+        let fact = trace::BecameLeader {
+            partition,
+            leader_epoch: LeaderEpoch(node.0 as i32 - 1),
+            partition_epoch: PartitionEpoch(0),
+            epoch_start_offset: Offset(end),
+            high_watermark: Offset::ZERO,
+            isr: vec![node],
+            log: Box::default(),
+        };
+        self.fact(ms, node, Event::BecameLeader(fact));
+    }
+
+    /// A node appends a batch of the broker `leader`.
+    fn store(&mut self, ms: u64, (node, leader): (NodeId, NodeId), at: (TopicPartition, i64), batch: RecordBatch) {
+        let appended = trace::Appended {
+            partition: at.0,
+            role: if node == leader {
+                ReplicaRole::Leader
+            } else {
+                ReplicaRole::Follower
+            },
+            batch: batch.stamped(Offset(at.1), LeaderEpoch(leader.0 as i32 - 1)),
+        };
+        self.fact(ms, node, Event::Appended(appended));
+    }
+
+    /// A leader's high watermark reaches `to`.
+    fn replicate(&mut self, ms: u64, node: NodeId, partition: TopicPartition, to: i64) {
+        let fact = trace::HighWatermarkChanged {
+            partition,
+            role: ReplicaRole::Leader,
+            leader_epoch: LeaderEpoch(node.0 as i32 - 1),
+            from: Offset::ZERO,
+            to: Offset(to),
+        };
+        self.fact(ms, node, Event::HighWatermarkChanged(fact));
+    }
+
+    /// The leader appends the records up to `to` that it lacks, and commits them.
     fn high_watermark(&mut self, ms: u64, partition: TopicPartition, from: i64, to: i64) {
+        let end = self.0.model.view().committed_end(partition).0;
+        if end < to {
+            self.store(ms, (BROKER, BROKER), (partition, end), batch_of(to - end, &[]));
+        }
         self.high_watermark_as(ReplicaRole::Leader, ms, partition, from, to);
     }
 
@@ -170,16 +238,7 @@ fn only_a_data_partition_s_leader_commits_and_never_twice() {
 #[test]
 fn lag_is_what_is_committed_and_not_yet_given_to_the_group() {
     let mut feed = Feed::new(1000);
-    feed.fact(
-        0,
-        BROKER,
-        Event::TopicCreated(trace::TopicCreated {
-            offset: Offset(5),
-            name: "orders".into(),
-            topic: TopicId(100),
-            config: Box::default(),
-        }),
-    );
+    feed.create(0, "orders", TopicId(100));
     feed.high_watermark(500, orders(0), 0, 10);
     // Two members of one group are one series; the auditor is another.
     feed.poll(1500, READER, &[(orders(0), 0), (orders(0), 3)]);
@@ -260,7 +319,10 @@ fn records_that_close_a_trial_count_nowhere() {
     feed.high_watermark(500, orders(0), 0, 3);
     feed.entry(600, PRODUCER, What::SendInvoked(sent));
     // The probe is at offset 3, behind it come two more records.
-    feed.high_watermark(1500, orders(0), 3, 6);
+    let probe = batch_of(1, &[sim_history::mark::of_probe(uid)]);
+    feed.store(1500, (BROKER, BROKER), (orders(0), 3), probe);
+    feed.replicate(1500, BROKER, orders(0), 4);
+    feed.high_watermark(1500, orders(0), 4, 6);
     let (partition, base_offset, acks) = (orders(0), Some(Offset(3)), Acks::All);
     feed.entry(
         1600,
@@ -366,33 +428,15 @@ fn bands_open_and_close_with_the_environments_events() {
 
 #[test]
 fn a_group_is_behind_its_committed_position_and_owns_its_partitions_for_a_time() {
-    let mut metrics = Metrics::new(Duration::from_secs(1), SortedMap::new())
+    let metrics = Metrics::new(Duration::from_secs(1), SortedMap::new())
         .with_names(SortedMap::from([(NodeId(7), "billing/1 client 2".to_owned())]));
+    let mut feed = Feed(metrics);
     let partition = TopicPartition::new(TopicId(100), 0);
     let at = |seconds: u64| At {
         step: seconds,
         time: SimTime(seconds * 1_000_000_000),
     };
     let group: GroupId = "billing".into();
-    let high_watermark = |to| {
-        Event::HighWatermarkChanged(trace::HighWatermarkChanged {
-            partition,
-            role: ReplicaRole::Leader,
-            leader_epoch: LeaderEpoch(0),
-            from: Offset(0),
-            to: Offset(to),
-        })
-    };
-    let committed = |offset| {
-        Event::OffsetCommitted(trace::OffsetCommitted {
-            group: group.clone(),
-            member: None,
-            epoch: GroupEpoch(1),
-            partition,
-            offset: Offset(offset),
-            at: (TopicPartition::new(TopicId(200), 0), Offset(0)),
-        })
-    };
     let stable = Event::GroupChanged(trace::GroupChanged {
         group: group.clone(),
         state: GroupState::Stable,
@@ -412,12 +456,16 @@ fn a_group_is_behind_its_committed_position_and_owns_its_partitions_for_a_time()
         cause: ResetCause::NoPosition,
         leader_epoch: None,
     });
-    metrics.fact(at(1), NodeId(1), &high_watermark(10));
+    feed.start_coordinator();
+    feed.high_watermark(1_000, partition, 0, 10);
+    let metrics = &mut feed.0;
     metrics.fact(at(1), NodeId(1), &stable);
     metrics.fact(at(1), NodeId(1), &stable);
     metrics.fact(at(2), NodeId(7), &assigned);
     metrics.fact(at(2), NodeId(7), &begins);
-    metrics.fact(at(3), NodeId(1), &committed(4));
+    feed.commit(3_000, BROKER, 0, 4);
+    feed.replicate(3_000, BROKER, commits::OFFSETS, 1);
+    let mut metrics = feed.0;
     let work = |seconds, outcome| Entry {
         at: at(seconds),
         process: NodeId(7),

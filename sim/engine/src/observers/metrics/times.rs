@@ -5,9 +5,7 @@ use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 use reports::latency::{Distribution, Latencies, Span};
 use reports::record::{LatencyPart, LatencySeries};
-
-use sim_check::Checks;
-use sim_history::sparse::SparseVec;
+use sim_check::view::Life;
 
 use super::buckets::Buckets;
 use super::exact::Exact;
@@ -19,13 +17,15 @@ use crate::history::{
 };
 use crate::scenario::measures::Quantity;
 
-/// Takes the times of a trial. Feed it every fact and every entry in order, then take [`Timer::finish`].
-pub struct Timer {
+/// Says where the latencies of a record begin, if it has any.
+type Lives<'a> = &'a dyn Fn(Uid) -> Option<Life>;
+
+/// Takes the times of a trial. Feed it every fact and every entry in order, then take [`Stopwatch::finish`].
+pub(crate) struct Stopwatch {
     /// Records that are sent before are not timed.
     warm_up: SimTime,
     programs: SortedMap<NodeId, String>,
     topics: SortedMap<TopicId, TopicName>,
-    sent: Sent,
     taken: Taken,
     /// For their acknowledgement.
     waits: IndexedMap<TopicPartition, Wait>,
@@ -37,14 +37,6 @@ pub struct Timer {
     batch: Vec<SimTime>,
 }
 
-#[derive(Default)]
-struct Sent {
-    /// When each record was sent, by its uid; [`Sent::UNTIMED`] for one that is not timed.
-    times: SparseVec<SimTime>,
-    /// The last value of [`Checks::forgotten`].
-    forgotten: (usize, Option<Uid>),
-}
-
 /// The times so far.
 #[derive(Default)]
 struct Taken {
@@ -53,8 +45,11 @@ struct Taken {
     latencies: [Option<Distribution>; SPANS.len()],
     /// Whether `each` is kept.
     keeps_each: bool,
-    each: IndexedMap<(Quantity, Option<NodeId>, TopicId), Samples>,
+    each: IndexedMap<(Quantity, Option<NodeId>, Route), Samples>,
 }
+
+/// The topic of a record, and that of its original if it is a retry.
+type Route = (TopicId, Option<TopicId>);
 
 /// Since when records of a partition wait and none is served.
 #[derive(Default)]
@@ -84,6 +79,8 @@ struct Part {
     /// Empty for what is the topic's alone.
     program: String,
     topic: String,
+    /// For retries, the topic of their originals. The times count for both topics.
+    first_topic: Option<String>,
     /// Whether the times begin with the Produce request, and so leave out the wait in the producer.
     is_from_request: bool,
     /// Those of each topic id, in the order in which they were done.
@@ -103,24 +100,21 @@ fn span_of(quantity: Quantity) -> Option<Span> {
     }
 }
 
-impl Timer {
-    /// Times what is sent from `warm_up` on. `programs` maps the client nodes to the names of their groups. Unless it
-    /// `keeps_each` time, it has only [`Times::latencies`].
-    #[must_use]
-    pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Timer {
+impl Stopwatch {
+    /// See [`Timer::new`](super::Timer::new).
+    pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Stopwatch {
         let mut names: SortedMap<&str, NodeId> = SortedMap::new();
         let mut first_of_name = IndexedMap::new();
         for (node, name) in &programs {
             first_of_name.insert(*node, *names.entry(name).or_insert(*node));
         }
-        Timer {
+        Stopwatch {
             warm_up,
             first_of_name,
             batch: Vec::new(),
             unprocessed: IndexedMap::new(),
             programs,
             topics: SortedMap::new(),
-            sent: Sent::default(),
             taken: Taken {
                 keeps_each,
                 ..Taken::default()
@@ -138,40 +132,21 @@ impl Timer {
     }
 
     /// A line was added to the history.
-    pub fn entry(&mut self, entry: &Entry) {
+    pub fn entry(&mut self, entry: &Entry, lives: Lives<'_>) {
         let now = entry.at.time;
+        let warm_up = self.warm_up;
+        let timed = |uid| lives(uid).filter(|life| life.offered >= warm_up);
         match &entry.what {
-            What::SendInvoked(record) if !record.is_probe => self.sent(record.uid, now),
-            What::SendsOk(ok) => self.acknowledged(now, self.program(entry), ok),
+            What::SendsOk(ok) => self.acknowledged(now, self.program(entry), ok, &timed),
             What::SendFailed(SendFailed { uid, partition, .. })
             | What::SendUnknown(SendUnknown { uid, partition, .. }) => {
-                if let (Some(partition), Some(sent)) = (partition, self.sent.at(*uid)) {
-                    self.waits.entry(*partition).or_default().fail(sent, now);
+                if let (Some(partition), Some(life)) = (partition, timed(*uid)) {
+                    self.waits.entry(*partition).or_default().fail(life.sent, now);
                 }
             }
-            What::Polled(records) => self.polled(now, self.program(entry), records),
-            What::ProcessEnded(ended) => self.processed(now, self.program(entry), ended),
+            What::Polled(records) => self.polled(now, self.program(entry), records, &timed),
+            What::ProcessEnded(ended) => self.processed(now, self.program(entry), ended, &timed),
             _ => {}
-        }
-    }
-
-    /// Forgets the records that the checks have forgotten, since nobody will receive them again.
-    pub(crate) fn follow(&mut self, checks: &Checks) {
-        let forgotten = checks.forgotten();
-        if forgotten != self.sent.forgotten
-            && let (_, Some(last)) = forgotten
-        {
-            self.sent.forgotten = forgotten;
-            self.sent
-                .times
-                .retain_below(last.0 as usize + 1, |uid, _| !checks.has_forgotten(Uid(uid as u64)));
-        }
-    }
-
-    /// A record was handed to its producer at `time`.
-    pub(super) fn sent(&mut self, uid: Uid, time: SimTime) {
-        if time >= self.warm_up {
-            self.sent.note(uid, time);
         }
     }
 
@@ -183,86 +158,89 @@ impl Timer {
         self.first_of_name.get(&entry.process).copied().unwrap_or(entry.process)
     }
 
-    fn acknowledged(&mut self, now: SimTime, process: NodeId, ok: &SendsOk) {
+    fn acknowledged(&mut self, now: SimTime, process: NodeId, ok: &SendsOk, lives: Lives<'_>) {
         self.batch.clear();
         for uid in &ok.uids {
-            if let Some(sent) = self.sent.at(*uid) {
-                self.batch.push(sent);
+            if let Some(life) = lives(*uid) {
+                self.batch.push(life.sent);
             }
         }
+        let route = (ok.partition.topic, None);
         self.taken
-            .add(Quantity::PublishLatency, Some(process), ok.partition, now, &self.batch);
+            .add(Quantity::PublishLatency, Some(process), route, now, &self.batch);
         if self.taken.keeps_each
             && let Some(&first) = self.batch.iter().min()
         {
             let wait = self.waits.entry(ok.partition).or_default();
             let revealed = wait.gaps.written(first, now);
             let since = wait.serve(first, now).min(SimTime(now.0 - revealed));
-            self.taken.add(Quantity::Gap, None, ok.partition, now, &[since]);
+            self.taken.add(Quantity::Gap, None, route, now, &[since]);
         }
     }
 
-    fn polled(&mut self, now: SimTime, process: NodeId, records: &[PolledRecord]) {
+    fn polled(&mut self, now: SimTime, process: NodeId, records: &[PolledRecord], lives: Lives<'_>) {
+        const LATENCY: Quantity = Quantity::EndToEndLatency;
         for run in records.chunk_by(|a, b| a.partition == b.partition) {
+            let topic = run[0].partition.topic;
             self.batch.clear();
             for record in run {
-                if let Some(uid) = record.uid
-                    && let Some(sent) = self.sent.at(uid)
-                {
-                    self.batch.push(sent);
+                let Some(life) = record.uid.and_then(lives) else {
+                    continue;
+                };
+                if life.first_topic.is_none() {
+                    self.batch.push(life.offered);
+                } else {
+                    self.taken
+                        .add(LATENCY, Some(process), (topic, life.first_topic), now, &[life.offered]);
                 }
             }
-            self.taken.add(
-                Quantity::EndToEndLatency,
-                Some(process),
-                run[0].partition,
-                now,
-                &self.batch,
-            );
+            self.taken.add(LATENCY, Some(process), (topic, None), now, &self.batch);
         }
     }
 
-    fn processed(&mut self, now: SimTime, process: NodeId, ended: &ProcessEnded) {
+    fn processed(&mut self, now: SimTime, process: NodeId, ended: &ProcessEnded, lives: Lives<'_>) {
         let partition = ended.processing.partition;
-        let Some(sent) = ended.processing.uid.and_then(|uid| self.sent.at(uid)) else {
+        let Some(life) = ended.processing.uid.and_then(lives) else {
             return;
         };
         if ended.outcome == ProcessOutcome::Processed {
+            let route = (partition.topic, life.first_topic);
             self.taken
-                .add(Quantity::ProcessedLatency, Some(process), partition, now, &[sent]);
+                .add(Quantity::ProcessedLatency, Some(process), route, now, &[life.offered]);
         }
         if self.taken.keeps_each && ended.outcome != ProcessOutcome::WillRetry {
-            let since = self
-                .unprocessed
-                .entry((process, partition))
-                .or_default()
-                .serve(sent, now);
-            self.taken.add(Quantity::Pause, Some(process), partition, now, &[since]);
+            let wait = self.unprocessed.entry((process, partition)).or_default();
+            let since = wait.serve(life.sent, now);
+            self.taken
+                .add(Quantity::Pause, Some(process), (partition.topic, None), now, &[since]);
         }
     }
 
     /// All that it has taken.
-    #[must_use]
     pub fn finish(self) -> Times {
-        let mut parts: SortedMap<(Quantity, String, String), Vec<Vec<Time>>> = SortedMap::new();
-        for ((quantity, process, topic), times) in self.taken.each {
+        let name = |topic: TopicId| {
+            let known = self.topics.get(&topic);
+            known.map_or_else(|| topic.to_string(), ToString::to_string)
+        };
+        let mut parts: SortedMap<_, Vec<Vec<Time>>> = SortedMap::new();
+        for ((quantity, process, (topic, first_topic)), times) in self.taken.each {
             let program = process.and_then(|process| self.programs.get(&process)).cloned();
-            let topic = self
-                .topics
-                .get(&topic)
-                .map_or_else(|| topic.to_string(), ToString::to_string);
-            parts
-                .entry((quantity, program.unwrap_or_default(), topic))
-                .or_default()
-                .push(times.into_times());
+            let key = (
+                quantity,
+                program.unwrap_or_default(),
+                name(topic),
+                first_topic.map(name),
+            );
+            parts.entry(key).or_default().push(times.into_times());
         }
         let parts = parts
             .into_iter()
             .filter(|(_, times)| times.iter().any(|of_one| !of_one.is_empty()));
-        let parts = parts.map(|((quantity, program, topic), times)| Part {
+        let parts = parts.map(|((quantity, program, topic, first_topic), times)| Part {
             quantity,
             program,
             topic,
+            first_topic,
             is_from_request: false,
             times,
         });
@@ -276,32 +254,9 @@ impl Timer {
     }
 }
 
-impl Sent {
-    const UNTIMED: SimTime = SimTime(u64::MAX);
-
-    fn note(&mut self, uid: Uid, now: SimTime) {
-        *self.times.get_or_fill(uid.0 as usize, Sent::UNTIMED) = now;
-    }
-
-    /// When a record was sent, if it is timed. Records of a user may look as if they had a name.
-    fn at(&self, uid: Uid) -> Option<SimTime> {
-        match self.times.get(uid.0 as usize) {
-            None | Some(&Sent::UNTIMED) => None,
-            Some(sent) => Some(*sent),
-        }
-    }
-}
-
 impl Taken {
     /// What began at these times is done now.
-    fn add(
-        &mut self,
-        quantity: Quantity,
-        process: Option<NodeId>,
-        partition: TopicPartition,
-        now: SimTime,
-        begun: &[SimTime],
-    ) {
+    fn add(&mut self, quantity: Quantity, process: Option<NodeId>, route: Route, now: SimTime, begun: &[SimTime]) {
         if !begun.is_empty()
             && let Some(span) = span_of(quantity)
         {
@@ -322,7 +277,7 @@ impl Taken {
             }
         }
         if self.keeps_each {
-            let each = self.each.entry((quantity, process, partition.topic)).or_default();
+            let each = self.each.entry((quantity, process, route)).or_default();
             each.extend(now, begun.iter().map(|begun| now.0 - begun.0));
         }
     }
@@ -400,7 +355,7 @@ impl Times {
 
     fn parts_of(&self, quantity: Quantity, name: Option<&str>) -> impl Iterator<Item = &Part> {
         let parts = self.parts.iter().filter(move |part| part.quantity == quantity);
-        parts.filter(move |part| name.is_none_or(|name| part.program == name || part.topic == name))
+        parts.filter(move |part| name.is_none_or(|name| part.is_of(name)))
     }
 
     /// The latencies over time, and their distributions.
@@ -442,6 +397,10 @@ fn in_order<'a>(parts: impl Iterator<Item = &'a Part>) -> Option<Vec<Time>> {
 }
 
 impl Part {
+    fn is_of(&self, name: &str) -> bool {
+        self.program == name || self.topic == name || self.first_topic.as_deref() == Some(name)
+    }
+
     fn span(&self) -> Option<Span> {
         span_of(self.quantity).map(|span| match span {
             Span::Publish if self.is_from_request => Span::RequestToAck,

@@ -3,14 +3,13 @@
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use super::Metrics;
+use super::Gatherer;
 use crate::history::{At, Link, Traffic};
 use crate::scenario::measures::Quantity;
 
-impl Metrics {
+impl Gatherer {
     /// Counts the bytes between nodes that are in different ones of these zones.
-    #[must_use]
-    pub fn with_zones(mut self, zones: SortedMap<NodeId, String>) -> Metrics {
+    pub fn with_zones(mut self, zones: SortedMap<NodeId, String>) -> Gatherer {
         self.zones = zones;
         self
     }

@@ -7,14 +7,14 @@ use crate::scenario::parse::parse;
 
 impl Feed {
     /// `readers` stand at the start of `orders`.
-    fn with_topic() -> Feed {
+    pub(super) fn with_topic() -> Feed {
         let mut feed = Feed::new(500);
-        feed.0.names.topics.insert(orders(0).topic, "orders".into());
+        feed.create(0, "orders", orders(0).topic);
         feed.seek(0, 0);
         feed
     }
 
-    fn seek(&mut self, ms: u64, offset: i64) {
+    pub(super) fn seek(&mut self, ms: u64, offset: i64) {
         self.entry(
             ms,
             READER,

@@ -1,7 +1,5 @@
 //! The load of brokers, and the progress of reassignments.
 
-use broker_core::types::PartitionEpoch;
-
 use super::*;
 
 const NEW: NodeId = NodeId(2);

@@ -1,29 +1,15 @@
 //! Lag and the last stable offset in a partition with transactions.
 
-use broker_core::protocol::record_batch::{BatchBuilder, EndTxnMarker};
-use broker_core::types::{ProducerEpoch, ProducerId, Sequence, Timestamp};
+use broker_core::protocol::record_batch::EndTxnMarker;
+use broker_core::types::{ProducerEpoch, ProducerId, Sequence};
 
 use super::*;
 
 const JOB: (ProducerId, ProducerEpoch) = (ProducerId(7), ProducerEpoch(0));
 
 impl Feed {
-    fn append(&mut self, ms: u64, offset: i64, batch: RecordBatch) {
-        let appended = trace::Appended {
-            partition: orders(0),
-            role: ReplicaRole::Leader,
-            batch: batch.stamped(Offset(offset), LeaderEpoch(0)),
-        };
-        self.fact(ms, BROKER, Event::Appended(appended));
-    }
-
-    fn last_stable_offset(&mut self, ms: u64, stable: i64, high_watermark: i64) {
-        let changed = trace::LastStableOffsetChanged {
-            partition: orders(0),
-            last_stable_offset: Offset(stable),
-            high_watermark: Offset(high_watermark),
-        };
-        self.fact(ms, BROKER, Event::LastStableOffsetChanged(changed));
+    fn append(&mut self, ms: u64, node: NodeId, offset: i64, batch: RecordBatch) {
+        self.store(ms, (node, node), (orders(0), offset), batch);
     }
 
     /// `READER` reads committed records and `AUDITOR` all. Both stay at offset 0.
@@ -50,11 +36,8 @@ impl Feed {
     }
 }
 
-fn records(count: usize) -> RecordBatch {
-    let mut builder = BatchBuilder::new();
-    (0..count).for_each(|_| builder.push(Timestamp(0), None, Some(b"x"), &[]));
-    builder
-        .build()
+fn records(count: i64) -> RecordBatch {
+    batch_of(count, &[])
         .with_producer(JOB.0, JOB.1, Sequence(0))
         .into_transactional()
 }
@@ -78,19 +61,14 @@ fn lags_by_reader(series: &Series) -> Vec<(&str, &[u64])> {
 fn lag_counts_only_the_records_that_a_reader_can_get() {
     let mut feed = Feed::with_readers();
     // In each second, a transaction opens or ends: three records are committed, and then two are aborted.
-    for (second, (offset, batch, stable)) in (0..).zip([
-        (0, records(3), 0),
-        (3, marker(true), 4),
-        (4, records(2), 4),
-        (6, marker(false), 7),
-    ]) {
+    let batches = [(0, records(3)), (3, marker(true)), (4, records(2)), (6, marker(false))];
+    for (second, (offset, batch)) in (0..).zip(batches) {
         let (ms, end) = (
             second * 1_000 + 1,
             offset + batch.next_offset().0 - batch.base_offset().0,
         );
-        feed.append(ms, offset, batch);
-        feed.high_watermark(ms, orders(0), offset, end);
-        feed.last_stable_offset(ms, stable, end);
+        feed.append(ms, BROKER, offset, batch);
+        feed.replicate(ms, BROKER, orders(0), end);
     }
     let series = feed.finish(4_000);
     assert_eq!(
@@ -106,10 +84,13 @@ fn lag_counts_only_the_records_that_a_reader_can_get() {
 #[test]
 fn a_marker_that_a_new_leader_overwrites_decides_nothing() {
     let mut feed = Feed::with_readers();
-    feed.append(1, 0, records(3));
-    feed.append(2, 3, marker(false));
-    feed.append(3, 3, marker(true));
-    feed.high_watermark(4, orders(0), 0, 4);
+    let successor = NodeId(2);
+    feed.append(1, BROKER, 0, records(3));
+    feed.store(1, (successor, BROKER), (orders(0), 0), records(3));
+    feed.append(2, BROKER, 3, marker(false));
+    feed.lead(3, successor, orders(0), 3);
+    feed.append(3, successor, 3, marker(true));
+    feed.replicate(4, successor, orders(0), 4);
     assert_eq!(
         lags_by_reader(&feed.finish(1_000)),
         [("audit", &[3][..]), ("readers", &[3])]

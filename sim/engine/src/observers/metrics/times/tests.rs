@@ -8,6 +8,7 @@ use broker_core::types::{LeaderEpoch, Offset};
 use super::*;
 use crate::history::{At, Observer, Processing};
 use crate::nemesis;
+use crate::observers::metrics::Timer;
 use crate::observers::metrics::tests::sent_record;
 use crate::scenario::parse::parse;
 use crate::world::{self, Setup};
