@@ -9,6 +9,7 @@ mod damage;
 mod dependencies;
 mod endings;
 mod guarded;
+mod lag;
 mod manual;
 mod modules;
 mod ordinary;

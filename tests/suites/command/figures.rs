@@ -17,6 +17,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_from_the_wire_have_lag_before_the_first_commit,
     figures_of_lag_count_only_replicated_commits,
     figures_of_lag_omit_the_commits_that_kafka_3_9_ignores,
+    figures_of_lag_leave_out_a_deleted_topic,
+    figures_of_latency_run_across_a_retry_topic,
+    figures_of_latency_include_the_wait_before_a_send,
     figures_begin_after_the_first_automatic_commit,
     figures_of_latency_and_rebalances_leave_out_start_up,
     figures_of_recovery_follow_each_outage,
@@ -99,6 +102,59 @@ fn figures_of_latency_and_rebalances_leave_out_start_up(place: &Place) {
         restarted.p99_ms[&Span::EndToEnd] > 5_000.0 && restarted.rebalances > 0,
         "{restarted:?}"
     );
+}
+
+fn figures_of_lag_leave_out_a_deleted_topic(place: &Place) {
+    let more = r#"
+        measures = [{ that = "lag(billing)", from = "22s", until = "24s", below = 100 }]
+        faults = [{ at = "8s", for = "20s", stop = "client billing/1" }, DELETION]"#;
+    let deletion = r#"{ at = "18s", for = "2s", delete_topic = "orders" }"#;
+    let line = run(place, &format!("{SHOP}{}", more.replace("DELETION", deletion)), 0);
+    assert!(figures(&line).recoveries[0].is_recovered, "{line}");
+    run(place, &format!("{SHOP}{}", more.replace(", DELETION", "")), 1);
+}
+
+fn figures_of_latency_run_across_a_retry_topic(place: &Place) {
+    let scenario = r#"
+        duration = "45s"
+        warm_start = true
+        topics = [{ name = "urls" }, { name = "retry" }, { name = "dlq" }]
+        producers = [{ name = "frontier", topic = "urls", rate = 4 }]
+        services = [{ name = "site" }]
+        faults = [{ at = "10s", for = "20s", service_down = "site" }]
+        measures = [
+          { that = "processed_latency(crawler).max", below = "10s" },
+          { that = "processed_latency(urls).max" },
+          { that = "end_to_end_latency(crawler).max" },
+          { that = "publish_latency(retry).max" },
+        ]
+        [[workers]]
+        name = "crawler"
+        topics = ["urls"]
+        program = "retry-topic"
+        attempts = 10
+        backoff = "5s"
+        retry_topic = "retry"
+        dead_letter_topic = "dlq"
+        service = "site""#;
+    let line = run(place, scenario, 1);
+    for index in 0..3 {
+        assert!((19_000.0..27_000.0).contains(&measure(&line, index)), "{line}");
+    }
+    assert!(measure(&line, 3) < 1_000.0, "{line}");
+}
+
+fn figures_of_latency_include_the_wait_before_a_send(place: &Place) {
+    let more = r#"
+        faults = [{ at = "15s", for = "6s", pause = "client shop/1" }]
+        measures = [
+          { that = "processed_latency(billing).p95", from = "10s" },
+          { that = "publish_latency(shop).p95", from = "10s" },
+        ]"#;
+    let line = run(place, &format!("{SHOP}{more}"), 0);
+    // A fifth of the records came due in the pause, so one in twenty waited for at least three quarters of it.
+    assert!((3_500.0..6_000.0).contains(&measure(&line, 0)), "{line}");
+    assert!(measure(&line, 1) < 100.0, "{line}");
 }
 
 fn figures_from_the_wire_show_the_outage_of_one_partition(place: &Place) {
