@@ -1,4 +1,4 @@
-//! The members and commits of consumer groups, from the coordinators' responses and `__consumer_offsets`.
+//! The members of consumer groups and their requests to commit, from the coordinators' responses and `__consumer_offsets`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,9 @@ use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, Producer
 use codecs::CODECS;
 
 use super::Derived;
+use super::commits::Commits;
 use super::fields::Fields;
+use super::metadata::Metadata;
 
 /// The types of keys in `__consumer_offsets`.
 const OFFSET_COMMIT: i16 = 1;
@@ -16,7 +18,10 @@ const CLASSIC_GROUP: i16 = 2;
 const CONSUMER_GROUP_MEMBER: i16 = 5;
 
 #[derive(Default)]
-pub(super) struct Groups(BTreeMap<GroupId, Group>);
+pub(super) struct Groups {
+    groups: BTreeMap<GroupId, Group>,
+    pub commits: Commits,
+}
 
 #[derive(Default)]
 struct Group {
@@ -40,7 +45,7 @@ struct Coordinated<'a> {
 
 impl Groups {
     fn at<'a>(&'a mut self, node: NodeId, id: &'a GroupId, out: &'a mut Derived) -> Coordinated<'a> {
-        let group = self.0.entry(id.clone()).or_default();
+        let group = self.groups.entry(id.clone()).or_default();
         Coordinated { id, group, node, out }
     }
 
@@ -50,6 +55,7 @@ impl Groups {
                 self.at(node, &join.group, out)
                     .set_state(GroupState::PreparingRebalance, GroupEpoch::ZERO);
             }
+            Request::OffsetCommit(commit) => self.commits.requested(commit),
             Request::LeaveGroup(leave) => self.at(node, &leave.group, out).mark_leaving(leave.member.as_ref()),
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
                 self.at(node, &heartbeat.group, out)
@@ -93,23 +99,27 @@ impl Groups {
                 }
             }
             (Request::OffsetCommit(commit), Response::OffsetCommit(body)) => {
-                let Some(at) = self.0.get(&commit.group).and_then(|group| group.last_write) else {
+                let Some(at) = self.groups.get(&commit.group).and_then(|group| group.last_write) else {
                     return;
                 };
-                for (partition, offset) in accepted(&commit.partitions, &body.partitions) {
+                for (partition, position) in &commit.partitions {
                     let fact = trace::OffsetCommitted {
                         group: commit.group.clone(),
                         member: commit.member.clone(),
                         epoch: commit.generation_id_or_member_epoch,
-                        partition,
-                        offset,
+                        partition: *partition,
+                        offset: position.offset,
                         at,
                     };
-                    out.push((node, Event::OffsetCommitted(fact)));
+                    if body.partitions.contains(&(*partition, ErrorCode::None)) {
+                        self.commits.acknowledged(node, fact, out);
+                    } else {
+                        self.commits.failed(node, &fact);
+                    }
                 }
             }
             (Request::TxnOffsetCommit(commit), Response::TxnOffsetCommit(body)) => {
-                let group = self.0.entry(commit.group.clone()).or_default();
+                let group = self.groups.entry(commit.group.clone()).or_default();
                 let pending = group.pending.entry(commit.producer_id).or_default();
                 pending.extend(accepted(&commit.partitions, &body.partitions));
             }
@@ -118,7 +128,7 @@ impl Groups {
     }
 
     /// A coordinator has appended to `__consumer_offsets`.
-    pub fn appended(&mut self, node: NodeId, append: &Appended, out: &mut Derived) {
+    pub fn appended(&mut self, node: NodeId, append: &Appended, metadata: &Metadata, out: &mut Derived) {
         if let Some(marker) = append.batch.end_txn_marker() {
             return self.end_transaction(node, append, marker.committed, out);
         }
@@ -132,8 +142,15 @@ impl Groups {
                 continue;
             };
             match (key_type, record.value) {
-                (OFFSET_COMMIT, _) => {
-                    self.0.entry(id).or_default().last_write = Some((append.partition, record.offset))
+                (OFFSET_COMMIT, value) => {
+                    let at = (append.partition, record.offset);
+                    self.groups.entry(id.clone()).or_default().last_write = Some(at);
+                    if !batch.is_transactional()
+                        && let Some((partition, offset)) = value.and_then(|value| committed(key, value, metadata))
+                    {
+                        self.commits
+                            .appended((node, &append.batch), (id, partition, offset), at);
+                    }
                 }
                 (CONSUMER_GROUP_MEMBER, None) => removed.extend(key.string().map(|member| (id, member.into()))),
                 // A downgrade deletes every member, and stores those that stay in the classic format.
@@ -151,7 +168,7 @@ impl Groups {
 
     fn end_transaction(&mut self, node: NodeId, marker: &Appended, is_commit: bool, out: &mut Derived) {
         let producer_id = marker.batch.producer_id();
-        for (id, group) in &mut self.0 {
+        for (id, group) in &mut self.groups {
             let Some(at) = group.last_write.filter(|(partition, _)| *partition == marker.partition) else {
                 continue;
             };
@@ -172,6 +189,15 @@ impl Groups {
             }
         }
     }
+}
+
+/// The partition and the offset of an offset commit's record. `key` is what follows the group's id.
+fn committed(mut key: Fields<'_>, value: &[u8], metadata: &Metadata) -> Option<(TopicPartition, Offset)> {
+    let topic = metadata.topic(key.string()?)?;
+    let partition = TopicPartition::new(topic, key.i32()?);
+    let mut value = Fields(value);
+    let _version = value.i16()?;
+    Some((partition, Offset(value.i64()?)))
 }
 
 fn accepted(

@@ -68,6 +68,11 @@ impl Metadata {
         Some(self.topics.get(name)?.0)
     }
 
+    /// The `min.insync.replicas` of a topic.
+    pub fn min_isr(&self, name: &str) -> Option<usize> {
+        Some(self.topics.get(name)?.1.config.min_insync_replicas as usize)
+    }
+
     /// The partition that has taken the name of this one, if its topic was deleted and created again.
     pub fn successor(&self, id: TopicPartition) -> Option<TopicPartition> {
         let topic = self.topic(self.deleted.get(&id.topic)?)?;

@@ -1,9 +1,10 @@
 //! Derives the facts of a real cluster: who leads, what each replica has, and what is committed.
 //!
 //! `watcher` says which logs have changed, and `segments` reads them. `metadata` replays the metadata log, `partition`
-//! follows the replicas of one partition, `groups` the members and commits of consumer groups, and `share_groups` the
-//! members and stored state of share groups.
+//! follows the replicas of one partition, `groups` the members of consumer groups, `commits` their offsets, and
+//! `share_groups` the members and stored state of share groups.
 
+mod commits;
 mod fields;
 mod groups;
 mod metadata;
@@ -20,7 +21,7 @@ use std::io;
 use std::path::Path;
 
 use broker_core::broker::Roles;
-use broker_core::config::TopicConfig;
+use broker_core::config::{KafkaVersion, TopicConfig};
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, TopicName, TopicPartition};
@@ -61,7 +62,9 @@ impl Facts {
     /// When the host cannot watch files.
     pub fn new(cluster: &Cluster) -> io::Result<Facts> {
         let voters = cluster.nodes.iter().filter(|node| node.roles != Roles::Broker);
-        Facts::with(voters.map(|node| node.id), cluster.config.topic_defaults())
+        let mut facts = Facts::with(voters.map(|node| node.id), cluster.config.topic_defaults())?;
+        facts.groups.commits.ignores_timed_out = cluster.config.version == KafkaVersion::V3_9;
+        Ok(facts)
     }
 
     fn with(voters: impl Iterator<Item = NodeId>, topic_defaults: TopicConfig) -> io::Result<Facts> {
@@ -158,6 +161,10 @@ impl Facts {
         for (folder, path) in changes.written {
             self.read_replica(folder, &path, unsynced_from)?;
         }
+        if let Some(min_isr) = self.metadata.min_isr(TopicName::CONSUMER_OFFSETS) {
+            let commits = &mut self.groups.commits;
+            commits.serve_replicated(&self.partitions, min_isr, &mut self.derived);
+        }
         Ok(())
     }
 
@@ -204,7 +211,7 @@ impl Facts {
             {
                 let out = &mut self.derived;
                 if is_offsets_topic {
-                    self.groups.appended(node, &append, out);
+                    self.groups.appended(node, &append, &self.metadata, out);
                     self.share_groups.offsets_appended(node, &append, out);
                 } else if is_share_state {
                     let unknown = || io::Error::other("__share_group_state has a record of an unknown format");

@@ -182,6 +182,20 @@ impl Partition {
         out.push((node, Event::BecameFollower(fact)));
     }
 
+    /// The current epoch and its leader, if the ISR is large enough and all its members have this batch.
+    pub fn leader_if_replicated(&self, batch: &RecordBatch, min_isr: usize) -> Option<(LeaderEpoch, NodeId)> {
+        let state = &self.state;
+        let has_batch = |node| {
+            self.replicas
+                .get(node)
+                .is_some_and(|replica| replica.log.find(batch).is_some())
+        };
+        if state.isr.len() < min_isr.min(state.replicas.len()) || !state.isr.iter().all(has_batch) {
+            return None;
+        }
+        Some((state.leader_epoch, state.leader?))
+    }
+
     /// Commits what all replicas have, if they are all in sync.
     fn commit_replicated(&mut self, out: &mut Derived) {
         let state = &self.state;

@@ -4,12 +4,14 @@ use std::fs;
 use std::time::Duration;
 
 use broker_core::protocol::{
-    Acks, BatchBuilder, ErrorCode, ProducePartitionResponse, ProduceRequest, ProduceResponse, RecordBatch,
+    Acks, BatchBuilder, ErrorCode, OffsetAndMetadata, OffsetCommitRequest, ProducePartitionResponse, ProduceRequest,
+    ProduceResponse, RecordBatch,
 };
-use broker_core::trace::PartitionChanged;
-use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch, Timestamp, TopicId};
+use broker_core::trace::{OffsetCommitted, PartitionChanged};
+use broker_core::types::{GroupEpoch, LeaderEpoch, Offset, PartitionEpoch, Timestamp, TopicId};
 use tempfile::tempdir;
 
+use super::commits::Commits;
 use super::segments::{Change, Log};
 use super::*;
 
@@ -159,6 +161,73 @@ fn only_what_every_replica_has_is_committed() {
     assert_eq!(high_watermark_after(2, &[0], 0), Some(Offset(1)));
     assert_eq!(high_watermark_after(2, &[0, 0], batch().size()), None);
     assert_eq!(high_watermark_after(2, &[0, 0], 0), Some(Offset(2)));
+}
+
+/// Broker 3 is down, so a commit that brokers 1 and 2 have times out. Returns whether it is served in each of the later
+/// states, which are given as a leader epoch and an ISR.
+fn is_served_after_timeout(ignores_timed_out: bool, states: &[(i32, &[u32])]) -> Vec<bool> {
+    let log = TopicPartition::new(TopicId(7), 0);
+    let state = |epoch, isr: &[u32]| PartitionChanged {
+        offset: Offset(1),
+        partition: log,
+        isr: isr.iter().copied().map(NodeId).collect(),
+        replicas: [1, 2, 3].map(NodeId).into(),
+        leader: Some(NodeId(isr[0])),
+        leader_epoch: LeaderEpoch(epoch),
+        partition_epoch: PartitionEpoch(0),
+        elr: Box::default(),
+    };
+    let mut partition = Partition::new(state(0, &[1, 2, 3]));
+    for node in [1, 2] {
+        let folder = tempdir().unwrap();
+        write(folder.path(), 0, &segment(0, &[0]));
+        partition.read(NodeId(node), folder.path(), 0).unwrap();
+    }
+    let mut logs = BTreeMap::from([(log, partition)]);
+    let fact = OffsetCommitted {
+        group: "billing".into(),
+        member: Some("m".into()),
+        epoch: GroupEpoch(1),
+        partition: TopicPartition::new(TopicId(8), 0),
+        offset: Offset(40),
+        at: (log, Offset(0)),
+    };
+    let mut commits = Commits::default();
+    commits.ignores_timed_out = ignores_timed_out;
+    commits.requested(&OffsetCommitRequest {
+        group: fact.group.clone(),
+        member: fact.member.clone(),
+        instance: None,
+        generation_id_or_member_epoch: fact.epoch,
+        partitions: vec![(fact.partition, OffsetAndMetadata::at(fact.offset))],
+        is_classic_only: false,
+    });
+    let stored = batch().stamped(Offset(0), LeaderEpoch(0));
+    commits.appended(
+        (NodeId(1), &stored),
+        (fact.group.clone(), fact.partition, fact.offset),
+        fact.at,
+    );
+    commits.failed(NodeId(1), &fact);
+
+    let mut served = Vec::new();
+    for (epoch, isr) in states {
+        logs.get_mut(&log)
+            .unwrap()
+            .set_state(state(*epoch, isr), &mut Vec::new());
+        let mut facts = Vec::new();
+        commits.serve_replicated(&logs, 2, &mut facts);
+        served.push(!facts.is_empty());
+    }
+    served
+}
+
+#[test]
+fn a_commit_that_timed_out_is_served_once_the_isr_has_it() {
+    let states: [(i32, &[u32]); 4] = [(0, &[1, 2, 3]), (0, &[1]), (0, &[1, 2]), (1, &[2, 1])];
+    assert_eq!(is_served_after_timeout(false, &states), [false, false, true, false]);
+    // Kafka 3.9 needs an election too.
+    assert_eq!(is_served_after_timeout(true, &states), [false, false, false, true]);
 }
 
 /// A metadata log in which node 1 creates `orders` as topic 7, deletes it, and creates it again as topic 8.
