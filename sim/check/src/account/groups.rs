@@ -59,8 +59,8 @@ impl Readers {
     #[inline]
     pub fn process_ended(&mut self, model: &Model, at: At, group: usize, ended: &ProcessEnded) {
         if let (Some(uid), ProcessOutcome::Processed) = (ended.processing.uid, ended.outcome) {
-            let copy = model.groups.copies.get(uid).filter(|copy| copy.group == Some(group));
-            let original = copy.map_or(uid, |copy| copy.hop.origin);
+            let copy = model.groups.copies.get(uid).filter(|copy| copy.is_retry_of(group));
+            let original = copy.map_or(uid, |copy| copy.input);
             grown(&mut self.groups, group).add(model, at, original, &mut self.marks);
         }
     }
@@ -81,8 +81,8 @@ impl Readers {
             return false;
         };
         let copy = model.groups.copies.get(uid);
-        let retry = copy.filter(|copy| copy.group == Some(group.index));
-        let original = retry.map_or(uid, |retry| retry.hop.origin);
+        let retry = copy.filter(|copy| copy.is_retry_of(group.index));
+        let original = retry.map_or(uid, |retry| retry.input);
         let work = self.groups.get(group.index);
         work.is_some_and(|work| work.processed.contains(original))
     }
@@ -151,14 +151,16 @@ impl Readers {
         let mut dead_letters = UidSet::default();
         let mut waiting = UidSet::default();
         for copy in model.groups.copies.all().filter(|copy| copy.group == Some(group.index)) {
-            copies.insert(copy.uid);
+            if !copy.hop.dead_letter {
+                copies.insert(copy.uid);
+            }
             if model.is_standing(copy.uid)
                 && let Some((index, offset)) = model.sends.find(copy.uid).and_then(Send::location)
             {
                 if copy.hop.dead_letter {
-                    dead_letters.insert(copy.hop.origin);
+                    dead_letters.insert(copy.input);
                 } else if !has_passed(copy.uid, &model.partitions[index], offset) {
-                    waiting.insert(copy.hop.origin);
+                    waiting.insert(copy.input);
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use broker_core::types::Offset;
+use broker_core::types::{NodeId, Offset};
 
 use super::skipping::{copy_topics, early_commit_clause};
 use crate::Finish;
@@ -24,9 +24,10 @@ impl Rule for Forwarding {
     const EVIDENCE: Tier = Tier::Clients;
 
     #[inline]
-    fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Group, processing: &Processing) {
+    fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing) {
         if let Some(copy) = processing.uid.and_then(|uid| model.groups.copies.get(uid))
             && let Some(due) = copy.hop.not_before.filter(|due| scene.at.time < *due)
+            && !only_watches(model, scene.node, group, copy)
         {
             let (node, attempt, now) = (scene.name(), processing.attempt, scene.at.time);
             let shape = "a record was retried before its back-off had elapsed";
@@ -107,6 +108,13 @@ impl Rule for Forwarding {
             );
         }
     }
+}
+
+/// Whether a worker reads another group's retry, and has no program that would wait for its back-off.
+fn only_watches(model: &Model, node: NodeId, group: &Group, copy: &Copied) -> bool {
+    let workers = model.groups.workers.of(node);
+    !copy.is_retry_of(group.index)
+        && workers.is_some_and(|workers| !matches!(workers.program, WorkerProgram::RetryTopic { .. }))
 }
 
 /// The flags of the record that a copy was made from.

@@ -43,7 +43,7 @@ impl Rule for KeyOrder {
         let (Some(uid), ProcessOutcome::Processed) = (processing.uid, ended.outcome) else {
             return;
         };
-        let (original, (partition, offset)) = copies.original(uid, (processing.partition, processing.offset));
+        let (original, (partition, offset)) = copies.input(group.index, uid, (processing.partition, processing.offset));
         let Some(index) = sends.place_of(original).filter(|index| sends.sends[*index].has_key) else {
             return;
         };

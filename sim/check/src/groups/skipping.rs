@@ -212,7 +212,7 @@ impl Rule for TerminalOutcomes {
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
         let mut copies: BTreeMap<(Option<usize>, Uid), Vec<&Copied>> = BTreeMap::new();
         for copy in model.groups.copies.all() {
-            copies.entry((copy.group, copy.hop.origin)).or_default().push(copy);
+            copies.entry((copy.group, copy.input)).or_default().push(copy);
         }
         for workers in model
             .groups

@@ -11,6 +11,7 @@ mod compaction;
 mod delays;
 mod eligible;
 mod forgetting;
+mod forwarding;
 mod good;
 mod groups;
 mod idle;

@@ -141,10 +141,10 @@ impl<'a> View<'a> {
         let mut life = Life::sent_at(send.invoked.time);
         life.offered = model.sends.offered(send);
         if let Some(retry) = model.groups.copies.get(uid).filter(|copy| !copy.hop.dead_letter)
-            && let Some(original) = model.sends.find(retry.hop.origin)
+            && let Some(original) = model.sends.find(retry.input)
         {
             life.offered = model.sends.offered(original);
-            life.first_topic = Some(retry.origin.0.topic);
+            life.first_topic = Some(retry.input_location.0.topic);
         }
         Some(life)
     }

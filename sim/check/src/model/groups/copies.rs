@@ -1,6 +1,7 @@
 //! The copies of records that applications forward to retry and dead-letter topics.
 //!
-//! A copy belongs to the group whose member made it, even if other groups read its topic.
+//! A copy belongs to the group whose member made it. For that group, a retry stands for the record that it first read.
+//! A dead letter, or another group's retry, is an input like any other record.
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -14,7 +15,7 @@ use crate::model::witness::Line;
 #[derive(Default)]
 pub(crate) struct Copies {
     all: SortedMap<Uid, Copied>,
-    /// What happened to each group's copies of each original record.
+    /// What happened to each group's retries of each input.
     flags: SortedMap<(usize, Uid), Flags>,
 }
 
@@ -28,11 +29,18 @@ pub(crate) struct Copied {
     pub group: Option<usize>,
     /// The attempt that its sender was at.
     pub attempt: Option<u32>,
-    /// Where the original record was read.
-    pub origin: (TopicPartition, Offset),
+    /// The record that its group first read. That is the origin in the headers, unless it was a copy itself.
+    pub input: Uid,
+    /// Where the input was read.
+    pub input_location: (TopicPartition, Offset),
 }
 
 impl Copied {
+    /// Whether it stands for its input when this group reads it.
+    pub fn is_retry_of(&self, group: usize) -> bool {
+        self.group == Some(group) && !self.hop.dead_letter
+    }
+
     /// Its send, as a witness line.
     pub fn line(&self, nodes: &Nodes) -> Line {
         let (sender, hop) = (nodes.named(self.by.0), &self.hop);
@@ -58,21 +66,24 @@ impl Copies {
         self.all.get(&uid)
     }
 
-    /// The original of a record that was read at `location`, and where that was read. Most records are their own.
-    pub fn original(&self, uid: Uid, location: (TopicPartition, Offset)) -> (Uid, (TopicPartition, Offset)) {
-        self.get(uid)
-            .map_or((uid, location), |copy| (copy.hop.origin, copy.origin))
+    /// The input that a record stands for when a group reads it at `location`, and where the group read that input.
+    #[inline]
+    pub fn input(&self, group: usize, uid: Uid, location: (TopicPartition, Offset)) -> (Uid, (TopicPartition, Offset)) {
+        match self.get(uid) {
+            Some(copy) if copy.is_retry_of(group) => (copy.input, copy.input_location),
+            _ => (uid, location),
+        }
     }
 
-    /// What happened to a group's copies of an original record.
-    pub fn flags(&self, group: usize, original: Uid) -> Flags {
-        self.flags.get(&(group, original)).copied().unwrap_or_default()
+    /// What happened to a group's retries of an input.
+    pub fn flags(&self, group: usize, input: Uid) -> Flags {
+        self.flags.get(&(group, input)).copied().unwrap_or_default()
     }
 
-    /// A group finished a record, which counts if it is a copy that the group made.
+    /// A group finished a record, which counts if it is one of the group's retries.
     pub(super) fn finished(&mut self, group: usize, uid: Uid, flags: Flags) {
-        if let Some(copy) = self.all.get(&uid).filter(|copy| copy.group == Some(group)) {
-            self.flags.entry((group, copy.hop.origin)).or_default().add(flags);
+        if let Some(copy) = self.all.get(&uid).filter(|copy| copy.is_retry_of(group)) {
+            self.flags.entry((group, copy.input)).or_default().add(flags);
         }
     }
 }
@@ -93,7 +104,15 @@ impl Model {
             None => (groups.list.iter().find(|group| attempt_in(group).is_some()))
                 .or_else(|| groups.list.iter().find(|group| group.work.of(from).is_some())),
         };
-        let read = self.find(from).and_then(|from| from.ledger.at(offset)?.uid);
+        // After a loss, the offset may hold another record than the one that was read.
+        let records = self.find(from).into_iter().flat_map(|log| log.ledger.ever_at(offset));
+        let source = records
+            .filter_map(|(record, _)| groups.copies.get(record.uid?))
+            .find(|source| source.hop.origin == hop.origin);
+        let (input, input_location) = match source.zip(group) {
+            Some((source, group)) => groups.copies.input(group.index, source.uid, hop.from),
+            None => (hop.origin, hop.from),
+        };
         let copy = Copied {
             uid,
             hop: hop.clone(),
@@ -101,7 +120,8 @@ impl Model {
             at: entry.at,
             group: group.map(|group| group.index),
             attempt: group.and_then(attempt_in),
-            origin: read.map_or(hop.from, |read| groups.copies.original(read, hop.from).1),
+            input,
+            input_location,
         };
         self.groups.copies.all.insert(uid, copy);
     }
