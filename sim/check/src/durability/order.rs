@@ -103,27 +103,16 @@ impl SendOrder {
         self.setbacks.entry((scene.node, partition)).or_default().push(scene.at);
     }
 
-    /// The ruling on a record that an idempotent producer has at `site` too late or again, and `other` at an earlier offset.
-    fn ruling(&self, site: Site<'_>, send: &Send, other: Option<Offset>, commit: &Commit) -> Ruling {
-        let since = other.and_then(|other| renumbered_since(site.partition, other, site.offset));
-        let start = since.map_or(send.invoked, |since| since.min(send.invoked));
+    /// A producer renumbers its batches only after a setback. Any other `cause` stands as it is.
+    fn confirm(&self, cause: Ruling, site: Site<'_>, send: &Send, commit: &Commit) -> Ruling {
         let node = site.model.sends.nodes[send.program as usize];
         let mut setbacks = self.setbacks.get(&(node, site.partition.id)).into_iter().flatten();
-        // With a producer's batches, a leader loses what it needs to recognise one that comes again or late.
-        // A loss after the append explains nothing: the batch may be committed again once it has come back.
-        let append = site.partition.append_of_record(send.uid, site.offset, Some(commit.at));
-        let lost = Harm::LostBatches.during(start.time, append.map_or(commit.at, |append| append.at).time);
-        let producer = site.partition.ledger.producer_at(site.offset);
-        match Ruling::any(producer.map(|producer| site.partition.excuse(lost.producer(producer)))) {
-            Ruling::Violation
-                if since.is_some()
-                    && !site.model.sends.transactions.contains_key(&send.uid)
-                    && setbacks.any(|at| (send.invoked.time..=commit.at.time).contains(&at.time)) =>
-            {
-                Clause::RenumberedBatch.into()
-            }
-            ruling => ruling,
+        if cause == Clause::RenumberedBatch.into()
+            && !setbacks.any(|at| (send.invoked.time..=commit.at.time).contains(&at.time))
+        {
+            return Ruling::Violation;
         }
+        cause
     }
 
     /// Whether the producer may have retried the send before `until`, and its last retry for that partition.
@@ -150,14 +139,11 @@ impl SendOrder {
     fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, first: Offset, commit: &Commit) {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
-        let is_idempotent = partition.ledger.producer_at(site.offset).is_some();
-        let ruling = if !may_be_retry {
-            Ruling::Violation
-        } else if !is_idempotent && sends.promise(send).is_some_and(|promise| promise.may_double) {
-            Clause::RetryWithoutIdempotence.into()
+        let ruling = if may_be_retry {
+            let cause = cause_of_duplicate(site.model, nodes, partition, send, first, site.offset);
+            self.confirm(cause, site, send, commit)
         } else {
-            forgotten_producer(nodes, partition, send, first, site.offset, commit.at)
-                .or_else(|| self.ruling(site, send, Some(first), commit))
+            Ruling::Violation
         };
         let ruling = ruling.or_else(|| partition.excuse_mixed_log(site.offset));
         site.report(
@@ -196,15 +182,14 @@ impl SendOrder {
             {
                 Clause::ProducerStateExpired.into()
             }
-            _ => self.ruling(
-                site,
-                send,
-                later
+            _ => {
+                let other = later
                     .location()
                     .filter(|(of, _)| *of == partition.index)
-                    .map(|(_, at)| at),
-                commit,
-            ),
+                    .map(|(_, at)| at);
+                let cause = lost_or_renumbered(site.model, partition, send, other, site.offset);
+                self.confirm(cause, site, send, commit)
+            }
         };
         let shape = "records are not in the order in which they were sent";
         site.report(scene, commit.at, (Check::NonmonotonicSend, ruling, shape), || {
@@ -222,6 +207,48 @@ impl SendOrder {
                 .and(later.into_iter().flat_map(|later| later.history(nodes)))
                 .and(retry)
         });
+    }
+}
+
+/// What lets a retry store a record at `second` that is at `first` already. [`SendOrder`] also demands that retry.
+pub(crate) fn cause_of_duplicate(
+    model: &Model,
+    nodes: &Nodes,
+    partition: &Partition,
+    send: &Send,
+    first: Offset,
+    second: Offset,
+) -> Ruling {
+    let ledger = &partition.ledger;
+    if ledger.producer_at(second).is_none() && model.sends.promise(send).is_some_and(|promise| promise.may_double) {
+        return Clause::RetryWithoutIdempotence.into();
+    }
+    let committed = ledger.commits[ledger.count_below(second)].at;
+    forgotten_producer(nodes, partition, send, first, second, committed)
+        .or_else(|| lost_or_renumbered(model, partition, send, Some(first), second))
+}
+
+/// What lets an idempotent producer store a record at `offset` too late or again, with `other` at an earlier offset.
+fn lost_or_renumbered(
+    model: &Model,
+    partition: &Partition,
+    send: &Send,
+    other: Option<Offset>,
+    offset: Offset,
+) -> Ruling {
+    let committed = partition.ledger.commits[partition.ledger.count_below(offset)].at;
+    let since = other.and_then(|other| renumbered_since(partition, other, offset));
+    let start = since.map_or(send.invoked, |since| since.min(send.invoked));
+    // With a producer's batches, a leader loses what it needs to recognise one that comes again or late.
+    // A loss after the append explains nothing: the batch may be committed again once it has come back.
+    let append = partition.append_of_record(send.uid, offset, Some(committed));
+    let lost = Harm::LostBatches.during(start.time, append.map_or(committed, |append| append.at).time);
+    let producer = partition.ledger.producer_at(offset);
+    match Ruling::any(producer.map(|producer| partition.excuse(lost.producer(producer)))) {
+        Ruling::Violation if since.is_some() && !model.sends.transactions.contains_key(&send.uid) => {
+            Clause::RenumberedBatch.into()
+        }
+        ruling => ruling,
     }
 }
 

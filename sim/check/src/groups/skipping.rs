@@ -1,5 +1,6 @@
 //! Every record below a group's committed offset was processed or forwarded: skipped-processing and terminal-outcome.
 
+use core::iter::once;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::GroupProtocol;
@@ -10,6 +11,7 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::after_record_loss;
 use crate::Finish;
+use crate::durability::order::cause_of_duplicate;
 use crate::history::{At, Uid};
 use crate::model::blame;
 use crate::model::groups::coordinators::Term;
@@ -17,6 +19,7 @@ use crate::model::groups::copies::Copied;
 use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
 use crate::model::groups::{Group, commit_of};
+use crate::model::placement::PlacedBatch;
 use crate::model::witness::{Evidence, Line};
 use crate::model::{Harm, Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
@@ -204,10 +207,30 @@ impl EarlyCommit {
 
 /// In a group that forwards what it cannot process, each committed record has one outcome or waits for it.
 #[derive(Default)]
-pub(crate) struct TerminalOutcomes;
+pub(crate) struct TerminalOutcomes {
+    /// The records that a partition has more than once, with the cause.
+    duplicates: BTreeMap<Uid, Ruling>,
+}
 
 impl Rule for TerminalOutcomes {
     const EVIDENCE: Tier = Tier::Clients;
+
+    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+        if model.groups.copies.is_empty() {
+            return;
+        }
+        let partition = &model.partitions[placed.partition];
+        for record in &placed.records {
+            if let (Some(index), Some((log, first))) = (record.send, record.earlier)
+                && log == placed.partition
+            {
+                let send = &model.sends.sends[index];
+                let cause = cause_of_duplicate(model, scene.nodes, partition, send, first, record.offset);
+                self.duplicates
+                    .insert(send.uid, cause.or_else(|| partition.excuse_mixed_log(record.offset)));
+            }
+        }
+    }
 
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
         let mut copies: BTreeMap<(Option<usize>, Uid), Vec<&Copied>> = BTreeMap::new();
@@ -238,7 +261,14 @@ impl Rule for TerminalOutcomes {
                         .filter(|_| !progress.was_jumped(offset))
                     {
                         let copies = copies.get(&(Some(group.index), uid)).map_or(&[][..], |copies| copies);
-                        check_outcome(scene, model, (group, workers), (partition, offset, uid), copies);
+                        check_outcome(
+                            scene,
+                            model,
+                            (group, workers),
+                            (partition, offset, uid),
+                            copies,
+                            &self.duplicates,
+                        );
                     }
                 }
             }
@@ -252,6 +282,7 @@ fn check_outcome(
     (group, workers): (&Group, &WorkerGroup),
     (partition, offset, uid): (&Partition, Offset, Uid),
     copies: &[&Copied],
+    duplicates: &BTreeMap<Uid, Ruling>,
 ) {
     let mut flags = group.work.flags(partition.id, offset, uid);
     flags.add(model.groups.copies.flags(group.index, uid));
@@ -277,22 +308,24 @@ fn check_outcome(
         };
         !copy.hop.dead_letter && place(copy).is_some_and(is_open)
     };
-    let (clause, shape, what) = match (flags.has(Flags::PROCESSED), is_buried) {
+    let (excuse, shape, what) = match (flags.has(Flags::PROCESSED), is_buried) {
         (false, false) if !flags.has(Flags::SKIPPED) && !copies.iter().any(is_pending) => (
-            early_commit_clause(Some(workers), group.offsets.was_retried(partition.id, offset.next()..)),
+            early_commit_clause(Some(workers), group.offsets.was_retried(partition.id, offset.next()..))
+                .map_or(Ruling::Violation, Ruling::from),
             "a record has no outcome",
             "was neither processed nor forwarded",
         ),
         (true, true) => {
             let stored = copies.iter().filter(|copy| place(copy).is_some());
             let attempts: SortedSet<_> = stored.clone().map(|copy| (copy.hop.from, copy.hop.attempts)).collect();
-            let was_repeated = flags.has(Flags::REPROCESSED) || attempts.len() < stored.count();
-            let clause = match workers.commit {
-                CommitMode::Transaction => Clause::AbortedTransaction,
-                _ => Clause::Rebalance,
+            let was_repeated = flags.was_started_twice() || attempts.len() < stored.count();
+            let excuse = match workers.commit {
+                _ if !was_repeated => after_second_write(model, group, uid, copies, duplicates),
+                CommitMode::Transaction => Clause::AbortedTransaction.into(),
+                _ => Clause::Rebalance.into(),
             };
             (
-                was_repeated.then_some(clause),
+                excuse,
                 "a record has two outcomes",
                 "was both processed and dead-lettered",
             )
@@ -300,13 +333,11 @@ fn check_outcome(
         _ => return,
     };
     let losses = copies.iter().map(|copy| after_lost_send(model, copy.uid));
-    let mut losses = losses.chain([
+    let losses = losses.chain([
         after_record_loss(model, partition.id, offset, Some(uid)),
         after_reuse(group, partition, offset, uid),
     ]);
-    let ruling = clause
-        .map(Ruling::from)
-        .or_else(|| losses.find(|ruling| *ruling != Ruling::Violation));
+    let ruling = excuse.or_else(|| Ruling::any(losses));
     let (nodes, label) = (scene.nodes, &partition.label);
     let mark = group
         .work
@@ -319,7 +350,6 @@ fn check_outcome(
         .find(|commit| commit.offset > Some(offset));
     let steps = copies.iter().map(|copy| copy.at).chain(mark.map(|mark| mark.ended));
     let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(scene.at);
-    let ruling = ruling.unwrap_or(Ruling::Violation);
     scene.earlier(at).rule_counting(
         Check::TerminalOutcome,
         ruling,
@@ -344,6 +374,26 @@ fn check_outcome(
     );
 }
 
+/// The ruling on an input with two outcomes, if it or one of its copies was written twice: as a duplicate, or again after
+/// a loss. Each of the two has its own outcome, but only one.
+fn after_second_write(
+    model: &Model,
+    group: &Group,
+    input: Uid,
+    copies: &[&Copied],
+    duplicates: &BTreeMap<Uid, Ruling>,
+) -> Ruling {
+    let uids = || once(input).chain(copies.iter().map(|copy| copy.uid));
+    for copy in copies {
+        let (partition, offset) = copy.hop.from;
+        let mut sources = uids().map(|uid| group.work.flags(partition, offset, uid));
+        if sources.any(|flags| flags.has(Flags::PROCESSED) && !flags.was_started_twice()) {
+            return Ruling::Violation;
+        }
+    }
+    Ruling::any(uids().filter_map(|uid| duplicates.get(&uid).cloned().or_else(|| after_lost_commit(model, uid))))
+}
+
 /// The ruling on a record that the group never received, at an offset where it had finished one that was then lost.
 fn after_reuse(group: &Group, partition: &Partition, offset: Offset, uid: Uid) -> Ruling {
     if let Some(progress) = group.work.of(partition.id)
@@ -357,16 +407,20 @@ fn after_reuse(group: &Group, partition: &Partition, offset: Offset, uid: Uid) -
     Ruling::Violation
 }
 
+/// The ruling on something that follows from the loss of a committed record, if it was lost.
+fn after_lost_commit(model: &Model, uid: Uid) -> Option<Ruling> {
+    let &(index, version, offset) = model.sends.lost.get(&uid)?;
+    let partition = &model.partitions[index];
+    Some(partition.after_loss(partition.ledger.versions[version].ruling(offset)))
+}
+
 /// The ruling on something that follows from the loss of a record that the group sent.
 fn after_lost_send(model: &Model, uid: Uid) -> Ruling {
     let Some(send) = model.sends.find(uid).filter(|send| send.location().is_none()) else {
         return Ruling::Violation;
     };
-    match (model.sends.lost.get(&uid), model.sends.ack(send)) {
-        (Some(&(partition, version, offset)), _) => {
-            let partition = &model.partitions[partition];
-            partition.after_loss(partition.ledger.versions[version].ruling(offset))
-        }
+    match (after_lost_commit(model, uid), model.sends.ack(send)) {
+        (Some(ruling), _) => ruling,
         (None, Some(ack)) if ack.acks != Acks::All => {
             let partition = &model.partitions[ack.partition];
             partition.after_loss(&blame::uncommitted_loss(partition, uid, ack))

@@ -76,13 +76,13 @@ clauses! {
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 
-    RetryWithoutIdempotence = "retry-without-idempotence", [Duplicate]:
+    RetryWithoutIdempotence = "retry-without-idempotence", [Duplicate, TerminalOutcome]:
         "enable.idempotence=false: the broker cannot recognise a retried batch";
-    ProducerStateDeleted = "producer-state-deleted", [Duplicate]:
+    ProducerStateDeleted = "producer-state-deleted", [Duplicate, TerminalOutcome]:
         "producer state deleted: retention removed the first copy before the retry, and the leader's log started after it";
-    ProducerStateExpired = "producer-state-expired", [Duplicate, NonmonotonicSend]:
+    ProducerStateExpired = "producer-state-expired", [Duplicate, NonmonotonicSend, TerminalOutcome]:
         "producer state expired: the batch was retried after producer.id.expiration.ms without a write from its producer";
-    RenumberedBatch = "renumbered-batch", [Duplicate, NonmonotonicSend]:
+    RenumberedBatch = "renumbered-batch", [Duplicate, NonmonotonicSend, TerminalOutcome]:
         "new producer epoch: after a failed batch or a sequence error, the producer renumbers all of the partition's batches, \
         also those that may be in the log";
     SequenceRefused = "sequence-refused", [L5]:

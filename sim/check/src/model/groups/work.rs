@@ -83,6 +83,8 @@ impl Flags {
     pub const REPROCESSED: Flags = Flags(16);
     /// Its offset was committed before processing finished.
     pub const COMMITTED_EARLY: Flags = Flags(32);
+    /// It was delivered again after processing had started, whether or not that had finished.
+    pub const REDELIVERED: Flags = Flags(64);
 
     #[inline]
     pub fn has(self, flag: Flags) -> bool {
@@ -91,6 +93,10 @@ impl Flags {
 
     pub fn add(&mut self, flags: Flags) {
         self.0 |= flags.0;
+    }
+
+    pub fn was_started_twice(self) -> bool {
+        self.has(Flags::REPROCESSED) || self.has(Flags::REDELIVERED)
     }
 
     /// Whether processing has finished, one way or another.
@@ -316,6 +322,10 @@ impl Work {
         let progress = self.progress(processing.partition, processing.offset);
         let stint = progress.stint;
         let mark = progress.mark_of_mut(processing.offset, processing.uid);
+        if mark.attempt > 0 && (mark.node, mark.stint) != (node, stint) && !mark.is_retried_by(node, processing.attempt)
+        {
+            mark.flags.add(Flags::REDELIVERED);
+        }
         (mark.attempt, mark.node, mark.stint) = (processing.attempt, node, stint);
         mark.awaits_retry = false;
         if mark.flags.is_finished() {

@@ -138,6 +138,14 @@ pub(super) fn forwarding() -> Vec<Pair> {
         early(blocking(CommitMode::Auto), Clause::AutoCommitRetry).unless("instantly", "instantly; w1 commits 0 0 1"),
         twice(BLOCKING, Clause::Rebalance),
         twice(blocking(CommitMode::Transaction), Clause::AbortedTransaction),
+        // The dead letter is stored, but its sender loses the partition before it has finished the record.
+        group(
+            BLOCKING,
+            "w1 works a@0 3; w1 copies z a@0 3 dead; w1 copied z@0 dead; w1 loses 0
+            member w2 2 0; w2 joins 0 -; w2 does a@0; w1 buried a@0 z; w2 commits 0 1 2",
+        )
+        .allows(Clause::Rebalance, Check::TerminalOutcome)
+        .unless("w2 does", "w2 done"),
         group(
             RETRY,
             "w1 works a@0; w1 copies x a@0 1; w1 copied x@0; w2 copies y a@0 1; w2 copied y@1",
@@ -156,6 +164,48 @@ pub(super) fn forwarding() -> Vec<Pair> {
         group(AFTER, "send e=d f=d; commit e; keep 1 f; w1 does f@p0 e@4")
             .allows(Clause::PartitionsAdded, Check::RetryKeyOrder)
             .unless("keep 1 f; w1 does f@p0", "commit f; w1 does f@5"),
+    ]
+}
+
+/// A record is written twice. One is processed, and the other is dead-lettered after its retries.
+pub(super) fn second_writes() -> Vec<Pair> {
+    const RETRIES: &str = "w1 copied x@0; w1 retried e@4 x
+        w1 works x@r0 2; w1 copies y x@r0 2 of e; w1 copied y@1; w1 retried x@r0 y
+        w1 works y@r1 3; w1 copies z y@r1 3 of e dead; w1 copied z@0 dead; w1 buried y@r1 z";
+    const LOOSE: Contract = Contract {
+        idempotent: false,
+        ..RETRY
+    };
+    // In the near miss, the record at one offset is both processed and forwarded.
+    let written_twice = |contract, clause, again: &str| {
+        let text = format!(
+            "now; w1 does a@0 b@1 c@2 d@3; send e; commit e; w1 works e@4; w1 copies x e@4 1; {RETRIES}
+            {again}; commit e; w1 does e@5; w1 commits 0 6 1"
+        );
+        group(contract, &text)
+            .allows(clause, Check::TerminalOutcome)
+            .unless("w1 retried e@4", "w1 done e@4; w1 retried e@4")
+    };
+    vec![
+        written_twice(LOOSE, Clause::RetryWithoutIdempotence, ""),
+        // Nothing allows the duplicate.
+        written_twice(LOOSE, Clause::RetryWithoutIdempotence, "")
+            .unless("w1 done e@4;", "")
+            .unless_under(Kind::Script(RETRY)),
+        written_twice(RETRY, Clause::ProducerStateExpired, "wait 2000000001"),
+        written_twice(RETRY, Clause::RenumberedBatch, "gives up 1; producer 7 1; number 0"),
+        written_twice(
+            RETRY,
+            Clause::ProducerStateDeleted,
+            "1 deletes 5; 3 cuts 5 by start; elect 3 isr 1,2,3; 3 leads; 1 follows; 2 follows",
+        ),
+        written_twice(
+            RETRY,
+            Clause::AfterLoss,
+            "power 1 2 3; start 1 2 3; 1 recovers 4; 2 recovers 4; 3 recovers 4
+            elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows; send f; commit f; w1 does f@4",
+        )
+        .unless("power", "kill"),
     ]
 }
 

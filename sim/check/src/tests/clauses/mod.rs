@@ -155,6 +155,7 @@ fn pairs() -> impl Iterator<Item = Pair> {
         logs::producers(),
         groups::processing(),
         groups::forwarding(),
+        groups::second_writes(),
         groups::losses(),
         groups::membership(),
         transactions::protocol(),
