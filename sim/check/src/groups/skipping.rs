@@ -309,12 +309,14 @@ fn check_outcome(
         !copy.hop.dead_letter && place(copy).is_some_and(is_open)
     };
     let (excuse, shape, what) = match (flags.has(Flags::PROCESSED), is_buried) {
-        (false, false) if !flags.has(Flags::SKIPPED) && !copies.iter().any(is_pending) => (
-            early_commit_clause(Some(workers), group.offsets.was_retried(partition.id, offset.next()..))
-                .map_or(Ruling::Violation, Ruling::from),
-            "a record has no outcome",
-            "was neither processed nor forwarded",
-        ),
+        (false, false) if !flags.has(Flags::SKIPPED) && !copies.iter().any(is_pending) => {
+            let is_retry = group.offsets.was_retried(partition.id, offset.next()..);
+            let excuse = match early_commit_clause(Some(workers), is_retry) {
+                Some(clause) => clause.into(),
+                None => after_aborted_attempt(model, group, copies),
+            };
+            (excuse, "a record has no outcome", "was neither processed nor forwarded")
+        }
         (true, true) => {
             let stored = copies.iter().filter(|copy| place(copy).is_some());
             let attempts: SortedSet<_> = stored.clone().map(|copy| (copy.hop.from, copy.hop.attempts)).collect();
@@ -372,6 +374,22 @@ fn check_outcome(
             .and(group.offsets.line(model, partition.id, at))
         },
     );
+}
+
+/// The ruling on an input without an outcome, if a transaction did not commit one of its copies, and a reset then passed
+/// over the record that the copy was made from.
+fn after_aborted_attempt(model: &Model, group: &Group, copies: &[&Copied]) -> Ruling {
+    Ruling::any(copies.iter().filter_map(|copy| {
+        let transaction = model
+            .transaction_of(copy.uid)
+            .filter(|_| !model.is_standing(copy.uid))?;
+        let (partition, offset) = copy.hop.from;
+        let passed = Harm::PassedOver
+            .since(transaction.begun.time)
+            .at(offset)
+            .group(group.index);
+        Some(model.find(partition)?.excuse(passed))
+    }))
 }
 
 /// The ruling on an input with two outcomes, if it or one of its copies was written twice: as a duplicate, or again after

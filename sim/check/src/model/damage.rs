@@ -39,6 +39,9 @@ pub(crate) enum Harm {
     LostCommits,
     /// A reset, an expiry or a stray transactional commit moved a group over these offsets, at that time.
     Displaced,
+    /// A reset moved a group forward over these offsets, at that time. What it had done there in an aborted transaction
+    /// is not done again.
+    PassedOver,
     /// A member of a group went back over these offsets with a seek, at that time.
     Sought,
     /// Nodes may confuse the partition with one of a deleted topic: from the deletion until they know the new topic.

@@ -98,14 +98,16 @@ clauses! {
     DifferentPartitioners = "different-partitioners", [KeyMoved]:
         "different partitioners: the topic's producers do not share one partitioner.class";
 
-    ResetToLatest = "reset-to-latest", [PollSkip, MissingOutput, WrongAggregate]:
+    ResetToLatest = "reset-to-latest", [PollSkip, MissingOutput, WrongAggregate, ExactlyOnceCount, TerminalOutcome]:
         "auto.offset.reset=latest: a group without a committed offset starts at the end of the log";
     RecreatedTopic = "recreated-topic", [
         PollSkip, KeyMoved, OverlappingOwners, StaleOwnerCommit, SkippedProcessing, ExactlyOnceCount, MissingOutput,
         WrongAggregate
     ]:
         "recreated topic: clients know partitions by name, and keep their positions and assignments";
-    DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread, MissingOutput, WrongAggregate]:
+    DeletionIgnoresConsumers = "deletion-ignores-consumers", [
+        DeletedUnread, MissingOutput, WrongAggregate, ExactlyOnceCount, TerminalOutcome
+    ]:
         "deleted before read: neither retention nor DeleteRecords waits for consumers";
     PartitionUnavailable = "partition-unavailable", [UnavailablePartition]:
         "a partition needs a leader to be served, and min.insync.replicas replicas in sync to commit";

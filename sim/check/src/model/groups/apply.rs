@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, IsolationLevel};
 use broker_core::trace::{
-    Event, OffsetCommitted, OffsetDeleted, OffsetExpired, PartitionsLost, PartitionsRevoked, ResetCause,
+    Event, OffsetCommitted, OffsetDeleted, OffsetExpired, PartitionsLost, PartitionsRevoked, PositionReset, ResetCause,
 };
 use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -81,6 +81,9 @@ impl Model {
 
     fn note_group_damage(&mut self, scene: &Scene<'_>, index: usize, event: &Event) {
         let (node, now) = (scene.node, scene.at.time);
+        if let Event::PositionReset(fact) = event {
+            self.move_forward(scene, index, fact);
+        }
         match event {
             Event::PositionReset(fact)
                 if matches!(
@@ -185,6 +188,31 @@ impl Model {
             .group(index)
             .over(to..from);
         self.partition(partition).record_damage(Clause::PositionReset, extent);
+    }
+
+    /// Records the offsets that a reset passes over, because they are deleted or by `auto.offset.reset`.
+    fn move_forward(&mut self, scene: &Scene<'_>, index: usize, fact: &PositionReset) {
+        let is_automatic = matches!(fact.cause, ResetCause::NoPosition | ResetCause::OutOfRange);
+        let Some(log) = self.place_of(fact.partition) else {
+            return;
+        };
+        if !is_automatic && fact.cause != ResetCause::Seek {
+            return;
+        }
+        let committed = self.groups.list[index].position(fact.partition);
+        let from = fact.from.or(committed).unwrap_or_default();
+        let consumer = self.wire.clients.consumer(scene.node);
+        let skips_ahead = consumer.is_some_and(|of| of.config.auto_offset_reset != AutoOffsetReset::Earliest);
+        let extent = Harm::PassedOver.during(scene.at.time, scene.at.time).group(index);
+        let log = &mut self.partitions[log];
+        let start = log.deleted_below;
+        log.record_damage(
+            Clause::DeletionIgnoresConsumers,
+            extent.clone().over(from..fact.to.min(start)),
+        );
+        if is_automatic && skips_ahead {
+            log.record_damage(Clause::ResetToLatest, extent.over(from.max(start)..fact.to));
+        }
     }
 
     /// Records that a group may again get the records from `to` on that it has had.

@@ -270,6 +270,7 @@ impl Model {
             .rfind(|commit| commit.at < first.begun)
             .filter(|commit| effective.is_empty() && commit.offset > Some(offset));
         damage(Harm::Displaced)
+            .or_else(|| Ruling::any(effective.is_empty().then(|| damage(Harm::PassedOver))))
             .or_else(|| {
                 Ruling::any(stale.map(|commit| log.excuse(Harm::LostRecords.during(commit.at.time, from).at(offset))))
             })

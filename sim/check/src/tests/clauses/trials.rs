@@ -1,5 +1,6 @@
 //! The clauses that need a whole trial. Their near misses alter what the checks see of it.
 
+use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::Offset;
@@ -42,6 +43,14 @@ const LOST_EPOCHS: &str = r#"duration = "40s"
     producers = [{ name = "shop", topic = "orders", count = 20, rate = 1, transactions = { duration = "1s" }, config = { "transactional.id" = "shop" } }]
     faults = [{ at = "8s", for = "2s", stop = "broker 1" }, { at = "20s", for = "1s", power_loss = "broker 1" }]"#;
 
+/// A worker is killed in its first transaction, and its input is deleted before it returns.
+const DELETED_INPUT: &str = r#"duration = "12s"
+    cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+    topics = [{ name = "orders" }, { name = "out" }]
+    producers = [{ name = "shop", topic = "orders", rate = 5 }]
+    workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "out", commit = "transaction", transactions = { duration = "5s" }, consumer = { "session.timeout.ms" = 6000 } }]
+    faults = [{ at = "7s", for = "2s", kill = "client billing/1" }, { at = "8s", delete_records = { topic = "orders" } }]"#;
+
 fn trial(scenario: &str) -> History {
     History::new(Kind::Trial(Altered::Nothing), scenario)
 }
@@ -69,7 +78,36 @@ pub(super) fn pairs() -> Vec<Pair> {
             *event = Environment::Killed;
         }
     });
+    // The reset does not reach back to the first inputs.
+    let from_a_later_offset = Altered::Facts(|event| {
+        if let Event::PositionReset(fact) = event
+            && fact.to > Offset(2)
+        {
+            fact.from = Some(Offset(2));
+        }
+    });
+    let as_earliest = Altered::Consumer(|config| config.auto_offset_reset = AutoOffsetReset::Earliest);
+    let dead_letters = DELETED_INPUT.replace(
+        "\"transform\", output_topic",
+        "'blocking-retry', poison = 1.0, attempts = 1, dead_letter_topic",
+    );
+    let at_latest = |scenario: &str| {
+        let scenario = scenario.replace("6000", "6000, 'auto.offset.reset' = 'latest'");
+        trial(&scenario.replace(", { at = \"8s\", delete_records = { topic = \"orders\" } }", ""))
+    };
     vec![
+        trial(DELETED_INPUT)
+            .allows(Clause::DeletionIgnoresConsumers, Check::ExactlyOnceCount)
+            .unless_under(Kind::Trial(from_a_later_offset)),
+        trial(&dead_letters)
+            .allows(Clause::DeletionIgnoresConsumers, Check::TerminalOutcome)
+            .unless_under(Kind::Trial(from_a_later_offset)),
+        at_latest(DELETED_INPUT)
+            .allows(Clause::ResetToLatest, Check::ExactlyOnceCount)
+            .unless_under(Kind::Trial(as_earliest)),
+        at_latest(&dead_letters)
+            .allows(Clause::ResetToLatest, Check::TerminalOutcome)
+            .unless_under(Kind::Trial(as_earliest)),
         trial(ELECTION)
             .allows_all(
                 Clause::ForcedElection,
