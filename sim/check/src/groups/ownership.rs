@@ -8,7 +8,7 @@ use broker_core::trace::{Event, OffsetCommitted, PartitionsAssigned, PartitionsL
 use broker_core::types::{GroupEpoch, NodeId, TopicPartition};
 
 use super::{after_state_loss, fencing};
-use crate::history::PolledRecord;
+use crate::history::{Entry, Environment, PolledRecord, SimTime, What};
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::owners::Owner;
 use crate::model::groups::{Group, request_of};
@@ -28,13 +28,45 @@ pub(crate) struct Ownership {
     unreported: SortedSet<(NodeId, TopicPartition)>,
     /// What was offered to a member and withdrawn before it owned it.
     withdrawn: SortedSet<(NodeId, TopicPartition)>,
-    /// What classic members still owned when the group gave it to others, and why. They may commit it once more when they
-    /// revoke it.
-    outlived: SortedMap<(NodeId, TopicPartition), Clause>,
+    /// What classic members still owned when the group gave it to others.
+    outlived: SortedMap<(NodeId, TopicPartition), Outlived>,
+}
+
+/// A coordinator checks a commit's member and generation, but not its partitions. So it accepts what the member requested
+/// while it still owned the partition, however late that arrives. A consumer requests no commit of it after that.
+struct Outlived {
+    clause: Clause,
+    /// When the member gave up the partition, or its process was replaced.
+    until: Option<SimTime>,
+}
+
+impl Outlived {
+    fn new(clause: Clause) -> Outlived {
+        Outlived { clause, until: None }
+    }
+
+    /// Whether the member, or its transactional producer, requested this commit before it gave up the partition.
+    fn covers(&self, model: &Model, group: &Group, member: NodeId, fact: &OffsetCommitted) -> bool {
+        let mut requests = group.offsets.requesters(fact.partition, fact.offset);
+        requests.any(|(node, at)| {
+            model.groups.workers.is_one_program(node, member) && self.until.is_none_or(|until| at.time <= until)
+        })
+    }
 }
 
 impl Rule for Ownership {
     const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
+        if matches!(entry.what, What::Environment(Environment::Started)) {
+            for ((node, _), outlived) in self.outlived.iter_mut() {
+                if *node == scene.node {
+                    outlived.until.get_or_insert(scene.at.time);
+                }
+            }
+        }
+    }
 
     fn group_response_received(
         &mut self,
@@ -90,6 +122,9 @@ impl Rule for Ownership {
                     self.withdrawn.remove(&(scene.node, *partition));
                     if matches!(event, Event::PartitionsRevoked(_)) {
                         self.revoked(scene, group, *partition);
+                    }
+                    if let Some(outlived) = self.outlived.get_mut(&(scene.node, *partition)) {
+                        outlived.until.get_or_insert(scene.at.time);
                     }
                 }
             }
@@ -182,15 +217,17 @@ impl Ownership {
                 .get(&other.node)
                 .is_some_and(|joined| *joined < fact.epoch)
             {
-                self.outlived
-                    .insert((other.node, partition), Clause::StaticMemberMissedRebalance);
+                self.outlived.insert(
+                    (other.node, partition),
+                    Outlived::new(Clause::StaticMemberMissedRebalance),
+                );
                 (
                     Clause::StaticMemberMissedRebalance.into(),
                     "a static member has not learned of a rebalance yet",
                 )
             } else if is_forgotten_in_upgrade(group, other, partition) {
                 self.outlived
-                    .insert((other.node, partition), Clause::UpgradedWhileRevoking);
+                    .insert((other.node, partition), Outlived::new(Clause::UpgradedWhileRevoking));
                 let ruling = if members.upgraded_early_at > Some(other.since) {
                     Weakness::UpgradeAfterDowngrade.into()
                 } else {
@@ -239,7 +276,7 @@ impl Ownership {
                 && is_forgotten_in_upgrade(group, owner, partition)
             {
                 self.outlived
-                    .insert((owner.node, partition), Clause::UpgradedWhileRevoking);
+                    .insert((owner.node, partition), Outlived::new(Clause::UpgradedWhileRevoking));
             }
         }
     }
@@ -272,8 +309,8 @@ impl Ownership {
             let ruling = match self.outlived.get(&(committer, partition)) {
                 _ if is_by_name => Clause::RecreatedTopic.into(),
                 _ if is_carried => Clause::CarriedOffset.into(),
-                Some(&clause) => clause.into(),
-                None => after_state_loss(model, group, owner.since, scene.at),
+                Some(outlived) if outlived.covers(model, group, committer, fact) => outlived.clause.into(),
+                _ => after_state_loss(model, group, owner.since, scene.at),
             };
             let request = Count::id(scene.at.step);
             let shape = "a commit was accepted from a former owner";

@@ -129,9 +129,14 @@ impl Offsets {
 
     /// When a consumer last asked to commit this offset.
     pub fn requested_at(&self, partition: TopicPartition, offset: Offset) -> Option<At> {
+        self.requesters(partition, offset).map(|(_, at)| at).max()
+    }
+
+    /// The clients that have asked to commit this offset, and when each did so last.
+    pub fn requesters(&self, partition: TopicPartition, offset: Offset) -> impl Iterator<Item = (NodeId, At)> {
         let any_client = (offset, NodeId(0))..=(offset, NodeId(u32::MAX));
-        let requests = self.requests.get(&partition)?.offsets.range(any_client);
-        requests.map(|(_, at)| *at).max()
+        let requests = self.requests.get(&partition).map(|of| of.offsets.range(any_client));
+        requests.into_iter().flatten().map(|((_, node), at)| (*node, *at))
     }
 
     /// When the client on `node` last asked to commit this offset.

@@ -243,6 +243,30 @@ pub(super) fn losses() -> Vec<Pair> {
     ]
 }
 
+/// The group has given w1's partition to w2. Only a commit that w1 requested as its owner may still arrive.
+pub(super) fn last_commits() -> Vec<Pair> {
+    let causes = [
+        (
+            Clause::StaticMemberMissedRebalance,
+            "request 301 join as w1; read 0; reply 0 None generation 1",
+        ),
+        (
+            Clause::UpgradedWhileRevoking,
+            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -",
+        ),
+    ];
+    let mut pairs = Vec::new();
+    for (clause, cause) in causes {
+        for end in ["w1 gives 0", "w1 loses 0", "kill 301; start 301"] {
+            let text = format!("{cause}; member w2 2 0; w2 owns 0; w1 asks 0 0; {end}; wait 20; w1 taken 0 0 1");
+            let pair = || group(AFTER, &text).allows(clause, Check::StaleOwnerCommit);
+            pairs.push(pair().unless("w1 taken 0 0 1", "w1 taken 0 0 1; w1 commits 0 0 1"));
+            pairs.push(pair().unless("w1 asks", "w2 asks"));
+        }
+    }
+    pairs
+}
+
 pub(super) fn membership() -> Vec<Pair> {
     let joins = "request 301 heartbeat 0;".repeat(200);
     let refusal = |number| format!("read {number}; reply {number} FencedMemberEpoch;");
@@ -262,7 +286,7 @@ pub(super) fn membership() -> Vec<Pair> {
         group(
             AFTER,
             "request 301 join as w1; read 0; reply 0 None generation 1; member w2 2 0; w2 owns 0
-            w1 gives 0; w1 commits 0 0 1",
+            w1 asks 0 0; w1 gives 0; w1 taken 0 0 1",
         )
         .allows_all(
             Clause::StaticMemberMissedRebalance,
@@ -279,7 +303,7 @@ pub(super) fn membership() -> Vec<Pair> {
         group(
             AFTER,
             "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; member w2 2 0; w2 owns 0
-            w1 gives 0; w1 commits 0 0 1",
+            w1 asks 0 0; w1 gives 0; w1 taken 0 0 1",
         )
         .allows_all(
             Clause::UpgradedWhileRevoking,
@@ -289,11 +313,14 @@ pub(super) fn membership() -> Vec<Pair> {
         // The owners never overlap, but the new one starts while the old one's last commit is in flight.
         group(
             AFTER,
-            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; w1 gives 0; w1 asks 0 0
+            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; w1 asks 0 0; w1 gives 0
             member w2 2 0; w2 owns 0; w1 taken 0 0 1",
         )
         .allows(Clause::UpgradedWhileRevoking, Check::StaleOwnerCommit)
-        .unless("w1 1 -; w1 gives 0", "w1 1 - releasing 0; w1 gives 0; member w1 1 -"),
+        .unless(
+            "w1 1 -; w1 asks 0 0; w1 gives 0",
+            "w1 1 - releasing 0; w1 asks 0 0; w1 gives 0; member w1 1 -",
+        ),
         // The member was assigned the new partition after it had given up the old one.
         group(AFTER, "delete; recreate; w1 owns n; member w2 2 n; w2 owns n")
             .allows(Clause::RecreatedTopic, Check::OverlappingOwners)

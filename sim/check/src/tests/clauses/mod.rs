@@ -158,6 +158,7 @@ fn pairs() -> impl Iterator<Item = Pair> {
         groups::second_writes(),
         groups::losses(),
         groups::membership(),
+        groups::last_commits(),
         transactions::protocol(),
         transactions::losses(),
         transactions::inputs(),
