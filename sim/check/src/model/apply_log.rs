@@ -11,7 +11,9 @@ use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 
 use super::change::{Append, Restart, Truncation, Update};
 use super::format::segment_bases;
-use super::{Batch, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
+use super::{
+    Batch, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery, uids_of,
+};
 use crate::verdict::{Clause, Weakness};
 
 impl<'a> Partition {
@@ -210,8 +212,11 @@ impl<'a> Partition {
     /// A replica may be about to drop its uncommitted batches, which witnesses need to tell the records at an offset apart.
     pub(super) fn keep_uncommitted(&mut self, slot: usize) {
         for batch in self.replicas[slot].mirror.recent() {
-            self.uncommitted
-                .insert((batch.leader_epoch(), batch.base_offset()), batch.clone());
+            let (epoch, base) = (batch.leader_epoch(), batch.base_offset());
+            if self.ledger.at(base).is_none_or(|record| record.epoch != epoch) {
+                let entry = self.uncommitted.entry((epoch, base));
+                entry.or_insert_with(|| uids_of(batch, self.ledger.uids.as_ref()));
+            }
         }
     }
 

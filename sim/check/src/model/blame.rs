@@ -165,8 +165,11 @@ pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Rul
             Ruling::Violation
         };
     };
-    let answers = partition.leader_acks.iter().rev();
-    let mut of_record = answers.filter(|ack| ack.first <= offset && offset <= ack.last && ack.at <= acked);
+    let answers = &partition.leader_acks[..partition.leader_acks.partition_point(|ack| ack.at <= acked)];
+    let mut of_record = answers
+        .iter()
+        .rev()
+        .filter(|ack| ack.first <= offset && offset <= ack.last);
     // A response can reach its producer after a later leader has acknowledged another record at the same offset.
     let append = partition.append_of_record(uid, offset, Some(acked));
     let Some(ack) = of_record.find(|ack| append.is_none_or(|append| append.epoch == ack.epoch)) else {

@@ -81,7 +81,7 @@ use positions::Positions;
 use promise::Promise;
 pub(crate) use quorum::{Quorum, Voter};
 use reads::Reads;
-pub(crate) use records::uid_at;
+pub(crate) use records::uids_of;
 pub(crate) use recovery::Recovered;
 pub(crate) use replica::*;
 pub(crate) use replica_set::ReplicaSet;

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::machine::RequestId;
-use broker_core::protocol::{OffsetSpec, RecordBatch};
+use broker_core::protocol::OffsetSpec;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
 
@@ -12,7 +12,7 @@ use super::damage::Damage;
 use super::late_expansion::DroppedExpansions;
 use super::reassignments::Moves;
 use super::{
-    Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at,
+    Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uids_of,
 };
 use crate::history::{At, SimTime, Uid};
 use crate::kafka;
@@ -72,8 +72,9 @@ pub(crate) struct Partition {
     pub leader_acks: Vec<LeaderAck>,
     /// Every append by a leader, oldest first.
     pub leader_appends: Vec<LeaderAppend>,
-    /// The uncommitted batches that replicas had when they truncated or restarted, by leader epoch and base offset.
-    pub uncommitted: SortedMap<(LeaderEpoch, Offset), RecordBatch>,
+    /// The records of the uncommitted batches that replicas had when they truncated or restarted, or at the end. By leader
+    /// epoch and base offset. They are decoded once, since every lost record is looked up.
+    pub uncommitted: SortedMap<(LeaderEpoch, Offset), Vec<Option<Uid>>>,
     /// The ListOffsets responses of its leaders.
     pub listed: Vec<Listed>,
     /// The highest log start offset of any replica.
@@ -352,9 +353,13 @@ impl Partition {
             return record.uid;
         }
         let key = (append.epoch, append.base);
+        let index = (offset.0 - append.base.0) as usize;
+        if let Some(uids) = self.uncommitted.get(&key) {
+            return *uids.get(index)?;
+        }
         let mut in_log = self.replicas[append.slot as usize].mirror.recent();
-        let batch = in_log.find(|batch| (batch.leader_epoch(), batch.base_offset()) == key);
-        uid_at(batch.or(self.uncommitted.get(&key))?, self.ledger.uids.as_ref(), offset)
+        let batch = in_log.find(|batch| (batch.leader_epoch(), batch.base_offset()) == key)?;
+        *uids_of(batch, self.ledger.uids.as_ref()).get(index)?
     }
 
     /// Whether the replica's node is running, and has its log online.

@@ -111,9 +111,12 @@ impl Model {
         }
     }
 
-    /// Gives each send that was committed and then lost the place of its loss.
+    /// Gives each send that was committed and then lost the place of its loss, and notes where uncommitted ones are.
     pub(crate) fn place_lost(&mut self) {
-        for (index, partition) in self.partitions.iter().enumerate().filter(|(_, of)| !of.is_internal) {
+        for (index, partition) in self.partitions.iter_mut().enumerate().filter(|(_, of)| !of.is_internal) {
+            for slot in 0..partition.replicas.len() {
+                partition.keep_uncommitted(slot);
+            }
             for (number, version) in partition.ledger.versions.iter().enumerate() {
                 for (offset, record) in version.records.kept() {
                     if let Some(uid) = record.uid {

@@ -181,13 +181,11 @@ pub(crate) fn tally<'a>(records: impl Iterator<Item = &'a Committed>) -> (u64, C
     )
 }
 
-/// The uid of the record at `offset` in a batch.
-pub(crate) fn uid_at(batch: &RecordBatch, uids: Option<&Uids>, offset: Offset) -> Option<Uid> {
+/// The uid at each offset of a batch.
+pub(crate) fn uids_of(batch: &RecordBatch, uids: Option<&Uids>) -> Vec<Option<Uid>> {
     let mut records = Vec::new();
     decode(batch, uids, &mut records);
-    records
-        .get(usize::try_from(offset.0 - batch.base_offset().0).ok()?)?
-        .uid
+    records.iter().map(|record| record.uid).collect()
 }
 
 /// Appends the records of `batch` as far as they can be read.
