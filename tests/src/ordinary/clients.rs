@@ -1,7 +1,7 @@
 //! Producers, consumers and workers.
 
-use super::Generator;
 use super::table::{Table, table};
+use super::{Generator, pick};
 
 impl Generator {
     pub(super) fn producers(&mut self, name: &str, topic: &str) {
@@ -15,12 +15,16 @@ impl Generator {
         if let Some(distribution) = self.sometimes(0.65, &["uniform", "hot", "zipf"]) {
             let keys = table()
                 .with("distribution", distribution)
-                .with("count", self.pick(&[10, 100, 1_000]));
+                .with("count", self.pick(&[10, 100, 1_000]))
+                .maybe("salted", self.sometimes(0.2, &[2, 8]));
             producers = producers.with("keys", keys);
         }
         if let Some(shape) = self.sometimes(0.15, &["for", "for", "over"]) {
             let change = table().with("at", "15s").with(shape, "10s").with("rate", rate * 3);
             producers = producers.with("schedule", [change]);
+        }
+        if let Some(config) = self.exposed_producer() {
+            return self.tables.push(("producers", producers.with("config", config)));
         }
         let mut config = table()
             .maybe("linger.ms", self.sometimes(0.3, &[0, 20, 100]))
@@ -55,9 +59,24 @@ impl Generator {
     }
 
     pub(super) fn readers(&mut self) {
-        let groups = self.pick(&[0, 1, 1, 1, 1, 1, 2, 2]);
+        let groups = self
+            .pick(&[0, 1, 1, 1, 1, 1, 2, 2])
+            .max(usize::from(self.file.mishap.is_some()));
         for name in ["billing", "search"].into_iter().take(groups) {
-            self.workers(name);
+            let topics = if self.file.mishap.is_some() || self.chance(0.5) {
+                self.file.inputs.iter().map(|topic| topic.name.clone()).collect()
+            } else {
+                vec![self.input().name]
+            };
+            self.workers(name, topics);
+        }
+        if !self.file.outputs.is_empty() && self.chance(0.5) {
+            // The last output of workers that retry is their dead-letter topic.
+            let mut output = self.file.outputs[self.file.outputs.len() - 1].clone();
+            if self.chance(0.2) {
+                output = pick(&mut self.random, &self.file.outputs);
+            }
+            self.workers("alerts", vec![output.0]);
         }
         if groups == 0 || self.chance(0.15) {
             let topic = self.input();
@@ -72,14 +91,11 @@ impl Generator {
         }
     }
 
-    fn workers(&mut self, name: &'static str) {
+    fn workers(&mut self, name: &'static str, topics: Vec<String>) {
         let count = self.pick(&[1, 2, 2, 3, 3, 4, 6]);
         self.file.groups.push((name, count));
-        let topics = if self.chance(0.5) {
-            self.file.inputs.iter().map(|topic| topic.name.clone()).collect()
-        } else {
-            vec![self.input().name]
-        };
+        let reads_orders = topics[0] == "orders";
+        let meets_mishap = self.file.mishap.is_some() && self.file.groups.len() == 1;
         let mut workers = self
             .clients(name, count)
             .with("topics", topics)
@@ -97,7 +113,7 @@ impl Generator {
             self.tables.push(("services", service));
             workers = workers.with("service", "ledger");
         }
-        let workers = if self.file.has_share_groups && self.chance(0.2) {
+        let workers = if self.file.has_share_groups && !meets_mishap && self.chance(0.2) {
             let commit = self.sometimes(0.4, &["auto", "async", "before"]);
             let on_failure = if commit == Some("before") {
                 None
@@ -114,41 +130,50 @@ impl Generator {
                     table().maybe("max.poll.records", self.sometimes(0.5, &[10, 100])),
                 )
         } else {
-            self.program(name, workers).with("consumer", self.member_config(name))
+            if reads_orders && !self.file.has_backpressure && self.chance(0.15) {
+                self.backpressure(name);
+            }
+            self.program(name, workers, meets_mishap)
+                .with("consumer", self.member_config(name))
         };
         self.tables.push(("workers", workers));
     }
 
-    /// Adds what the workers of a consumer group do with a record, and how they commit.
-    fn program(&mut self, name: &str, mut workers: Table) -> Table {
-        let program = self
-            .sometimes(
-                0.65,
-                &[
-                    "retry-topic",
-                    "retry-topic",
-                    "blocking-retry",
-                    "batch",
-                    "aggregator",
-                    "transform",
-                    "transform",
-                ],
-            )
-            .unwrap_or("plain");
+    /// Makes the first producers, those of `orders`, slow down while a group lags.
+    fn backpressure(&mut self, group: &str) {
+        self.file.has_backpressure = true;
+        let limit = table().with("group", group).with("lag", self.pick(&[5, 50]));
+        let first = self.tables.iter_mut().find(|(list, _)| *list == "producers");
+        let (_, producers) = first.expect("every file has producers");
+        *producers = producers.clone().with("backpressure", limit);
+    }
+
+    /// Adds what the workers of a consumer group do with a record, and how they commit. If they `meet_mishap`, they
+    /// forward or transform records.
+    fn program(&mut self, name: &'static str, mut workers: Table, meet_mishap: bool) -> Table {
+        let forwarding = ["retry-topic", "retry-topic", "blocking-retry", "transform", "transform"];
+        let program = if meet_mishap || self.chance(0.45) {
+            self.pick(&forwarding)
+        } else {
+            self.pick(&["plain", "plain", "plain", "plain", "batch", "aggregator"])
+        };
         let mut commits = vec!["after", "after", "after", "auto", "auto", "async", "before"];
         let mut outputs = Vec::new();
         workers = workers.with("program", program);
         match program {
             "retry-topic" => {
                 outputs = vec![("retry_topic", "retry"), ("dead_letter_topic", "dlq")];
-                commits.push("transaction");
+                commits.extend(["transaction"; 3]);
                 workers = self.retries(workers, &[0.01, 0.05, 0.3]).maybe(
                     "backoff",
                     self.sometimes(0.6, &["100ms", "2s", "5s", "10s", "30s", "1m"]),
                 );
             }
             "blocking-retry" => {
-                outputs.extend(self.sometimes(0.6, &[("dead_letter_topic", "dlq")]));
+                if meet_mishap || self.chance(0.6) {
+                    outputs.push(("dead_letter_topic", "dlq"));
+                    commits.extend(["transaction"; 2]);
+                }
                 workers = self
                     .retries(workers, &[0.01, 0.05, 0.2])
                     .maybe("backoff", self.sometimes(0.6, &["100ms", "500ms"]));
@@ -164,20 +189,31 @@ impl Generator {
                 commits.extend(["transaction"; 7]);
             }
         }
-        for (key, suffix) in outputs {
-            workers = workers.with(key, self.topic(&format!("{name}-{suffix}"), table()).name);
+        for (key, suffix) in &outputs {
+            let topic = self.topic(&format!("{name}-{suffix}"), table()).name;
+            workers = workers.with(key, &topic);
+            self.file.outputs.push((topic, name));
         }
         let commit = self.pick(&commits);
         if commit == "transaction" {
             workers = workers.with("transactions", self.transactions(name));
+        } else if !outputs.is_empty() {
+            workers = workers.maybe("producer", self.exposed_producer());
         }
         workers.with("commit", commit)
     }
 
     fn retries(&mut self, workers: Table, failure_rates: &[f64]) -> Table {
+        // Rates are low, so a mishap meets a dead letter only if many records fail.
+        if self.file.mishap.is_some() {
+            return workers
+                .with("failure", self.pick(&[0.2, 0.5]))
+                .with("attempts", self.pick(&[2, 3]))
+                .maybe("poison", self.sometimes(0.3, &[0.1]));
+        }
         workers
             .with("failure", self.pick(failure_rates))
-            .maybe("poison", self.sometimes(0.3, &[0.002, 0.01]))
+            .maybe("poison", self.sometimes(0.3, &[0.002, 0.01, 0.1]))
             .maybe("attempts", self.sometimes(0.5, &[2, 3]))
     }
 

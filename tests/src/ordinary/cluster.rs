@@ -1,12 +1,13 @@
 //! Brokers and topics.
 
+use super::mishaps::Mishap;
 use super::table::{Table, table};
 use super::{Generator, Topic};
 
 impl Generator {
     pub(super) fn cluster(&mut self) -> Table {
         let version = self.pick(&["4.1", "4.4"]);
-        let brokers = if self.chance(0.04) {
+        let brokers = if self.file.mishap.is_none() && self.chance(0.04) {
             self.pick(&[1, 2])
         } else {
             self.pick(&[3, 3, 3, 3, 4, 5, 6])
@@ -20,6 +21,9 @@ impl Generator {
             .with("min.insync.replicas", self.file.min_isr)
             .maybe("unclean.leader.election.enable", self.sometimes(0.08, &[true]))
             .maybe("auto.create.topics.enable", self.sometimes(0.3, &[false]));
+        if self.file.mishap == Some(Mishap::Retention) {
+            config = config.with("log.retention.check.interval.ms", 3_000);
+        }
         if brokers < 3 {
             config = config
                 .with("offsets.topic.replication.factor", brokers)
@@ -50,8 +54,12 @@ impl Generator {
 
     pub(super) fn topic(&mut self, name: &str, config: Table) -> Topic {
         let partitions = self.pick(&[1, 2, 3, 3, 4, 6, 6, 12]);
-        let replicas = self.pick(&[1, 2, 2, 3, 3, 3, 3, 3]).min(self.file.brokers);
+        let mut replicas = self.pick(&[1, 2, 2, 3, 3, 3, 3, 3]).min(self.file.brokers);
         let mut min_isr = self.sometimes(0.5, &[1, 2, 2, 2, 3]);
+        if self.file.mishap == Some(Mishap::UncleanElection) {
+            (replicas, min_isr) = (2, Some(1));
+        }
+        let config = self.exposed_topic().unwrap_or(config);
         if min_isr.unwrap_or(self.file.min_isr) > replicas {
             min_isr = Some(replicas);
         }

@@ -6,7 +6,14 @@ use super::{Generator, pick};
 impl Generator {
     pub(super) fn faults(&mut self) {
         let duration = self.file.duration;
-        for _ in 0..self.random.within(1..=4) {
+        let count = match self.file.mishap {
+            Some(mishap) => {
+                self.mishap(mishap);
+                self.random.within(0..=2)
+            }
+            None => self.random.within(1..=4),
+        };
+        for _ in 0..count {
             let start = self.random.within(5..=duration - 5);
             let length = self.pick(&[2, 5, 10, 15, 20, 30, 50, 70]).min(duration - start);
             let instant = table().with("at", format!("{start}s"));

@@ -1,4 +1,5 @@
 //! Generates scenario files as users write them: Kafka's default timers, common settings, and one to four faults.
+//! In half of the files, a loss or a duplicate that Kafka allows meets retries, dead letters or transactions.
 //!
 //! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. About one file in 750 has
 //! a true violation, such as a poll that outlasts its transaction. Rates are low to keep trials cheap.
@@ -6,10 +7,12 @@
 mod clients;
 mod cluster;
 mod faults;
+mod mishaps;
 mod table;
 
 use broker_core::random::Random;
 
+use mishaps::Mishap;
 use table::Table;
 
 /// The text of the file with this number, which is also the seed of its one trial.
@@ -20,7 +23,11 @@ pub fn scenario(number: u64) -> String {
         file: Outline::default(),
         tables: Vec::new(),
     };
-    let duration = generator.pick(&[30, 45, 60, 60, 60, 90, 120]);
+    generator.file.mishap = generator.sometimes(0.5, &Mishap::ALL);
+    let duration = match generator.file.mishap {
+        Some(_) => generator.pick(&[45, 60, 60, 90]),
+        None => generator.pick(&[30, 45, 60, 60, 60, 90, 120]),
+    };
     generator.file.duration = duration;
     let cluster = generator.cluster();
     generator.inputs();
@@ -54,6 +61,7 @@ struct Generator {
 struct Outline {
     /// In seconds.
     duration: u64,
+    mishap: Option<Mishap>,
     brokers: u64,
     min_isr: u64,
     has_spare_broker: bool,
@@ -61,8 +69,11 @@ struct Outline {
     has_zones: bool,
     has_share_groups: bool,
     has_service: bool,
+    has_backpressure: bool,
     /// The topics that producers write to.
     inputs: Vec<Topic>,
+    /// The topics that workers write to, each with the name of those workers.
+    outputs: Vec<(String, &'static str)>,
     /// Targets such as `client shop/1`.
     clients: Vec<String>,
     /// Each group with its number of workers.
