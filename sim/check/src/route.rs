@@ -177,7 +177,7 @@ impl Checks {
                 let group = model.groups.index(id);
                 rules.process_ended(scene, model, &model.groups.list()[group], ended);
                 model.process_ended(scene, group, ended);
-                self.counter.readers.process_ended(model, at, group, ended);
+                self.counter.readers.process_ended(model, (at, node), group, ended);
             }
             What::Exchange(exchange) => {
                 model.external.dependencies.observe(exchange);

@@ -8,6 +8,7 @@ use broker_core::types::{GroupId, NodeId, Offset};
 use reports::account::{self, Account, Amount, Count};
 
 use super::topics::removed_before_loss;
+use super::undone::{Attempts, is_due_again};
 use super::{Marks, UidSet};
 use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
@@ -36,6 +37,7 @@ pub(crate) struct Readers {
 struct Work {
     processed: UidSet,
     repeated: UidSet,
+    attempts: Attempts,
 }
 
 /// The records that are there for a reader.
@@ -57,11 +59,13 @@ enum Fate {
 
 impl Readers {
     #[inline]
-    pub fn process_ended(&mut self, model: &Model, at: At, group: usize, ended: &ProcessEnded) {
+    pub fn process_ended(&mut self, model: &Model, (at, node): (At, NodeId), group: usize, ended: &ProcessEnded) {
         if let (Some(uid), ProcessOutcome::Processed) = (ended.processing.uid, ended.outcome) {
             let copy = model.groups.copies.get(uid).filter(|copy| copy.is_retry_of(group));
             let original = copy.map_or(uid, |copy| copy.input);
-            grown(&mut self.groups, group).add(model, at, original, &mut self.marks);
+            let work = grown(&mut self.groups, group);
+            work.attempts.processed(model, node, original);
+            work.add(model, at, original, &mut self.marks);
         }
     }
 
@@ -135,10 +139,18 @@ impl Readers {
     }
 
     fn count_group(&mut self, model: &Model, group: &Group, is_drained: bool) -> account::Group {
+        let work = grown(&mut self.groups, group.index);
+        for uid in core::mem::take(&mut work.attempts).undone(model) {
+            work.processed.remove(uid);
+            work.repeated.remove(uid);
+        }
         let has_passed = |uid: Uid, log: &Partition, offset: Offset| {
             let Some(progress) = group.work.of(log.id) else {
                 return is_deleted(log, offset);
             };
+            if is_due_again(model, group, log, offset, uid) {
+                return is_deleted(log, offset);
+            }
             let flags = group.work.flags(log.id, offset, uid);
             // A group that stopped beyond the end of a truncated log has yet to be reset.
             let awaits_reset = group.position(log.id) > Some(log.ledger.end()) && !progress.was_jumped(offset);

@@ -5,6 +5,7 @@
 
 mod groups;
 mod topics;
+mod undone;
 
 use std::collections::BTreeMap;
 
@@ -56,6 +57,12 @@ impl UidSet {
         let is_new = !self.contains(uid);
         *grown(&mut self.0, (uid.0 / 64) as usize) |= 1 << (uid.0 % 64);
         is_new
+    }
+
+    fn remove(&mut self, uid: Uid) {
+        if let Some(word) = self.0.get_mut((uid.0 / 64) as usize) {
+            *word &= !(1 << (uid.0 % 64));
+        }
     }
 
     #[inline]

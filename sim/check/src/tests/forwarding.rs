@@ -1,8 +1,9 @@
-//! Whole trials in which workers read what other workers have forwarded.
+//! Whole trials in which workers read what other workers have forwarded, or lose the inputs of a transaction.
 
 use reports::account::Amount;
 
 use super::altered::{self, Altered, findings};
+use super::clauses::trials::DELETED_INPUT;
 use crate::history::{Uid, What};
 use crate::scenario::parse::parse;
 use crate::verdict::Check;
@@ -95,4 +96,23 @@ fn only_workers_that_retry_wait_for_the_back_off() {
         "topics = ['retry'], program = 'retry-topic', retry_topic = 'later', dead_letter_topic = 'parked'",
     );
     assert!(findings(&scenario, as_retrying).violations(Check::EarlyRetry) > 0);
+}
+
+#[test]
+fn an_input_counts_as_processed_only_if_its_transaction_commits() {
+    let judged = judge(DELETED_INPUT);
+    let billing = &judged.account.groups["billing"];
+    let aborted = judged.findings.allowed(Check::ExactlyOnceCount);
+    let never_read = judged.findings.allowed(Check::DeletedUnread);
+    assert!(aborted > 0);
+    assert_eq!(billing.skipped.records, aborted + never_read);
+    assert_eq!(billing.records(), judged.account.topics["orders"].acknowledged.records);
+
+    let kept = judge(&DELETED_INPUT.replace(
+        "delete_records = { topic = \"orders\"",
+        "delete_records = { topic = 'out'",
+    ));
+    let billing = &kept.account.groups["billing"];
+    assert_eq!(billing.processed, kept.account.topics["orders"].acknowledged);
+    assert!(billing.repeated.records > 0);
 }

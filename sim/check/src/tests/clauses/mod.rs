@@ -6,7 +6,7 @@ mod services;
 mod share;
 mod share_losses;
 mod transactions;
-mod trials;
+pub(super) mod trials;
 mod weaknesses;
 pub(super) mod wire;
 

@@ -44,7 +44,7 @@ const LOST_EPOCHS: &str = r#"duration = "40s"
     faults = [{ at = "8s", for = "2s", stop = "broker 1" }, { at = "20s", for = "1s", power_loss = "broker 1" }]"#;
 
 /// A worker is killed in its first transaction, and its input is deleted before it returns.
-const DELETED_INPUT: &str = r#"duration = "12s"
+pub(in crate::tests) const DELETED_INPUT: &str = r#"duration = "12s"
     cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
     topics = [{ name = "orders" }, { name = "out" }]
     producers = [{ name = "shop", topic = "orders", rate = 5 }]

@@ -1,0 +1,62 @@
+//! What workers with `commit = "transaction"` process counts only if a transaction commits it.
+
+use broker_core::types::{NodeId, Offset};
+
+use super::UidSet;
+use crate::history::{Decision, TransactionNumber, Uid};
+use crate::model::groups::Group;
+use crate::model::{Harm, Model, Partition};
+use crate::scenario::CommitMode;
+
+/// Each time that a group has processed an input, by what decides whether that counts.
+#[derive(Default)]
+pub(super) struct Attempts {
+    in_transactions: Vec<(TransactionNumber, Uid)>,
+    without_transaction: UidSet,
+}
+
+impl Attempts {
+    #[inline]
+    pub fn processed(&mut self, model: &Model, node: NodeId, input: Uid) {
+        if input >= model.sends.next_uid() {
+            return;
+        }
+        let mut newest_first = model.transactions.begun.values().rev();
+        if !model.transactions.begun.is_empty()
+            && is_transactional(model, node)
+            && let Some(transaction) = newest_first.find(|of| model.groups.workers.is_one_program(of.node, node))
+        {
+            self.in_transactions.push((transaction.number, input));
+        } else {
+            self.without_transaction.insert(input);
+        }
+    }
+
+    /// The inputs that were processed only in transactions that did not commit.
+    pub fn undone(self, model: &Model) -> Vec<Uid> {
+        let mut done = self.without_transaction;
+        for attempts in self.in_transactions.chunk_by(|one, next| one.0 == next.0) {
+            let transaction = &model.transactions.begun[&attempts[0].0];
+            if matches!(transaction.ended, Some((_, Decision::Commit))) || transaction.has_effect(model) {
+                for (_, input) in attempts {
+                    done.insert(*input);
+                }
+            }
+        }
+        let inputs = self.in_transactions.into_iter().map(|(_, input)| input);
+        inputs.filter(|input| !done.contains(*input)).collect()
+    }
+}
+
+/// Whether a group has finished a record in a transaction, but will read it again unless that commits.
+pub(super) fn is_due_again(model: &Model, group: &Group, log: &Partition, offset: Offset, uid: Uid) -> bool {
+    let mark = group.work.mark(log.id, offset, Some(uid));
+    mark.is_some_and(|mark| mark.flags.is_finished() && is_transactional(model, mark.node))
+        && group.position(log.id) <= Some(offset)
+        && !log.is_damaged(Harm::PassedOver.at(offset).group(group.index))
+}
+
+fn is_transactional(model: &Model, node: NodeId) -> bool {
+    let workers = model.groups.workers.of(node);
+    workers.is_some_and(|workers| workers.commit == CommitMode::Transaction)
+}
