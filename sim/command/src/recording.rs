@@ -81,8 +81,10 @@ impl Recording {
         }
         let mut loaded = load_one(&self.folder.join(SCENARIO))?;
         let scenario = &mut loaded.scenario;
-        let clients = 1 + scenario.instances().count() + scenario.queries().count();
-        if site.ports.len() != clients || !scenario.is_judged_from_wire() {
+        // The clients after the programs are Trial's own queries, whose number differs between versions. Whether the
+        // replay is the recorded trial is decided by its digest.
+        let has_all_programs = site.ports.len() > scenario.instances().count();
+        if !has_all_programs || !scenario.is_judged_from_wire() {
             return refuse(format!("{SCENARIO} is not the scenario that it was recorded with"));
         }
         scenario.name.clone_from(&self.header.scenario);
