@@ -31,8 +31,24 @@ const LINKS: usize = 50;
 /// # Errors
 /// When the folder cannot be read or written.
 pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
+    draw_titled(folder, summary, &summary.headline())
+}
+
+/// The same for trials that are not known to be those of one finished run.
+///
+/// # Errors
+/// When the folder cannot be read or written.
+#[doc(hidden)]
+pub fn draw_without_verdict(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
+    draw_titled(
+        folder,
+        summary,
+        "No verdict: these trials are not those of one finished run",
+    )
+}
+
+fn draw_titled(folder: &Path, summary: &RunSummary, title: &str) -> Result<PathBuf, Error> {
     let scenarios = &summary.scenarios;
-    let title = summary.headline();
     let trials = counted(scenarios.iter().map(|one| one.row.trials).sum(), "trial");
     let simulated = numbers::time(scenarios.iter().map(|one| one.row.sim_seconds * 1e3).sum());
     let errors = summary.not_deterministic.iter();
@@ -67,7 +83,7 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         ),
         section("Comparisons", &comparisons(folder)?),
     );
-    write(folder.join(FILE), &page::index(&title, &body))
+    write(folder.join(FILE), &page::index(title, &body))
 }
 
 /// Unless the folder has an index, writes one that says that the run has not finished, so that reports can link to it.

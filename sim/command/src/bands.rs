@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::exit::Exit;
 
-const FILE: &str = "curves.json";
+pub const FILE: &str = "curves.json";
 const SCHEMA_VERSION: u32 = 1;
 
 /// How many seeds of a scenario have their curves kept, so that a sweep's memory does not grow with its length.

@@ -8,7 +8,8 @@ use reports::escape::{terminal, terminal_lines};
 use reports::numbers::counted;
 use reports::whole;
 use sim_drill::results::Results;
-use sim_drill::{Drill, DrillError, Options, Purpose, output, stored};
+use sim_drill::{Drill, DrillError, Options, Purpose, output};
+use sim_engine::load::files::Loaded;
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::engine::{Engine, Job};
 use sim_engine::sweep::executor::Trouble;
@@ -19,13 +20,14 @@ use sim_scenario::scenario::Scenario;
 use crate::args::drill::DrillArgs;
 use crate::args::{MergeArgs, Profile};
 use crate::exit::Exit;
+use crate::folder::is_drill;
 use crate::plan::{CI_FOLDER, PlanError, load_simulated, threads, variable_seed};
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
-use crate::{Host, wall};
+use crate::{Host, stale, wall};
 
 const CURED_FILE: &str = "cured.toml";
 
@@ -36,9 +38,9 @@ pub fn drill(args: &DrillArgs, host: &Host) -> Exit {
 }
 
 fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
-    let scenario = match load_simulated(&args.file, &args.overrides) {
+    let Loaded { scenario, sources, .. } = match load_simulated(&args.file, &args.overrides) {
         Err(PlanError::NeedsExec(_)) => return Err(refusal(DrillError::FromWire)),
-        loaded => loaded?.scenario,
+        loaded => loaded?,
     };
     let seed = match args.seed {
         None => variable_seed(host.seed_variable.as_deref())?,
@@ -58,6 +60,12 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     };
     let store = store.indexed().with_plots(false);
     store.prepare()?;
+    // The cures of an earlier drill may be the very scenario of this one, which is known only once that is loaded.
+    if let Some(cured) = store.used_folder().map(|folder| folder.join(CURED_FILE))
+        && !sources.paths().any(|path| stale::is_same_file(Path::new(path), &cured))
+    {
+        stale::remove(&cured)?;
+    }
 
     let mut trials = Trials {
         args,
@@ -172,13 +180,8 @@ impl Trials<'_> {
     }
 }
 
-pub fn is_drill(folder: &Path) -> bool {
-    folder.join(stored::FILE).is_file()
-}
-
 /// At least one of the folders must have a drill.
-pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(false, false);
+pub fn merge(args: &MergeArgs, host: &Host, mut voice: Voice) -> Exit {
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
     let result = merged(args).map(|whole| conclude(&whole, &publish, args.verbose, &mut voice));
     end(result, voice)

@@ -19,6 +19,7 @@ mod drill;
 mod exit;
 mod explain;
 mod filter;
+mod folder;
 mod grid;
 mod hunt;
 mod init;
@@ -41,6 +42,7 @@ mod resume;
 mod run;
 mod shard;
 mod signals;
+mod stale;
 mod summary;
 mod trial;
 mod vary;
@@ -64,6 +66,7 @@ pub use line::TrialLine;
 pub use sim_engine::search;
 pub use sim_engine::sweep::{Came, Ruled, judge};
 pub use sim_world::panics::Panic;
+use stale::Destinations;
 pub use trial::Runner;
 use trial::Simulator;
 
@@ -78,6 +81,7 @@ struct Host {
     on_github: bool,
     /// Where GitHub Actions takes the page of the job from.
     job_page: Option<PathBuf>,
+    destinations: Destinations,
 }
 
 /// The whole command, with the process's arguments.
@@ -92,7 +96,17 @@ pub fn main_with(runner: Runner) -> ExitCode {
     if let Some(exit) = sim_programs::builtin::run_if_host() {
         return exit;
     }
-    let (line, command) = match CommandLine::parse_with_command(&Vec::from_iter(std::env::args_os())) {
+    let arguments = Vec::from_iter(std::env::args_os());
+    // Parsing loads the baseline, which may be among the results that are cleared next.
+    let parsed = CommandLine::parse_with_command(&arguments);
+    let destinations = Destinations::of(&arguments);
+    if let Err(error) = destinations.clear() {
+        let mut voice = voice::Voice::new(false, false);
+        let error = plan::PlanError::from(error);
+        voice.report(error.render(voice.terminal));
+        return voice.end(error.exit()).into();
+    }
+    let (line, command) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are answers, not mistakes. Nobody may be left to read them.
@@ -112,6 +126,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         seed_variable,
         on_github: std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true"),
         job_page: std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from),
+        destinations,
     };
     let exit = match &line.verb {
         Verb::Init(args) if args.exec => init::init_service(args, &host.command),
@@ -134,7 +149,6 @@ pub fn main_with(runner: Runner) -> ExitCode {
         } => catalogue::list(&args::places(paths, *shipped), filters),
         Verb::Report(args) => report::report(args),
         Verb::Acls { folder } => acls::acls(folder),
-        Verb::Merge(args) if args.folders.iter().any(|folder| drill::is_drill(folder)) => drill::merge(args, &host),
         Verb::Merge(args) => merge::merge(args, &host),
         Verb::Completions { shell } => {
             clap_complete::generate(*shell, &mut CommandLine::command(), "trial", &mut std::io::stdout());

@@ -19,12 +19,19 @@ use super::bands::{Bands, BandsError};
 use super::exit::Exit;
 use super::publish::Publish;
 use super::voice::Voice;
-use super::{Host, hunt, summary};
+use super::{Host, drill, folder, hunt, summary};
 use parts::Parts;
 
 /// Puts summaries together, shows what came out, and writes what is asked for.
 pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(false, false);
+    if let Err(error) = folder::check_shards(&args.folders, args.shards.is_some()) {
+        voice.report(error.render());
+        return voice.end(Exit::Usage);
+    }
+    if args.folders.iter().any(|folder| folder::is_drill(folder)) {
+        return drill::merge(args, host, voice);
+    }
     let mut parts = match Parts::load(&args.folders, args.shards) {
         Ok(parts) => parts,
         Err(error) => {

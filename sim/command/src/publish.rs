@@ -14,6 +14,7 @@ use sim_drill::results::Results;
 use super::Host;
 use super::args::{Profile, PublishArgs};
 use super::baseline::Comparison;
+use super::stale;
 use super::voice::Voice;
 
 /// Where results go.
@@ -41,7 +42,7 @@ impl Publish {
     #[must_use]
     pub fn new(args: &PublishArgs, folder: Option<&Path>, profile: Option<Profile>, host: &Host) -> Publish {
         let is_ci = profile == Some(Profile::Ci);
-        let in_folder = folder.filter(|_| is_ci).map(|folder| folder.join("junit.xml"));
+        let in_folder = folder.filter(|_| is_ci).map(|folder| folder.join(stale::JUNIT));
         Publish {
             folder: folder.map(Path::to_owned),
             comparison: None,
@@ -102,6 +103,7 @@ impl Publish {
         if let Some(path) = &self.markdown {
             // The page of a job is one file for all of its steps.
             let append = |path: &Path| {
+                stale::unmark_pending(path)?;
                 let mut page = OpenOptions::new().create(true).append(true).open(path)?;
                 page.write_all(markdown.as_bytes())
             };

@@ -27,7 +27,7 @@ use crate::summary::command;
 use crate::voice::Voice;
 
 const SCENARIO: &str = "scenario.toml";
-const RECORD: &str = "record.json";
+pub const RECORD: &str = "record.json";
 
 /// A folder with a recording.
 pub struct Recording {

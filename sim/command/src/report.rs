@@ -17,9 +17,9 @@ use sim_engine::sweep::keep::{meaning, report_line};
 
 use super::args::ReportArgs;
 use super::bands::Bands;
-use super::drill;
 use super::exit::Exit;
 use super::voice::Voice;
+use super::{drill, folder};
 
 /// Draws every trial that can be read, and reports the others.
 pub fn report(args: &ReportArgs) -> Exit {
@@ -46,6 +46,13 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             terminal(&folder.to_string_lossy())
         ));
         return Ok(exit);
+    }
+    let refusal = folder::check(folder).err();
+    if let Some(error) = &refusal
+        && args.baseline.is_given()
+    {
+        voice.report(error.render());
+        return Ok(Exit::Usage);
     }
     let mut exit = Exit::AsExpected;
     let summary = has_summary.then(|| RunSummary::load(folder)).transpose();
@@ -109,7 +116,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             counted(without_events, "trial")
         ));
     }
-    if drill::is_drill(folder) && !has_summary {
+    if folder::is_drill(folder) && !has_summary {
         return Ok(exit.or_worse(drill::redraw(folder, voice)));
     }
     match &mut summary {
@@ -125,7 +132,14 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     }
     let last = match summary.is_some() || !kept.scenarios.is_empty() {
         true => {
-            let index = index::draw(folder, &summary.unwrap_or_else(|| kept.summary()))?;
+            if let Some(error) = &refusal {
+                voice.report(terminal(&format!("warning: {error}")));
+            }
+            let index = match summary {
+                Some(summary) if refusal.is_none() => index::draw(folder, &summary)?,
+                Some(summary) => index::draw_without_verdict(folder, &summary)?,
+                None => index::draw_without_verdict(folder, &kept.summary())?,
+            };
             Some(terminal(&format!("all results: {}", index.display())))
         }
         false => trials

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Mutex;
 
 use reports::curves::Curves;
-use reports::escape::terminal;
+use reports::escape::{relative_path, terminal};
 use reports::numbers::counted;
 use reports::record::RunRecord;
 use sim_engine::diagnose::Trials;
@@ -37,8 +37,8 @@ use super::resume::SweepFile;
 use super::shard::Shard;
 use super::verify::Again;
 use super::voice::Voice;
-use super::wall;
 use super::watchdog::Watchdog;
+use super::{folder, stale, wall};
 
 mod bands;
 mod report;
@@ -50,7 +50,7 @@ pub(super) use report::report_error;
 pub fn run(args: &RunArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.sweep.quiet);
     let ran = plan(args, host.seed_variable.as_deref()).and_then(|plan| {
-        let (store, sweep_file) = open(&plan, plan.mode == Mode::Sweep)?;
+        let (store, sweep_file) = open(&plan, plan.mode == Mode::Sweep, host)?;
         if plan.skipped > 0 {
             let skipped = counted(plan.skipped as u64, "scenario");
             voice.remark(format!(
@@ -71,11 +71,12 @@ pub fn run(args: &RunArgs, host: &Host) -> Exit {
 }
 
 /// Tries the place for the results before the first trial, which would otherwise be run for nothing.
-pub fn open(plan: &RunPlan, is_resumable: bool) -> Result<(Store, Option<SweepFile>), PlanError> {
+pub fn open(plan: &RunPlan, is_resumable: bool, host: &Host) -> Result<(Store, Option<SweepFile>), PlanError> {
     let (store, progress_folder) = match (&plan.out, is_resumable) {
         (Some(out), _) => (Store::at(out), is_resumable.then(|| out.clone())),
         (None, true) => {
             let folder = Store::sweep_folder(&identity::hash(keys(plan).iter().map(String::as_str)));
+            host.destinations.clear_folder(&folder)?;
             (Store::of_sweep(folder.clone()), Some(folder))
         }
         (None, false) => (Store::by_time(wall::now), None),
@@ -90,6 +91,16 @@ pub fn open(plan: &RunPlan, is_resumable: bool) -> Result<(Store, Option<SweepFi
         }
         None => store.prepare().map(|()| None)?,
     };
+    if let Some(out) = &plan.out {
+        for ((loaded, seeds), key) in plan.scenarios.iter().zip(keys(plan)) {
+            let trials = out.join(relative_path(&loaded.scenario.name));
+            let left = match &sweep_file {
+                Some(file) => file.remaining(&key, seeds.clone()).seeds,
+                None => Vec::from([seeds.clone()]),
+            };
+            stale::remove_passed_trials(&trials, &left)?;
+        }
+    }
     Ok((store.indexed().with_plots(plan.plots), sweep_file))
 }
 
@@ -187,6 +198,15 @@ impl<'a> Run<'a> {
         // Grids, curves and comparisons are stored even if no trial was kept.
         if (!plan.cells.is_empty() || !collected.curves.is_empty() || args.baseline.is_given())
             && let Err(error) = self.store.folder()
+        {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
+        // A run that a failure or a limit has ended says so in its verdict.
+        let ran: u64 = swept.tallies.iter().map(|tally| tally.trials).sum();
+        let was_stopped = swept.error.is_some() || self.is_interrupted() && !collected.ended_early;
+        if was_stopped
+            && (1..plan.trials()).contains(&ran)
+            && let Some(Err(error)) = self.store.used_folder().as_deref().map(folder::mark_unfinished)
         {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }

@@ -9,6 +9,7 @@ use sim_drill::Kind;
 use sim_drill::results::Results;
 
 use super::{Profile, PublishArgs, Seed, time};
+use crate::folder::stored_baseline;
 use crate::overrides::Overrides;
 use crate::shard::Shard;
 
@@ -38,7 +39,8 @@ pub struct DrillArgs {
     #[command(flatten)]
     pub overrides: Overrides,
     /// Fail only for weaknesses that the drill in this folder, or its `drill.json`, did not have
-    #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().try_map(|path| Results::load(&path).map(Box::new)))]
+    #[arg(long, value_name = "DIR")]
+    #[arg(value_parser = PathBufValueParser::new().map(stored_baseline).try_map(|path| Results::load(&path).map(Box::new)))]
     pub baseline: Option<Box<Results>>,
     /// Try only part m of n of the failures, such as `2/8`; `trial merge` combines the results
     #[arg(long, value_name = "m/n")]

@@ -15,6 +15,7 @@ use reports::run::{self, RunSummary, ScenarioSummary};
 use reports::{plot, whole};
 
 use crate::bands::{Bands, BandsError};
+use crate::folder::stored_baseline;
 pub use comparison::Comparison;
 use quantity::Quantity;
 
@@ -23,7 +24,7 @@ use quantity::Quantity;
 pub struct BaselineArgs {
     /// Compare losses, duplicates, ordering, throughput, lag, latencies and measures with the run in this folder, and exit
     /// with 1 if one is worse
-    #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().try_map(Baseline::load))]
+    #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().map(stored_baseline).try_map(Baseline::load))]
     baseline: Option<Box<Baseline>>,
     /// How much worse than the baseline a figure may be, beyond the seeds' noise. Counts of records get no tolerance
     #[arg(long, value_name = "PERCENT", requires = "baseline", default_value = "10%", value_parser = percentage)]

@@ -23,6 +23,7 @@ use sim_scenario::scenario::Scenario;
 
 use super::{Confirmation, Results};
 use crate::bands::{Bands, KafkaCurves};
+use crate::folder::mark_unfinished;
 use crate::progress::Progress;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
@@ -63,6 +64,9 @@ impl Confirmation<'_> {
             );
         }
         let folder = self.store.folder()?;
+        if self.is_interrupted() && results.tried < self.seeds.len() as u64 {
+            mark_unfinished(&folder)?;
+        }
         summary
             .save(&folder)
             .map_err(|error| format!("write to {}: {error}", folder.display()))?;

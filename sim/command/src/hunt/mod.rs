@@ -30,6 +30,7 @@ use sim_scenario::scenario::Time;
 use super::args::hunt::HuntArgs;
 use super::backend::{Backend, Clients};
 use super::exit::Exit;
+use super::folder::mark_unfinished;
 use super::lint::warn_of_limits;
 use super::plan::{CI_FOLDER, PlanError, load_all, needs_exec, selected, threads, variable_seed};
 use super::publish::{Publish, PublishError};
@@ -201,6 +202,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
 
     let mut whole = findings.summary(&corpus, args.shard);
     if is_unfinished {
+        mark_unfinished(&folder)?;
         exit = exit.or_worse(Exit::Inconclusive);
         for scenario in &mut whole.scenarios {
             scenario

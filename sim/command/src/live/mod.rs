@@ -178,7 +178,7 @@ fn run(
         let store = match &temporary {
             Some(folder) => Store::at(folder.path()),
             // A sweep does not resume, because its programs may have changed.
-            None => open(&plan, false)?.0,
+            None => open(&plan, false, host)?.0,
         };
         let interrupted = interruption();
         if is_managed {

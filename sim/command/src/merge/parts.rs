@@ -7,6 +7,8 @@ use reports::record;
 use reports::run::{FailureSummary, RunError, RunSummary, ScenarioSummary};
 use sim_engine::sweep::summary::conclude;
 
+use crate::folder::is_marked_unfinished;
+
 /// The shards of a run that have finished.
 pub struct Parts {
     /// Their summaries as one.
@@ -19,7 +21,7 @@ pub struct Parts {
 pub enum PartsError {
     #[error(transparent)]
     Summary(#[from] RunError),
-    #[error("all shards are missing: no folder has a summary.json")]
+    #[error("all shards are missing: no folder has a summary.json of a finished run")]
     Nothing,
     #[error("{0} was not written with `--shard m/{1}`")]
     OtherRun(PathBuf, u16),
@@ -32,7 +34,7 @@ impl Parts {
     /// summary are skipped.
     pub fn load(folders: &[PathBuf], shards: Option<u16>) -> Result<Parts, PartsError> {
         let (mut whole, mut finished) = (None::<RunSummary>, Vec::new());
-        for folder in folders {
+        for folder in folders.iter().filter(|folder| !is_marked_unfinished(folder)) {
             let part = match RunSummary::load(folder) {
                 Err(RunError::Read { cause, .. }) if shards.is_some() && cause.kind() == ErrorKind::NotFound => {
                     continue;

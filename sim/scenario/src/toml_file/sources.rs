@@ -99,6 +99,12 @@ impl Sources {
         &self.files[0].path
     }
 
+    /// The paths of the file and of those that it includes.
+    #[doc(hidden)]
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        self.files.iter().map(|file| &*file.path)
+    }
+
     /// What the file itself says.
     #[must_use]
     pub fn text(&self) -> &str {

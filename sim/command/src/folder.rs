@@ -1,0 +1,112 @@
+//! What an output folder holds: the results of one finished command, of an unfinished one, or of several.
+
+use std::path::{Path, PathBuf};
+
+use reports::escape::terminal;
+use reports::run::{self, RunSummary};
+use reports::whole;
+use sim_drill::stored;
+use sim_engine::sweep::keep::KeepError;
+
+use crate::search::corpus;
+
+/// Lies beside the summary of a command that ended before all its trials had run.
+pub const UNFINISHED: &str = "unfinished.txt";
+/// The subfolder for a baseline whose own folder has taken the run that is compared with it.
+pub const REPLACED_BASELINE: &str = ".baseline";
+
+/// Why a folder gives no verdict.
+#[derive(Debug, thiserror::Error)]
+pub enum FolderError {
+    #[error("{0} has the results of both a run and a {1}")]
+    Mixed(PathBuf, &'static str),
+    #[error("{0} is unfinished: its command ended before all trials had run")]
+    Unfinished(PathBuf),
+    #[error("{0} has a run, but {1} has a drill")]
+    DifferentKinds(PathBuf, PathBuf),
+}
+
+impl FolderError {
+    pub fn render(&self) -> String {
+        let hint = match self {
+            FolderError::Mixed(..) => "give each command its own `--out` folder, and run it again",
+            FolderError::Unfinished(_) => "run that command again; `merge --shards N` counts such a shard as missing",
+            FolderError::DifferentKinds(..) => "merge runs and drills separately",
+        };
+        format!("error: {}\n  hint: {hint}", terminal(&self.to_string()))
+    }
+}
+
+pub fn is_drill(folder: &Path) -> bool {
+    folder.join(stored::FILE).is_file()
+}
+
+fn is_run(folder: &Path) -> bool {
+    folder.join(run::FILE).is_file()
+}
+
+pub fn is_marked_unfinished(folder: &Path) -> bool {
+    folder.join(UNFINISHED).is_file()
+}
+
+pub fn is_finished(folder: &Path) -> bool {
+    (is_run(folder) || is_drill(folder)) && !is_marked_unfinished(folder)
+}
+
+/// Must come before the summary is written, so that no moment shows the folder as finished.
+pub fn mark_unfinished(folder: &Path) -> Result<(), KeepError> {
+    let path = folder.join(UNFINISHED);
+    let text = "The command ended before all trials had run. Its summary counts only those that did.\n";
+    whole::write(&path, text.as_bytes()).map_err(|cause| KeepError::Io { path, cause })
+}
+
+/// Refuses a folder whose results are not those of one finished command. One without any is left to its reader.
+pub fn check(folder: &Path) -> Result<(), FolderError> {
+    if is_run(folder) && is_drill(folder) {
+        return Err(FolderError::Mixed(folder.to_owned(), "drill"));
+    }
+    // A hunt's corpus outlives its summary, which unlike that of a run has no ranges of seeds.
+    let has_seeds = |summary: RunSummary| summary.scenarios.iter().any(|scenario| !scenario.seeds.is_empty());
+    if folder.join(corpus::FILE).is_file() && RunSummary::load(folder).is_ok_and(has_seeds) {
+        return Err(FolderError::Mixed(folder.to_owned(), "hunt"));
+    }
+    if is_marked_unfinished(folder) {
+        return Err(FolderError::Unfinished(folder.to_owned()));
+    }
+    Ok(())
+}
+
+/// The same for the folders of a merge, which must also be of one kind.
+pub fn check_shards(folders: &[PathBuf], skips_unfinished: bool) -> Result<(), FolderError> {
+    for folder in folders {
+        match check(folder) {
+            Err(FolderError::Unfinished(_)) if skips_unfinished => {}
+            checked => checked?,
+        }
+    }
+    let run = folders.iter().find(|folder| is_run(folder));
+    let drill = folders.iter().find(|folder| is_drill(folder));
+    match run.zip(drill) {
+        Some((run, drill)) => Err(FolderError::DifferentKinds(run.clone(), drill.clone())),
+        None => Ok(()),
+    }
+}
+
+/// The folder that `--baseline` names. For a drill, it may name the file instead.
+pub fn of_baseline(path: &Path) -> PathBuf {
+    match path.parent() {
+        Some(folder) if path.ends_with(stored::FILE) => Path::new(".").join(folder),
+        _ => path.to_owned(),
+    }
+}
+
+/// Where `--baseline` is read from: a baseline stands until a run into its own folder has finished.
+pub fn stored_baseline(path: PathBuf) -> PathBuf {
+    let folder = of_baseline(&path);
+    let replaced = folder.join(REPLACED_BASELINE);
+    if !is_finished(&folder) && is_finished(&replaced) {
+        replaced
+    } else {
+        path
+    }
+}

@@ -1,0 +1,226 @@
+//! Removes the results of an earlier command before a new one loads anything, so that a command that fails or is killed
+//! leaves none that could pass for its own.
+//!
+//! The summary is written last, so a folder without one is unfinished. What a sweep or a hunt resumes from stays, and so
+//! do the trials that failed. A file is removed only if its content, or that of the summary beside it, shows that Trial
+//! wrote it.
+
+use core::ops::Range;
+use std::ffi::OsString;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use clap::{Arg, CommandFactory as _, value_parser};
+use reports::{record, run};
+use reports_html::index;
+use reports_html::trial::REPORT;
+use sim_drill::stored;
+use sim_engine::sweep::keep::KeepError;
+
+use crate::args::CommandLine;
+use crate::bands;
+use crate::folder::{self, REPLACED_BASELINE, UNFINISHED};
+use crate::plan::CI_FOLDER;
+use crate::recording::RECORD;
+
+/// The JUnit file of `--profile ci`.
+pub const JUNIT: &str = "junit.xml";
+
+/// The verbs that end with a verdict on a whole folder. The others only add trials to one.
+const VERBS: [&str; 7] = ["run", "exec", "serve", "hunt", "drill", "confirm", "merge"];
+
+/// Ends a Markdown page while its command runs. The page is shared with other commands, so it cannot be removed.
+const PENDING: &str = "\n## trial: not finished\n\nA command started, and wrote no results. Those above are older.\n\n";
+
+/// Where a command is told to write its results, and which stored ones it reads.
+#[derive(Default)]
+pub struct Destinations {
+    folder: Option<PathBuf>,
+    junit: Option<PathBuf>,
+    markdown: Option<PathBuf>,
+    baseline: Option<PathBuf>,
+    /// The folders that `merge` combines.
+    shards: Vec<PathBuf>,
+}
+
+impl Destinations {
+    /// Reads the command line without validating its values, because a baseline that fails to load is such a value.
+    pub fn of(arguments: &[OsString]) -> Destinations {
+        let unvalidated = |arg: Arg| match arg.get_action().takes_values() {
+            true => arg.value_parser(value_parser!(OsString)),
+            false => arg,
+        };
+        let mut command = CommandLine::command();
+        for verb in VERBS {
+            command = command.mut_subcommand(verb, |verb| verb.mut_args(unvalidated));
+        }
+        // What follows `--` may be the user's command, for which most verbs have no argument.
+        let without_command = arguments.iter().take_while(|argument| *argument != "--");
+        let matches = command
+            .try_get_matches_from_mut(arguments)
+            .or_else(|_| command.try_get_matches_from_mut(without_command));
+        let Some((verb, matches)) = matches.as_ref().ok().and_then(|matches| matches.subcommand()) else {
+            return Destinations::default();
+        };
+        if !VERBS.contains(&verb) {
+            return Destinations::default();
+        }
+        let values = |id: &str| {
+            let given = matches.try_get_raw(id).ok().flatten();
+            given.into_iter().flatten().map(PathBuf::from)
+        };
+        let ci_folder = values("profile").next().map(|_| PathBuf::from(CI_FOLDER));
+        Destinations {
+            folder: values("out").next().or(ci_folder),
+            junit: values("junit").next(),
+            markdown: values("markdown").next(),
+            baseline: values("baseline").next(),
+            shards: values("folders").collect(),
+        }
+    }
+
+    /// Removes the earlier results from all of them.
+    pub fn clear(&self) -> Result<(), KeepError> {
+        if let Some(junit) = &self.junit {
+            remove_junit(junit)?;
+        }
+        if let Some(folder) = &self.folder {
+            self.clear_folder(folder)?;
+        }
+        if let Some(page) = &self.markdown {
+            mark_pending(page).map_err(at(page))?;
+        }
+        Ok(())
+    }
+
+    /// Removes the earlier results from a folder. If they are the baseline, they move to a subfolder.
+    pub fn clear_folder(&self, folder: &Path) -> Result<(), KeepError> {
+        // A shard's folder can take the merged run, which needs the shard's results first.
+        if !folder.is_dir() || self.shards.iter().any(|shard| is_same_file(shard, folder)) {
+            return Ok(());
+        }
+        remove_junit(&folder.join(JUNIT))?;
+        let has_run = is_summary(&folder.join(run::FILE));
+        let has_drill = is_summary(&folder.join(stored::FILE));
+        let mut pages = Vec::new();
+        let mut data = Vec::new();
+        if has_run {
+            pages.extend([index::FILE, "summary.md", "baseline.md"]);
+            data.extend([bands::FILE, run::FILE]);
+        }
+        if has_drill {
+            pages.extend([index::FILE, "drill.md"]);
+            data.push(stored::FILE);
+        }
+        for page in pages {
+            remove(&folder.join(page))?;
+        }
+
+        let replaced = folder.join(REPLACED_BASELINE);
+        let becomes_replaced = self.is_baseline(folder) && folder::is_finished(folder);
+        let is_replaced_needed = self.is_baseline(&replaced) || self.is_baseline(folder) && !becomes_replaced;
+        if !is_replaced_needed && replaced.is_dir() {
+            for file in [bands::FILE, run::FILE, stored::FILE] {
+                remove(&replaced.join(file))?;
+            }
+            // It stays if the user has put files into it.
+            let _ = fs::remove_dir(&replaced);
+        }
+        for name in data {
+            let file = folder.join(name);
+            if becomes_replaced && file.exists() {
+                fs::create_dir_all(&replaced).map_err(at(&replaced))?;
+                fs::rename(&file, replaced.join(name)).map_err(at(&replaced))?;
+            } else {
+                remove(&file)?;
+            }
+        }
+        remove(&folder.join(UNFINISHED))
+    }
+
+    fn is_baseline(&self, folder: &Path) -> bool {
+        let baseline = self.baseline.as_deref().map(folder::of_baseline);
+        baseline.is_some_and(|baseline| is_same_file(&baseline, folder))
+    }
+}
+
+/// Removes the verdicts of the passing trials with these seeds from a scenario's folder. A run keeps few of its passing
+/// trials, so its index would otherwise show those of an earlier run.
+pub fn remove_passed_trials(trials: &Path, seeds: &[Range<u64>]) -> Result<(), KeepError> {
+    for entry in fs::read_dir(trials).into_iter().flatten().flatten() {
+        let seed = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok());
+        let file = entry.path().join(RECORD);
+        if seed.is_some_and(|seed| seeds.iter().any(|range| range.contains(&seed)))
+            && record::load(&file).is_ok_and(|record| record.verdict.is_as_expected())
+        {
+            remove(&entry.path().join(REPORT))?;
+            remove(&file)?;
+        }
+    }
+    Ok(())
+}
+
+/// An empty page has no earlier results to disown, and a pipe or a terminal cannot take the notice back.
+fn mark_pending(page: &Path) -> io::Result<()> {
+    if fs::symlink_metadata(page).is_ok_and(|file| file.is_file() && file.len() > 0) {
+        let mut file = OpenOptions::new().append(true).open(page)?;
+        file.write_all(PENDING.as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Removes the notice that this command has not finished from its Markdown page.
+pub fn unmark_pending(page: &Path) -> io::Result<()> {
+    if !fs::symlink_metadata(page).is_ok_and(|file| file.is_file()) {
+        return Ok(());
+    }
+    let text = fs::read(page)?;
+    let Some(start) = text.windows(PENDING.len()).rposition(|part| part == PENDING.as_bytes()) else {
+        return Ok(());
+    };
+    // Other commands may have appended their results since.
+    let mut file = OpenOptions::new().append(true).open(page)?;
+    file.set_len(start as u64)?;
+    file.write_all(&text[start + PENDING.len()..])
+}
+
+pub fn is_same_file(one: &Path, other: &Path) -> bool {
+    fs::canonicalize(one).is_ok_and(|one| fs::canonicalize(other).is_ok_and(|other| one == other))
+}
+
+/// Removes a file, if it is there.
+pub fn remove(file: &Path) -> Result<(), KeepError> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(at(file)(error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+fn remove_junit(file: &Path) -> Result<(), KeepError> {
+    if beginning(file).contains(r#"<testsuites name="trial""#) {
+        remove(file)?;
+    }
+    Ok(())
+}
+
+/// Whether Trial wrote this `summary.json` or `drill.json`, be it damaged or of another version.
+fn is_summary(file: &Path) -> bool {
+    let text = beginning(file);
+    text.contains(r#""schema_version":"#) && text.contains(r#""build":"#)
+}
+
+/// The first bytes of a regular file, and nothing for any other path.
+fn beginning(file: &Path) -> String {
+    let mut bytes = Vec::new();
+    if file.is_file() {
+        // A file that cannot be read is not known to be Trial's.
+        let _ = File::open(file).and_then(|file| file.take(256).read_to_end(&mut bytes));
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+fn at(path: &Path) -> impl FnOnce(io::Error) -> KeepError {
+    let path = path.to_owned();
+    |cause| KeepError::Io { path, cause }
+}
