@@ -316,11 +316,19 @@ fn remove_mentions(document: &mut Document, name: &str) {
 
 fn mentions(value: &Value, name: &str) -> bool {
     match value {
-        Value::String(text) => text.split([' ', '/', '(', ')', ',']).any(|word| word == name),
+        Value::String(text) => has_word(text, name),
         Value::Array(items) => items.iter().any(|item| mentions(item, name)),
         Value::Table(table) => table.values().any(|item| mentions(item, name)),
         _ => false,
     }
+}
+
+/// The name of clients may itself contain the characters that delimit it in targets and triggers.
+fn has_word(text: &str, word: &str) -> bool {
+    let is_boundary = |neighbour: Option<char>| neighbour.is_none_or(|c| " /(),".contains(c));
+    text.match_indices(word).any(|(start, _)| {
+        is_boundary(text[..start].chars().next_back()) && is_boundary(text[start + word.len()..].chars().next())
+    })
 }
 
 /// Maps every moment of the timeline, the ends of faults included.

@@ -12,6 +12,7 @@ use broker_core::random::Random;
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::{Bounds, Scenario, parse_fault, validate};
 use sim_scenario::toml_file::reader::Marks;
+use sim_scenario::toml_file::writer;
 
 use super::coverage::Moment;
 use super::envelope::{Envelope, length};
@@ -152,7 +153,7 @@ fn retargeted(case: &Scenario, planned: &PlannedFault, node: &str) -> Option<Pla
     let value = planned
         .fault
         .write()
-        .replacen(&format!("\"{old}\""), &format!("\"{new}\""), 1);
+        .replacen(&writer::text(&old.to_string()), &writer::text(&new), 1);
     let text = format!("{} = {value}", planned.fault.entry().key.name);
     let fault = parse_fault(case, &text).ok()?.pop()?.fault;
     let is_useful = fault != planned.fault && fault.never_fires(&case.surroundings(&[])).is_none();

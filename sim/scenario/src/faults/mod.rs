@@ -12,6 +12,7 @@ mod draw;
 mod ends;
 mod exchanges;
 mod failing_disk;
+pub(crate) mod id;
 mod kind_keys;
 mod lasting;
 mod layout;

@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use super::id::{Phrase, quoted_length};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
@@ -56,8 +57,10 @@ impl fmt::Display for Target {
             Target::AnotherFollowerOf(topic, partition) => write!(f, "another follower of {topic}/{partition}"),
             Target::Controller => f.write_str("the controller"),
             Target::StandbyController => f.write_str("a standby controller"),
-            Target::CoordinatorOf(group) => write!(f, "the coordinator of {group}"),
-            Target::TransactionCoordinatorOf(id) => write!(f, "the transaction coordinator of {id}"),
+            Target::CoordinatorOf(group) => write!(f, "the coordinator of {}", Phrase::Target.write(group)),
+            Target::TransactionCoordinatorOf(id) => {
+                write!(f, "the transaction coordinator of {}", Phrase::Target.write(id))
+            }
             Target::Zone(zone) => write!(f, "zone {zone}"),
             Target::All => f.write_str("all"),
             Target::Client(name) => write!(f, "client {name}"),
@@ -107,7 +110,10 @@ pub const TARGETS: [(&str, &str); 16] = [
         "a standby controller",
         "the first running voter that is not active; also `a follower of __cluster_metadata/0`",
     ),
-    ("the coordinator of billing", "the coordinator of a consumer group"),
+    (
+        "the coordinator of billing",
+        "the coordinator of a consumer group; an id that has the word `a`, `the` or `and` goes in double quotes",
+    ),
     (
         "the transaction coordinator of job-1",
         "the coordinator of a transactional id; simulated clients append their number to the configured id",
@@ -179,7 +185,14 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
 #[must_use]
 pub fn parse(text: &str) -> Option<Target> {
     let mut words: Vec<&str> = Vec::new();
-    for word in text.split_whitespace() {
+    let mut rest = text.trim_start();
+    while !rest.is_empty() {
+        let mut length = rest.find(char::is_whitespace).unwrap_or(rest.len());
+        if words.ends_with(&["coordinator", "of"]) {
+            length = quoted_length(rest).unwrap_or(length);
+        }
+        let word = &rest[..length];
+        rest = rest[length..].trim_start();
         // A zone may well be called `a`.
         if !matches!(word, "the" | "a") || matches!(words[..], ["zone"] | [.., "and", "zone"]) {
             words.push(word);
@@ -210,6 +223,7 @@ fn parse_one(words: &[&str]) -> Option<Target> {
         let partition: u16 = partition.parse().ok()?;
         Some((topic.to_owned(), i32::from(partition)))
     };
+    let id = |words: &[&str]| (!words.is_empty()).then(|| Phrase::Target.read(&words.join(" ")));
     match words {
         ["all"] => Some(Target::All),
         ["zone", name] => Some(Target::Zone((*name).to_owned())),
@@ -226,8 +240,8 @@ fn parse_one(words: &[&str]) -> Option<Target> {
             partition(place).map(|(topic, partition)| Target::AnotherFollowerOf(topic, partition))
         }
         ["follower", "of", place] => partition(place).map(|(topic, partition)| Target::FollowerOf(topic, partition)),
-        ["coordinator", "of", group] => Some(Target::CoordinatorOf((*group).to_owned())),
-        ["transaction", "coordinator", "of", id] => Some(Target::TransactionCoordinatorOf((*id).to_owned())),
+        ["coordinator", "of", group @ ..] => id(group).map(Target::CoordinatorOf),
+        ["transaction", "coordinator", "of", producer @ ..] => id(producer).map(Target::TransactionCoordinatorOf),
         ["client", EXTERNAL] => Some(Target::Client(EXTERNAL.to_owned())),
         ["client", name] => {
             let (group, number) = name.rsplit_once('/')?;
@@ -243,13 +257,14 @@ fn parse_one(words: &[&str]) -> Option<Target> {
 pub fn pattern() -> String {
     const NUMBER: &str = r"\+?0*[1-9][0-9]*";
     const PLACE: &str = r"\S*/\+?[0-9]+";
+    const ID: &str = r#"("([^"\\]|\\.)*"|(?!(the|a)(\s|$))\S+( (?!(the|a|and)(\s|$))\S+)*)"#;
     let forms = [
         &["(all|(any|another) broker|random)"][..],
         &["(standby )?controller"],
         &["controller", NUMBER],
         &["broker", r"\+?[0-9]+"],
         &["(leader|(another )?follower)", "of", PLACE],
-        &["(transaction )?coordinator", "of", r"(?!(the|a)(\s|$))\S+"],
+        &["(transaction )?coordinator", "of", ID],
         &["client", &format!(r"(\S+/{NUMBER}|{EXTERNAL})")],
     ];
     let forms = forms.map(|words| words.join(" "));

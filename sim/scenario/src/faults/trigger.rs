@@ -5,6 +5,7 @@ use core::fmt;
 use broker_core::protocol::ApiKey;
 use broker_core::trace::TransactionPhase;
 
+use super::id::Phrase;
 use super::surroundings::{Wrong, did_you_mean};
 use super::{Calls, Surroundings, Target, api};
 use crate::toml_file::keys::Form;
@@ -153,7 +154,7 @@ pub const TRIGGERS: [(&str, &str); 18] = [
 /// How a trigger is written.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
-    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|file_changes\(\s*[^\s(),]+\s*(,\s*[^\s/$].*)?\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*[^\s()]+\s*\)|(calls|replies)\(\s*[^\s(),]+\s*,\s*[^\s(),]+\s*(,\s*\S.*)?\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
+    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|file_changes\(\s*[^\s(),]+\s*(,\s*[^\s/$].*)?\)|(rebalances|lag)\(\s*\S.*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*\S+\s*\)|(calls|replies)\(\s*[^\s(),]+\s*,\s*[^\s(),]+\s*(,\s*\S.*)?\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
 };
 
 impl fmt::Display for Trigger {
@@ -165,8 +166,8 @@ impl fmt::Display for Trigger {
             Counted::Segments(topic, partition) => write!(f, "segments({topic}/{partition})")?,
             Counted::Truncations(topic, partition) => write!(f, "truncations({topic}/{partition})")?,
             Counted::Cleanings(topic, partition) => write!(f, "cleanings({topic}/{partition})")?,
-            Counted::Rebalances(group) => write!(f, "rebalances({group})")?,
-            Counted::Lag(group) => write!(f, "lag({group})")?,
+            Counted::Rebalances(group) => write!(f, "rebalances({})", Phrase::Call.write(group))?,
+            Counted::Lag(group) => write!(f, "lag({})", Phrase::Call.write(group))?,
             Counted::Controllers => f.write_str("controllers()")?,
             Counted::Votes => f.write_str("votes()")?,
             Counted::Requests(api) => write!(f, "requests({api:?})")?,
@@ -187,7 +188,7 @@ impl Trigger {
     /// Reads a trigger as its `Display` writes it.
     #[must_use]
     pub fn parse(text: &str) -> Option<Trigger> {
-        let (call, bound) = text.split_once(">=")?;
+        let (call, bound) = text.rsplit_once(">=")?;
         let (name, of) = call.trim().strip_suffix(')')?.split_once('(')?;
         let of = of.trim();
         let partition = || {
@@ -196,10 +197,11 @@ impl Trigger {
             let is_name = !topic.is_empty() && !topic.contains(char::is_whitespace);
             is_name.then(|| (topic.to_owned(), i32::from(partition)))
         };
-        let group = || (!of.is_empty() && !of.contains(['(', ')', ' ', '\t'])).then(|| of.to_owned());
+        let group = || (!of.is_empty()).then(|| Phrase::Call.read(of));
+        let program = || (!of.is_empty() && !of.contains(['(', ')', ' ', '\t'])).then(|| of.to_owned());
         let of_client = || {
             let (api, client) = of.split_once(',').map(|(api, client)| (api.trim(), client.trim()))?;
-            let is_name = !client.is_empty() && !client.contains(['(', ')', ' ', '\t']);
+            let is_name = !client.is_empty() && !client.contains(char::is_whitespace);
             Some((api::named(api).filter(|_| is_name)?, client.to_owned()))
         };
         let of_file = || {
@@ -225,7 +227,7 @@ impl Trigger {
             "calls" => Calls::parse(of).map(Counted::Calls),
             "replies" => Calls::parse(of).map(Counted::Replies),
             "file_changes" if of.contains(',') => of_file(),
-            "file_changes" => group().map(|program| Counted::FileChanges(program, None)),
+            "file_changes" => program().map(|program| Counted::FileChanges(program, None)),
             "transactions" => PHASES
                 .into_iter()
                 .find(|phase| format!("{phase:?}") == of)

@@ -3,10 +3,11 @@
 use core::fmt::{self, Write as _};
 use core::time::Duration;
 
+use crate::faults::id::Phrase;
 use crate::nearest::nearest;
 use crate::toml_file::keys::{Default, Rule, Section, Type, key};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::writer::Written;
+use crate::toml_file::writer::{Written, quoted};
 use crate::units::show_duration;
 
 /// `[[measures]]`
@@ -706,7 +707,11 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
         value.problem(format!("`{name}` has no figure `{figure}`"), hint);
         return None;
     }
-    Some((*quantity, Some(of.to_owned()).filter(|of| !of.is_empty()), aggregate))
+    Some((
+        *quantity,
+        Some(Phrase::Call.read(of)).filter(|of| !of.is_empty()),
+        aggregate,
+    ))
 }
 
 /// A regular expression (ECMA-262) of what [`quantity`] reads.
@@ -726,8 +731,7 @@ pub(super) fn that_pattern() -> String {
 
 /// The tables of a scenario file for these measures, each key with its value as text.
 pub(super) fn write(measure: &Measure) -> Written {
-    let text = |text: &str| format!("\"{text}\"");
-    let time = |name, time: Duration| (name, text(&show_duration(time)));
+    let time = |name, time: Duration| (name, quoted(&show_duration(time)));
     let number = |name, bound: Option<f64>| {
         let bound = bound?;
         Some(if measure.quantity.is_duration() {
@@ -736,7 +740,8 @@ pub(super) fn write(measure: &Measure) -> Written {
             (name, format!("{bound:?}"))
         })
     };
-    let mut keys = vec![("that", text(&measure.that()))];
+    let of = Phrase::Call.write(measure.of.as_deref().unwrap_or_default());
+    let mut keys = vec![("that", quoted(&format!("{}({of})", measure.quantity.name())))];
     keys.extend(number("above", measure.above));
     keys.extend(number("below", measure.below));
     if measure.until == Some(measure.from) {
@@ -746,7 +751,9 @@ pub(super) fn write(measure: &Measure) -> Written {
         keys.extend(measure.until.map(|until| time("until", until)));
     }
     keys.extend(measure.sustained.map(|sustained| time("for", sustained)));
-    let aggregate = measure.aggregate.map(|aggregate| ("aggregate", text(aggregate.name())));
+    let aggregate = measure
+        .aggregate
+        .map(|aggregate| ("aggregate", quoted(aggregate.name())));
     keys.extend(aggregate);
     let mut written = Written::of(&MEASURE);
     keys.into_iter().for_each(|(name, value)| written.put(name, value));
