@@ -9,8 +9,10 @@ use super::groups::DEAD_LETTER_TOPIC;
 use super::{CommitMode, KeyStrategy, Keys, ProducerGroup, Scenario, Topic, Transactions};
 use crate::faults::create_partitions::CreatePartitions;
 
-/// The header of a record batch, and the least that a record adds to its value.
-const LEAST_OVERHEAD: u64 = 61 + 7;
+/// The least that a record adds to its value.
+const LEAST_RECORD_OVERHEAD: u64 = 7;
+/// The same with the header of a record batch.
+const LEAST_OVERHEAD: u64 = 61 + LEAST_RECORD_OVERHEAD;
 
 /// A `[[consumers]]` or a `[[workers]]` table.
 pub(super) struct Reader<'a> {
@@ -154,6 +156,17 @@ impl Scenario {
         producers.filter(|group| group.highest_rate() > 0.0 && group.topics.contains(&topic.name))
     }
 
+    /// About how many records in a row a producer sends to one partition of a topic, if most of them have no key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sticky_run(&self, topic: &Topic) -> Option<u64> {
+        let sticky = self.writers(topic).filter(|group| group.sticky_run().is_some());
+        let sticky_rate: f64 = sticky.clone().map(ProducerGroup::rate_per_topic).sum();
+        let rate: f64 = self.writers(topic).map(ProducerGroup::rate_per_topic).sum();
+        let run = sticky.filter_map(ProducerGroup::sticky_run).max();
+        run.filter(|_| sticky_rate > rate / 2.0)
+    }
+
     /// Whether workers or dead letters write to a topic, at a rate that the settings do not tell.
     pub(super) fn is_output(&self, topic: &Topic) -> bool {
         let mut outputs = self.workers.iter().flat_map(|group| group.outputs());
@@ -220,6 +233,13 @@ impl ProducerGroup {
             Keys::None => None,
             Keys::Uniform { count } | Keys::Zipf { count, .. } | Keys::Hot { count, .. } => Some(count),
         }
+    }
+
+    /// About how many of its records fill a batch, if they go to one partition until then (KIP-794).
+    pub(super) fn sticky_run(&self) -> Option<u64> {
+        let is_sticky = self.config.partitioner_ignore_keys || matches!(self.keys.distribution, Keys::None);
+        let run = u64::from(self.config.batch_size) / (u64::from(self.record_size) + LEAST_RECORD_OVERHEAD);
+        (is_sticky && run > 1).then_some(run)
     }
 
     /// The share of its records that certainly go to one partition, because they have the same key.

@@ -29,6 +29,10 @@ pub struct Conditions {
     pub(super) stopped_topics: SortedSet<String>,
     /// The topics with a producer that does not.
     pub(super) loaded_topics: SortedSet<String>,
+    /// For topics whose records mostly have no key, how many in a row go to one partition.
+    pub(super) sticky_runs: SortedMap<String, i64>,
+    /// The `count` of each `[[consumers]]` entry.
+    pub(super) consumer_counts: SortedMap<String, u32>,
 }
 
 impl Conditions {
@@ -41,7 +45,27 @@ impl Conditions {
             is_from_wire: scenario.is_judged_from_wire(),
             ..Conditions::default()
         };
+        for topic in &scenario.topics {
+            if let Some(run) = scenario.sticky_run(topic) {
+                conditions.sticky_runs.insert(topic.name.clone(), run as i64);
+            }
+        }
+        for consumers in &scenario.consumers {
+            conditions
+                .consumer_counts
+                .insert(consumers.name.clone(), consumers.count);
+        }
         for workers in &scenario.workers {
+            // Outputs keep the keys of their inputs.
+            let runs = workers
+                .topics
+                .iter()
+                .filter_map(|topic| conditions.sticky_runs.get(topic));
+            if let Some(&run) = runs.max() {
+                for output in workers.outputs() {
+                    conditions.sticky_runs.entry(output.to_owned()).or_insert(run);
+                }
+            }
             conditions
                 .worker_starts
                 .push((workers.group.clone(), workers.start.as_secs_f64()));

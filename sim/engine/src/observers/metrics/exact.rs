@@ -19,6 +19,8 @@ pub(super) struct Exact {
     pub quantities: SortedMap<(Quantity, String), Steps>,
     /// Groups and plain consumers, by name.
     pub readers: SortedMap<String, Consumption>,
+    /// The lag of each of them in each partition, such as `orders/0`.
+    pub partition_lags: SortedMap<String, Vec<(String, Steps)>>,
     /// By topic.
     pub sends: SortedMap<String, TopicSends>,
     /// The running total of each topic's committed records, without aborted ones.

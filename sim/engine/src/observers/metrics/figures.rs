@@ -6,6 +6,7 @@ mod backlog;
 mod overload;
 mod recovery;
 mod start_up;
+mod sticky;
 
 use reports::figures::{Figures, GroupFigures, Recovery, TopicFigures};
 

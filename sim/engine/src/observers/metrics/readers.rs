@@ -88,7 +88,13 @@ impl Readers<'_> {
                 _ => self.buckets.levels(&Steps::sum(lags)),
             },
         });
-        series.collect()
+        let series = series.collect();
+        let partitions = positions
+            .iter()
+            .map(|position| self.names.partition(position.partition).to_string());
+        let named = partitions.zip(lags).collect();
+        self.exact.partition_lags.entry(name.to_owned()).or_insert(named);
+        series
     }
 
     fn add_offset_and_time_lag(&mut self, name: &str, positions: &[Position<'_>], reader: Reader) {

@@ -34,6 +34,43 @@ impl<'a> Lint<'a> {
         }
     }
 
+    /// Records without a key load one member at a time, so lag rises and falls although the group has time to spare.
+    pub(super) fn uneven_load(&mut self) {
+        /// A backlog that is drained in fewer seconds is not worth a warning.
+        const NOTICEABLE: f64 = 3.0;
+        let scenario = self.scenario;
+        if self.expects_anything() || scenario.compare.is_some() {
+            return;
+        }
+        for (index, producers) in scenario.producers.iter().enumerate() {
+            let Some(run) = producers.sticky_run() else { continue };
+            let rate = producers.rate / producers.topics.len() as f64;
+            for reader in scenario.readers().filter(|reader| !reader.is_share) {
+                let is_written = |topic: &&&Topic| producers.topics.contains(&topic.name);
+                let Some(topic) = reader.topics.iter().find(is_written) else {
+                    continue;
+                };
+                let speed = f64::from(reader.tasks) / reader.seconds_per_record;
+                let capacity = speed * f64::from(reader.count.min(topic.partitions));
+                let backlog = run as f64 * (1.0 - speed / rate);
+                if speed >= rate || backlog / speed < NOTICEABLE || capacity <= rate * f64::from(producers.count) {
+                    continue;
+                }
+                let message = format!(
+                    "records without a key go to one partition at a time, about {run} in a row: one instance of `{}` \
+                     then gets {} records/s from `{}` and can process {}, while others idle",
+                    reader.name,
+                    show_rate(rate),
+                    producers.name,
+                    show_rate(speed)
+                );
+                let hint =
+                    "spread them with `keys = { distribution = \"uniform\", count = 1000 }`, or lower `batch.size`";
+                self.add(&format!("producers.{index}.keys"), message, hint);
+            }
+        }
+    }
+
     fn bandwidth(&mut self) {
         let scenario = self.scenario;
         if scenario.producers.iter().any(|group| group.stop.is_some()) {

@@ -247,6 +247,22 @@ fn retention_that_comes_too_late_or_too_early() {
 }
 
 #[test]
+fn records_without_a_key_that_load_one_member_at_a_time() {
+    warns(
+        "go to one partition at a time",
+        &[("workers", "count = 2, processing = '180ms'")],
+        &[
+            &[("producers", "keys = { distribution = 'uniform', count = 1000 }")],
+            &[("producers", "config = { 'batch.size' = 1000 }")],
+            &[("workers", "processing = '50ms'")],
+            // These are overloaded, with or without keys.
+            &[("workers", "count = 1")],
+            &[("workers", "processing = '300ms'")],
+        ],
+    );
+}
+
+#[test]
 fn a_disk_that_is_too_small() {
     warns(
         "whose disk of 10.0 MB fills",

@@ -15,9 +15,9 @@ const SHORTEST: Duration = Duration::from_secs(8);
 const CONCLUSIVE: Duration = Duration::from_secs(60);
 
 /// What a group was given in a period, and how much of that it left.
-struct Balance {
-    arrived: i64,
-    left: i64,
+pub(super) struct Balance {
+    pub arrived: i64,
+    pub left: i64,
 }
 
 impl Trial<'_> {
@@ -67,6 +67,7 @@ impl Trial<'_> {
             && late.left > whole.left / 10
             && late.left < late.arrived
             && !self.catches_up(lag, from, until, whole.arrived)
+            && !self.is_only_uneven(lag, from, until, &whole)
     }
 
     /// Whether lag was negligible at some time in the last quarter of a period.
