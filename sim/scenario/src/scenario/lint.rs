@@ -52,6 +52,7 @@ pub fn run_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     quick_warnings(scenario, marks, |lint| {
         lint.limits();
         lint.uneven_load();
+        lint.idle_retention();
     })
 }
 
@@ -90,6 +91,7 @@ fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     lint.uneven_load();
     lint.settings();
     lint.retention();
+    lint.idle_retention();
     lint.faults();
     lint.nemesis();
     lint.cost();

@@ -23,8 +23,18 @@ impl Lint<'_> {
             }
             let path = format!("topics.{index}.config");
             self.never_compacted(&path, topic);
-            self.never_deleted(&path, topic);
             self.deleted_unread(topic);
+        }
+    }
+
+    /// Retention that is set low enough to matter, but deletes nothing.
+    pub(super) fn idle_retention(&mut self) {
+        for (index, topic) in self.scenario.topics.iter().enumerate() {
+            if !self.scenario.is_output(topic) && !self.has_skewed_timestamps(topic) {
+                let path = format!("topics.{index}.config");
+                self.never_closed(&path, topic);
+                self.never_deleted(&path, topic);
+            }
         }
     }
 
@@ -41,20 +51,25 @@ impl Lint<'_> {
         (check <= self.scenario.duration).then_some(check)
     }
 
-    /// The cleaner skips the active segment.
-    fn never_compacted(&mut self, path: &str, topic: &Topic) {
-        let (scenario, config) = (self.scenario, &topic.config);
-        let duration = scenario.duration;
-        let bytes = scenario.writers(topic).map(|group| {
+    /// Whether a segment of a topic may have rolled by this time.
+    fn may_roll(&self, topic: &Topic, time: Duration) -> bool {
+        let config = &topic.config;
+        let bytes = self.scenario.writers(topic).map(|group| {
             let size = group.record_size + MOST_OVERHEAD + group.headers * MOST_PER_HEADER;
-            group.rate_per_topic() * duration.as_secs_f64() * f64::from(size)
+            group.rate_per_topic() * time.as_secs_f64() * f64::from(size)
         });
         let bytes: f64 = bytes.sum();
         // A segment also rolls when its time index, of 12 bytes an entry, is full.
         let indexed = (config.segment_index_bytes / 12).saturating_sub(1) as f64 * config.index_interval_bytes as f64;
         let earliest_roll = roll_time(config).saturating_sub(Duration::from_millis(config.segment_jitter_ms));
-        let rolls = bytes > indexed.min(config.segment_bytes as f64) || earliest_roll <= duration;
-        if config.cleanup_policy.compacts() && !rolls && bytes > 0.0 {
+        bytes > indexed.min(config.segment_bytes as f64) || earliest_roll <= time
+    }
+
+    /// The cleaner skips the active segment.
+    fn never_compacted(&mut self, path: &str, topic: &Topic) {
+        let duration = self.scenario.duration;
+        let is_written = self.scenario.writers(topic).next().is_some();
+        if topic.config.cleanup_policy.compacts() && is_written && !self.may_roll(topic, duration) {
             self.add(
                 &format!("{path}.cleanup.policy"),
                 format!(
@@ -65,6 +80,58 @@ impl Lint<'_> {
                     "roll it by time: `\"segment.ms\" = {}`, or set `max.compaction.lag.ms`",
                     (duration.as_millis() / 4).max(1)
                 ),
+            );
+        }
+    }
+
+    /// Retention deletes whole segments, and the active one only once its newest record has expired.
+    fn never_closed(&mut self, path: &str, topic: &Topic) {
+        let (scenario, duration) = (self.scenario, self.scenario.duration);
+        let writers = scenario.writers(topic);
+        let first_send = writers.clone().map(|group| group.start).min();
+        let last_send = writers.clone().map(|group| group.end(duration)).max();
+        let (Some(first_send), Some(last_send)) = (first_send, last_send) else {
+            return;
+        };
+        // Trial's own tests let active segments expire on purpose.
+        if scenario.self_test {
+            return;
+        }
+        let name = &topic.name;
+        if let Some(retention) = retention_time(topic)
+            && first_send.saturating_add(retention) < duration
+            && last_send.saturating_add(retention) > duration
+            && !self.may_roll(topic, duration - first_send - retention)
+        {
+            let message = format!(
+                "records of `{name}` expire after {}, but retention deletes nothing while more arrive: no segment is \
+                 closed in time",
+                show_duration(retention)
+            );
+            let hint = format!(
+                "lower `segment.ms`, to {} for example",
+                (retention.as_millis() / 4).max(1)
+            );
+            return self.add(&format!("{path}.retention.ms"), message, hint);
+        }
+        let uncompressed = writers.filter(|group| !group.is_compressed(topic));
+        let bytes = uncompressed.map(|group| {
+            let size = f64::from(group.record_size) * (1.0 - group.tombstones);
+            group.records(Duration::ZERO, duration) * size / group.topics.len() as f64
+        });
+        let per_partition = bytes.sum::<f64>() / f64::from(topic.partitions);
+        if let Some(limit) = topic.config.retention_bytes.get()
+            && topic.config.cleanup_policy.deletes()
+            && per_partition > limit as f64
+            && !self.may_roll(topic, duration)
+        {
+            let message = format!(
+                "partitions of `{name}` outgrow `retention.bytes`, but retention deletes nothing: no segment is closed"
+            );
+            self.add(
+                &format!("{path}.retention.bytes"),
+                message,
+                "lower `segment.bytes` or `segment.ms`",
             );
         }
     }

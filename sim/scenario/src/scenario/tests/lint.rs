@@ -263,6 +263,27 @@ fn records_without_a_key_that_load_one_member_at_a_time() {
 }
 
 #[test]
+fn retention_without_a_closed_segment() {
+    warns(
+        "retention deletes nothing while more arrive",
+        &[("topics", "config = { 'retention.ms' = 20000 }")],
+        &[
+            &[("topics", "config = { 'retention.ms' = 20000, 'segment.ms' = 5000 }")],
+            &[("topics", "config = { 'retention.ms' = 600000 }")],
+            &[("producers", "stop = '5s'")],
+        ],
+    );
+    warns(
+        "outgrow `retention.bytes`",
+        &[("topics", "config = { 'retention.bytes' = 10000 }")],
+        &[
+            &[("topics", "config = { 'retention.bytes' = 10000, 'segment.ms' = 5000 }")],
+            &[("producers", "rate = 1")],
+        ],
+    );
+}
+
+#[test]
 fn a_disk_that_is_too_small() {
     warns(
         "whose disk of 10.0 MB fills",
