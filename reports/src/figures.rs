@@ -32,6 +32,9 @@ pub struct Figures {
     pub peak_lag_group: Option<String>,
     /// When they had it.
     pub peak_lag_at: Option<f64>,
+    /// The lag with which each group, or plain consumers, began whose `start` is late. Peak lag leaves it out.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub starting_lags: BTreeMap<String, u64>,
     /// One for each fault, in the order in which they began.
     pub recoveries: Vec<Recovery>,
     /// The records that were lost, duplicated and so on.
@@ -325,7 +328,12 @@ impl SeedFigures {
     #[must_use]
     pub fn headline(&self) -> Option<String> {
         let part = |figure: Figure| Some(format!("{} {}", figure.name(), self.text(figure)?));
-        let parts: Vec<String> = Figure::ALL.into_iter().filter_map(part).collect();
+        let mut parts: Vec<String> = Figure::ALL.into_iter().filter_map(part).collect();
+        let starting_lags = self.0.iter().flat_map(|trial| &trial.starting_lags);
+        if let Some((name, records)) = starting_lags.max_by_key(|(_, records)| **records) {
+            let bound = if self.0.len() > 1 { "up to " } else { "" };
+            parts.push(format!("{name} started {bound}{} behind", counted(*records, "record")));
+        }
         let scope =
             (self.0.len() == SeedFigures::SEEDS).then(|| format!("first {}: ", counted(self.0.len() as u64, "seed")));
         (!parts.is_empty()).then(|| scope.unwrap_or_default() + &parts.join(" · "))

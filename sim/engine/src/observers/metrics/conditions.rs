@@ -33,6 +33,8 @@ pub struct Conditions {
     pub(super) sticky_runs: SortedMap<String, i64>,
     /// The `count` of each `[[consumers]]` entry.
     pub(super) consumer_counts: SortedMap<String, u32>,
+    /// The `start` of each `[[consumers]]` entry, with its name.
+    pub(super) consumer_starts: Vec<(String, f64)>,
 }
 
 impl Conditions {
@@ -54,6 +56,9 @@ impl Conditions {
             conditions
                 .consumer_counts
                 .insert(consumers.name.clone(), consumers.count);
+            conditions
+                .consumer_starts
+                .push((consumers.name.clone(), consumers.start.as_secs_f64()));
         }
         for workers in &scenario.workers {
             // Outputs keep the keys of their inputs.

@@ -140,6 +140,9 @@ impl<'a> Trial<'a> {
                     figures.peak_lag_at = Some(rounded(peak_at.seconds()));
                     figures.peak_lag_group = Some(name.clone());
                 }
+                if let Some(records) = self.starting_lag(&lag) {
+                    figures.starting_lags.insert(name.clone(), records);
+                }
                 figures.from = figures.from.max(rounded(lag.started.seconds()));
 
                 let own = self.consumer_backlog(&lag);

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use broker_core::sorted::SortedSet;
 
-use super::{Trial, with_margin};
+use super::{Lag, Trial, with_margin};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::Curve;
 use crate::observers::metrics::steps::{Steps, from_seconds};
@@ -14,8 +14,21 @@ use crate::scenario::measures::Quantity;
 const JOINING: f64 = 15.0;
 /// Lag that is left this long after a group has formed is its own. Without a limit, a longer trial could hide more.
 const DRAINING: Duration = Duration::from_secs(20);
+/// Readers that start this many seconds into a trial find more than the backlog of an ordinary start-up.
+const LATE: f64 = 10.0;
 
 impl Trial<'_> {
+    /// The backlog that readers with a late `start` began with, if it is higher than their peak lag after start-up.
+    pub(super) fn starting_lag(&self, lag: &Lag<'_>) -> Option<u64> {
+        let conditions = &self.series.conditions;
+        let starts = conditions.worker_starts.iter().chain(&conditions.consumer_starts);
+        let own_starts = starts.filter(|(name, _)| name == lag.name).map(|(_, start)| *start);
+        let start = from_seconds(own_starts.reduce(f64::min).filter(|start| *start >= LATE)?);
+        let highest = |from, until| Curve::level(lag.records, from, until).highest().1;
+        let backlog = highest(start.min(lag.started), lag.started);
+        (backlog > highest(lag.started, self.exact.end)).then_some(backlog as u64)
+    }
+
     /// When the first members of a group all had partitions, or consumers got their first record.
     pub(super) fn joined(&self, name: &str) -> Option<SimTime> {
         let Some(group) = self.series.groups.iter().find(|group| group.group == name) else {
