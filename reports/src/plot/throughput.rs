@@ -5,8 +5,9 @@ use super::marks;
 use super::scene::{Colour, Scene, Text};
 use super::sheet::{INK, LEGEND, QUIET, RIGHT, SMALL};
 use crate::chart;
+use crate::figures::Figure;
 use crate::numbers::rate;
-use crate::record::RunRecord;
+use crate::record::{RunRecord, Throughput};
 
 /// While all goes well the lines are one: each is narrower and darker than the one below it, so that all stay
 /// in sight, in every kind of colour blindness and in print.
@@ -14,32 +15,29 @@ const PRODUCED: (Colour, f64) = (Colour::hex(0x8e_c9e8), 6.5);
 const COMMITTED: (Colour, f64) = (Colour::hex(0xe0_7b14), 3.5);
 const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.4);
 const PROCESSED: (Colour, f64) = (Colour::hex(0x00_9e73), 1.4);
+const FAILED: (Colour, f64) = (Colour::hex(0xb0_0020), 1.4);
+/// Beside failures, useful work is the line to follow.
+const PROCESSED_BESIDE_FAILED: (Colour, f64) = (PROCESSED.0, 3.0);
 
-/// What the lines count. Elsewhere in Kafka, "produced" may imply success, and "committed" may be about offsets.
-const MEANINGS: [&str; 4] = [
-    "sent, even if not yet acked",
-    "below the high watermark",
-    "returned by poll",
-    "without repeats and retries",
-];
+/// A line with its entry in the legend.
+struct Line<'a> {
+    name: &'static str,
+    /// What it counts. Elsewhere in Kafka, "produced" may imply success, and "committed" may be about offsets.
+    meaning: &'static str,
+    rates: &'a [f64],
+    style: (Colour, f64),
+}
 
 /// Said below a plot whose values go beyond its axis.
 pub(super) const CUT: &str = "peaks exceed the axis";
 
 /// The plot of a run's throughput.
 pub fn scene(record: &RunRecord) -> Scene {
-    let mut series = vec![
-        ("produced", &record.throughput.produced, PRODUCED),
-        ("committed", &record.throughput.committed, COMMITTED),
-        ("consumed", &record.throughput.consumed, CONSUMED),
-    ];
-    let useful = &record.operations.useful_throughput;
-    if !useful.is_empty() && record.totals.consumed > 0 && *useful != record.throughput.consumed {
-        series.push(("processed", useful, PROCESSED));
-    }
+    let failed = failed_rates(record);
+    let series = lines(record, &failed);
     let range = &record.operations.useful_range;
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
-    let drawn = series.iter().map(|(_, rates, _)| &rates[..]).chain([&highest[..]]);
+    let drawn = series.iter().map(|line| line.rates).chain([&highest[..]]);
     let max = chart::rate_axis_of(record, drawn.clone());
     let subtitle = format!("per {} s interval", record.bucket_seconds);
     let values = Values {
@@ -65,7 +63,23 @@ pub fn scene(record: &RunRecord) -> Scene {
         .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
     marks::range(&mut scene, pairs, PROCESSED.0.alpha(0.3));
     let mut y = frame.legend_top();
-    for ((name, rates, (colour, width)), meaning) in series.iter().copied().zip(MEANINGS) {
+    let headline = record
+        .details
+        .figures
+        .trials()
+        .first()
+        .and_then(|trial| trial.useful_throughput);
+    let useful = series.iter().rposition(|line| line.rates == record.useful_throughput());
+    for (
+        index,
+        &Line {
+            name,
+            meaning,
+            rates,
+            style: (colour, width),
+        },
+    ) in series.iter().enumerate()
+    {
         if max > 0.0 {
             let points = rates
                 .iter()
@@ -79,7 +93,12 @@ pub fn scene(record: &RunRecord) -> Scene {
         let peak = rates.iter().copied().fold(0.0, f64::max);
         scene.text(Text::new((left, y + 19.0), 13.0, QUIET, meaning));
         if max > 0.0 {
-            let figures = format!("peak {}, mean {}", rate(peak), rate(mean_while_active(rates)));
+            // A mean that includes the draining after the load would contradict the terminal.
+            let mean = match headline.filter(|_| useful == Some(index)) {
+                Some(throughput) => format!("throughput {}", Figure::Throughput.show(throughput)),
+                None => format!("mean {}", rate(mean_while_active(rates))),
+            };
+            let figures = format!("peak {}, {mean}", rate(peak));
             scene.text(Text::new((left, y + 36.0), 13.0, QUIET, figures));
         }
         y += 60.0;
@@ -95,6 +114,59 @@ pub fn scene(record: &RunRecord) -> Scene {
         scene.text(Text::new((LEGEND, y + 16.0), SMALL, QUIET, CUT));
     }
     scene
+}
+
+fn lines<'a>(record: &'a RunRecord, failed: &'a [f64]) -> Vec<Line<'a>> {
+    let line = |name, meaning, rates: &'a [f64], style| Line {
+        name,
+        meaning,
+        rates,
+        style,
+    };
+    let Throughput {
+        produced,
+        committed,
+        consumed,
+    } = &record.throughput;
+    let useful = &record.operations.useful_throughput;
+    if !useful.is_empty() && failed.iter().any(|rate| *rate > 0.0) {
+        // Polls return a retry again and again until it is due, which would dwarf all other lines.
+        return vec![
+            line("produced", "with retries and dead letters", produced, PRODUCED),
+            line("committed", "with retries and dead letters", committed, COMMITTED),
+            line("failed", "retried or given up", failed, FAILED),
+            line(
+                "processed",
+                "without repeats and retries",
+                useful,
+                PROCESSED_BESIDE_FAILED,
+            ),
+        ];
+    }
+    let mut lines = vec![
+        line("produced", "sent, even if not yet acked", produced, PRODUCED),
+        line("committed", "below the high watermark", committed, COMMITTED),
+        line("consumed", "returned by poll", consumed, CONSUMED),
+    ];
+    if !useful.is_empty() && record.totals.consumed > 0 && useful != consumed {
+        lines.push(line("processed", "without repeats and retries", useful, PROCESSED));
+    }
+    lines
+}
+
+/// The records a second that workers handed to a retry topic, or gave up on.
+fn failed_rates(record: &RunRecord) -> Vec<f64> {
+    let mut failed = vec![0.0; record.throughput.produced.len()];
+    for rates in record
+        .groups
+        .iter()
+        .flat_map(|group| [&group.retried, &group.dead_lettered])
+    {
+        for (sum, rate) in failed.iter_mut().zip(rates) {
+            *sum += rate;
+        }
+    }
+    failed
 }
 
 /// Marks the peaks that the axis cuts off, and returns whether there are any.
