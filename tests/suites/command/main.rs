@@ -43,6 +43,7 @@ mod runs;
 #[path = "../seeded.rs"]
 mod seeded;
 mod selection;
+mod stale;
 mod stand_in;
 mod sweeps;
 mod traces;
@@ -70,6 +71,7 @@ fn main() -> ExitCode {
     let rooms = [
         runs::TESTS,
         sweeps::TESTS,
+        stale::TESTS,
         replays::TESTS,
         diagnosis::TESTS,
         report::TESTS,
