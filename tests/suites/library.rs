@@ -22,6 +22,7 @@ mod own_trials;
 mod past_duration;
 mod record_format;
 mod records;
+mod renaming;
 mod repeats;
 mod schema;
 mod seeded;

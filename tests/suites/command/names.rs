@@ -9,6 +9,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     files_stay_in_the_output_folder,
     a_name_cannot_start_a_line_or_a_workflow_command,
     a_shell_reads_the_replay_command_back,
+    any_group_id_survives_a_kept_file_a_drill_and_shrinking,
 ];
 
 const SCENARIO: &str = "teaches = \"loses\"\ntopics = [{ name = \"orders\" }]\nseeds = \"0..1\"\n";
@@ -95,4 +96,28 @@ fn a_shell_reads_the_replay_command_back(place: &Place) {
         let shell = Said::by(Command::new("bash").args(["-c", &script]).current_dir(&place.0)).ended(0);
         assert_eq!(shell.out, format!("replay|{file}|--seed|0|"));
     }
+}
+
+fn any_group_id_survives_a_kept_file_a_drill_and_shrinking(place: &Place) {
+    let scenario = r#"
+        duration = "12s"
+        cluster = { config = { "offsets.topic.num.partitions" = 1 } }
+        topics = [{ name = "orders" }]
+        producers = [{ name = "shop", topic = "orders", rate = 4 }]
+        workers = [{ name = "billing", count = 2, group = 'ID', topics = ["orders"] }]
+        faults = [{ at = "5s", for = "1s", when = 'lag(ID) >= 1', pause = 'the coordinator of ID' }]
+        measures = [{ that = 'lag(ID)', below = 1 }]"#;
+    place.write("group.toml", &scenario.replace("ID", r#"CORP\svc "billing" (é, >= 1)"#));
+    let digest = |said: Said| said.ended(1).json()[0]["digest"].clone();
+    let first = digest(place.real("run group.toml --seed 0 --out out --json"));
+    assert_eq!(
+        digest(place.real("replay out/group/0/scenario.toml --seed 0 --json")),
+        first
+    );
+    place.real("shrink group.toml --seed 0 --to small.toml").ended(1);
+    place.real("replay small.toml").ended(1).prints("reproduced");
+    place
+        .real("drill group.toml --only broker-crash --no-cures --out drill")
+        .ended(1)
+        .prints(r"CORP\svc");
 }
