@@ -29,6 +29,7 @@ mod figures;
 mod grids;
 mod hunts;
 mod judging;
+mod labels;
 mod live;
 mod names;
 mod operations;
@@ -76,6 +77,7 @@ fn main() -> ExitCode {
         diagnosis::TESTS,
         report::TESTS,
         figures::TESTS,
+        labels::TESTS,
         traces::TESTS,
         endings::TESTS,
         catalogue::TESTS,

@@ -1,0 +1,92 @@
+//! Labels and plots say what happened.
+
+use reports::chart;
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    labels_blame_a_group_for_overload_but_not_for_records_without_a_key,
+    labels_name_idle_retention_and_the_backlog_of_a_late_group,
+    labels_of_recovery_stand_where_the_drawn_lag_is_normal,
+    labels_of_throughput_set_retries_apart,
+];
+
+fn labels_blame_a_group_for_overload_but_not_for_records_without_a_key(place: &Place) {
+    let scenario = "duration = '60s'
+        warm_start = true
+        topics = [{ name = 'urls', partitions = 4 }]
+        producers = [{ name = 'frontier', topic = 'urls', rate = 20 }]
+        workers = [{ name = 'crawler', count = 4, topics = ['urls'], processing = '100ms' }]";
+    place.write("s.toml", scenario);
+    let said = place.real("run s.toml --seeds 0..6").ended(0);
+    said.prints("go to one partition at a time");
+    assert!(!said.out.contains("cannot keep up"), "{}", said.out);
+
+    // These can process 17 records a second.
+    place.write("s.toml", &scenario.replace("100ms", "235ms"));
+    let said = place.real("run s.toml --seeds 0..6 --json").ended(0);
+    for line in said.json() {
+        assert!(line.to_string().contains(r#""overloaded_trials":1"#), "{line}");
+    }
+    said.prints("crawler cannot keep up");
+    assert!(!said.err.contains("one partition at a time"), "{}", said.err);
+}
+
+fn labels_name_idle_retention_and_the_backlog_of_a_late_group(place: &Place) {
+    let scenario = "duration = '70s'
+        cluster = { config = { 'log.retention.check.interval.ms' = 5000 } }
+        topics = [{ name = 'events', partitions = 1, config = { 'retention.ms' = 20000 } }]
+        producers = [{ name = 'app', topic = 'events', rate = 5 }]
+        workers = [{ name = 'replay', topics = ['events'], start = '60s' }]";
+    let run = |scenario: &str| {
+        place.write("s.toml", scenario);
+        let said = place.real("run s.toml --seed 0 --json --no-keep").ended(0);
+        let backlog = said.json()[0]["figures"][0]["starting_lags"]["replay"].as_u64();
+        (backlog, said)
+    };
+    let (backlog, said) = run(scenario);
+    assert!((270..370).contains(&backlog.unwrap()), "{backlog:?}");
+    said.prints("retention deletes nothing")
+        .prints("lower `segment.ms`")
+        .prints(&format!("replay started {} records behind", backlog.unwrap()));
+
+    let (backlog, said) = run(&scenario.replace("20000", "20000, 'segment.ms' = 5000"));
+    assert!((80..200).contains(&backlog.unwrap()), "{backlog:?}");
+    assert!(!said.err.contains("deletes nothing"), "{}", said.err);
+    assert_eq!(run(&scenario.replace("'60s'", "'0s'")).0, None);
+}
+
+fn labels_of_recovery_stand_where_the_drawn_lag_is_normal(place: &Place) {
+    for name in ["tour/01-crash-acks-all", "tour/04-consumer-dies"] {
+        place.real(&format!("run shipped:{name} --seed 0 --out out")).ended(0);
+        let record = reports::record::load(&place.0.join(format!("out/{name}/0/record.json"))).unwrap();
+        let (recovered, mark) = (record.recovered_at().unwrap(), chart::recovery_mark(&record).unwrap());
+        assert!((recovered..recovered + 2.0).contains(&mark), "{recovered}, {mark}");
+        let peaks = record.lag_peaks().into_values().next().unwrap();
+        let drawn_at = |seconds: f64| peaks[(seconds / record.bucket_seconds) as usize - 1];
+        assert!(drawn_at(recovered) > 400 && drawn_at(mark) < 120, "{name}: {peaks:?}");
+    }
+}
+
+fn labels_of_throughput_set_retries_apart(place: &Place) {
+    let scenario = "duration = '20s'
+        topics = [{ name = 'orders' }, { name = 'retry' }, { name = 'dlq' }]
+        producers = [{ name = 'shop', topic = 'orders', rate = 20 }]
+        [[workers]]
+        name = 'billing'
+        topics = ['orders']
+        program = 'retry-topic'
+        retry_topic = 'retry'
+        dead_letter_topic = 'dlq'
+        failure = 0.5";
+    place.write("s.toml", scenario);
+    place.draw_plots();
+    let said = place.real("run s.toml --seed 0 --out out").ended(0);
+    let (_, rest) = said.out.split_once("    throughput ").unwrap();
+    let (headline, _) = rest.split_once("/s").unwrap();
+    assert!((15.0..22.0).contains(&headline.parse::<f64>().unwrap()), "{headline}");
+    let plot = place.text("out/s/0/throughput.svg");
+    assert!(plot.contains(&format!("throughput {headline}/s")));
+    assert!(plot.contains("with retries and dead letters") && !plot.contains("returned by poll"));
+}
