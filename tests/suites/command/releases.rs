@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::fs::{self, File};
-use std::io::{BufReader, Write};
+use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -28,10 +28,15 @@ pub const TESTS: &[(&str, Test)] = tests![
     released_0_6_files_open_whole,
     released_0_8_files_open_whole,
     released_0_9_files_open_whole,
+    released_0_10_files_open_whole,
+    released_0_10_drill_opens_whole_and_serves_as_a_baseline,
+    released_0_10_run_opens_whole_and_serves_as_a_baseline,
     released_0_9_run_opens_whole_and_serves_as_a_baseline,
     released_0_7_recording_in_virtual_time_keeps_its_verdict,
     released_0_8_recording_in_virtual_time_keeps_its_verdict,
     released_0_9_recording_in_virtual_time_keeps_its_verdict,
+    released_0_10_recording_in_virtual_time_keeps_its_verdict,
+    released_recordings_with_a_database_keep_their_findings,
 ];
 
 /// These need virtual time.
@@ -41,9 +46,11 @@ pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_0_7_hunt_with_derived_faults_resumes,
     released_0_8_hunt_with_derived_faults_resumes,
     released_0_9_hunt_with_derived_faults_resumes,
+    released_0_10_hunt_with_derived_faults_resumes,
+    released_0_10_known_findings_are_still_accepted,
 ];
 
-const VERSIONS: [&str; 4] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0"];
+const VERSIONS: [&str; 5] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"];
 /// The binary of the release, to write the latest archive with.
 const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
 
@@ -85,8 +92,17 @@ topics = ["orders"]
 consumer = { "session.timeout.ms" = 6000, "heartbeat.interval.ms" = 1000 }
 "#;
 
+/// A drill finds that it loses records, and a cure.
+const ACKS_1: &str = r#"
+cluster.config = { "min.insync.replicas" = 2, "offsets.topic.num.partitions" = 1 }
+topics = [{ name = "orders", partitions = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 10, config = { acks = 1 } }]
+workers = [{ name = "billing", topics = ["orders"] }]
+"#;
+const DRILL: &str = "drill scenarios/acks-1.toml --only broker-crash";
+
 /// The output folder, the command, and its exit code.
-const COMMANDS: [(&str, &str, i32); 8] = [
+const COMMANDS: [(&str, &str, i32); 9] = [
     ("run", "run scenarios/duplicates.toml --seed 0 --shard 1/1", 1),
     ("shrink", "shrink scenarios/duplicates.toml --seed 0", 1),
     ("why", "why scenarios/duplicates.toml --seed 0 --reruns 2", 1),
@@ -95,6 +111,7 @@ const COMMANDS: [(&str, &str, i32); 8] = [
     ("replay", "replay exec/empty/0", 0),
     ("share", "run scenarios/queue.toml --seed 0", 0),
     ("seeds", "run scenarios/dead-worker.toml --seeds 0..6 --shard 1/1", 0),
+    ("drill", DRILL, 1),
 ];
 
 /// `billing` is a link to this executable.
@@ -124,6 +141,8 @@ struct Release {
     recording: Vec<u8>,
     /// The `hunt.json` of [`SERVICE_HUNT`].
     hunt: String,
+    /// The `known-findings.toml` that this hunt suggested, with a reason.
+    known_findings: String,
 }
 
 fn archive(version: &str) -> PathBuf {
@@ -140,9 +159,12 @@ fn freeze(binary: &Path, place: &Place) {
         files: files(binary, place),
         service_files: service_files(binary, place),
         recording: fs::read(place.0.join(SERVICE_TRIAL).join("traffic.bin")).unwrap(),
-        hunt: String::new(),
+        ..Release::default()
     };
-    trial(binary, place, &format!("{SERVICE_HUNT} --trials 20")).ended(1);
+    let said = trial(binary, place, &format!("{SERVICE_HUNT} --trials 20")).ended(1);
+    let (_, suggestion) = said.out.split_once("give a reason:\n\n").unwrap();
+    let (entries, _) = suggestion.split_once("reason = ").unwrap();
+    latest.known_findings = format!("{entries}reason = \"SHOP-12\"\n");
     latest.hunt = fs::read_to_string(place.0.join("derived/hunt.json")).unwrap();
     let [earlier @ .., version] = VERSIONS;
     for earlier in earlier.map(release) {
@@ -214,6 +236,7 @@ fn files(binary: &Path, place: &Place) -> Files {
     place.write("scenarios/empty.toml", "");
     place.write("scenarios/queue.toml", QUEUE);
     place.write("scenarios/dead-worker.toml", DEAD_WORKER);
+    place.write("scenarios/acks-1.toml", ACKS_1);
     for (folder, command, exit) in COMMANDS {
         let (verb, arguments) = command.split_once(' ').unwrap();
         let said = trial(binary, place, &format!("{verb} --out {folder} --json {arguments}")).ended(exit);
@@ -388,9 +411,38 @@ fn released_0_9_files_open_whole(place: &Place) {
     assert_opens_whole(place, "share/queue/0", &["timeline"]);
 }
 
+fn released_0_10_files_open_whole(place: &Place) {
+    assert_files_open_whole(place, "0.10.0");
+    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+}
+
+fn released_0_10_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    unpack(place, &release("0.10.0").files);
+    place.real("merge drill --out merged").ended(1).prints("Cure: acks=all");
+    assert_keeps_values(&stored(place, "drill/drill.json"), &stored(place, "merged/drill.json"));
+    place.real("report drill").ended(0);
+    place.real("lint drill/cured.toml").ended(0);
+
+    place.write("scenarios/acks-1.toml", ACKS_1);
+    let compared = format!("{DRILL} --no-cures --baseline drill --out compared");
+    place.real(&compared).ended(0);
+    place
+        .real(&format!("{compared} --set topics.orders.replication_factor=1"))
+        .ended(1)
+        .prints("worse than the baseline");
+}
+
 fn released_0_9_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    assert_run_opens_whole_and_serves_as_a_baseline(place, "0.9.0");
+}
+
+fn released_0_10_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    assert_run_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
+}
+
+fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str) {
     place.draw_plots();
-    unpack(place, &release("0.9.0").files);
+    unpack(place, &release(version).files);
     place.real("merge seeds --out merged").ended(0);
     let curves = |folder: &str| stored(place, &format!("{folder}/curves.json"))["scenarios"].take();
     let band = curves("seeds").as_object().unwrap().values().next().unwrap().clone();
@@ -441,6 +493,43 @@ fn released_0_9_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
     assert_recording_keeps_its_verdict(place, "0.9.0");
 }
 
+fn released_0_10_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    assert_recording_keeps_its_verdict(place, "0.10.0");
+}
+
+fn released_recordings_with_a_database_keep_their_findings(place: &Place) {
+    // Databases came with 0.8.0.
+    for version in &VERSIONS[2..] {
+        let folder = format!("database-{version}");
+        fs::create_dir(place.0.join(&folder)).unwrap();
+        for file in fs::read_dir(archive(version).with_file_name(&folder)).unwrap() {
+            let packed = file.unwrap().path();
+            let mut unpacked = File::create(place.0.join(&folder).join(packed.file_stem().unwrap())).unwrap();
+            io::copy(&mut GzDecoder::new(File::open(packed).unwrap()), &mut unpacked).unwrap();
+        }
+        assert_opens_whole(place, &folder, &["timeline"]);
+        let said = place.real(&format!("replay {folder} --json"));
+        said.prints(&format!("stored verdict of Trial {version}"))
+            .prints("duplicate-output");
+        let line = &said.json()[0];
+        assert_eq!(line["verdict"], "violation");
+        assert_eq!(
+            line["digest"],
+            stored(place, &format!("{folder}/record.json"))["digest"]
+        );
+        said.ended(if line["repeated"] == false { 3 } else { 1 });
+
+        // The recording has no clients for so many programs.
+        let scenario = format!("{folder}/scenario.toml");
+        let more = "\n[[programs]]\nname = 'more'\ncommand = 'true'\ncount = 9\n";
+        place.write(&scenario, &(place.text(&scenario) + more));
+        place
+            .real(&format!("replay {folder}"))
+            .ended(64)
+            .prints("is not the scenario that it was recorded with");
+    }
+}
+
 fn assert_recording_keeps_its_verdict(place: &Place, version: &str) {
     let release = release(version);
     unpack(place, &release.service_files);
@@ -467,6 +556,24 @@ fn released_0_8_hunt_with_derived_faults_resumes(place: &Place) {
 #[cfg(virtual_time)]
 fn released_0_9_hunt_with_derived_faults_resumes(place: &Place) {
     assert_hunt_resumes(place, "0.9.0");
+}
+
+#[cfg(virtual_time)]
+fn released_0_10_hunt_with_derived_faults_resumes(place: &Place) {
+    assert_hunt_resumes(place, "0.10.0");
+}
+
+#[cfg(virtual_time)]
+fn released_0_10_known_findings_are_still_accepted(place: &Place) {
+    let release = release("0.10.0");
+    write_service(place);
+    unpack(place, &[("derived/hunt.json".to_owned(), Some(release.hunt))].into());
+    place.write("known-findings.toml", &release.known_findings);
+    place
+        .real(&format!("{SERVICE_HUNT} --trials 1"))
+        .ended(0)
+        .prints("nothing new")
+        .prints("SHOP-12");
 }
 
 #[cfg(virtual_time)]

@@ -38,3 +38,10 @@ mod v0_9 {
     mod reports;
     mod sim;
 }
+
+/// What 0.10.0 adds, except in the core.
+#[rustfmt::skip]
+mod v0_10 {
+    mod reports;
+    mod sim;
+}
