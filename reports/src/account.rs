@@ -4,6 +4,7 @@
 //! renders it. `docs/records.md` defines the counts.
 
 mod amount;
+mod names;
 mod text;
 
 use std::collections::BTreeMap;

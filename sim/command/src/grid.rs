@@ -62,8 +62,11 @@ pub fn expand<E: From<GridError>>(
                 cell.scenario.clone_from(&base.scenario.name);
                 cell.index = index;
                 let scenario = &loaded.scenario;
-                cell.has_bounded_checks =
-                    !scenario.forbid.is_empty() || !scenario.at_most.is_empty() || !scenario.at_least.is_empty();
+                cell.has_bounded_checks = !scenario.forbid.is_empty()
+                    || !scenario.at_most.is_empty()
+                    || !scenario.at_least.is_empty()
+                    || !scenario.counts_at_most.is_empty()
+                    || !scenario.counts_at_least.is_empty();
                 cell.settings = settings.iter().map(|it| (it.key().into(), it.value().into())).collect();
                 cells.insert(loaded.scenario.name.clone(), (cell, overrides));
             }

@@ -520,6 +520,8 @@ pub fn scenario(contract: Contract) -> Scenario {
         expect: Expectation::Pass,
         forbid: Vec::new(),
         allow: Vec::new(),
+        counts_at_most: Default::default(),
+        counts_at_least: Default::default(),
         at_most: Bounds::new(),
         at_least: Bounds::new(),
         deployable: true,

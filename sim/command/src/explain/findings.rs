@@ -1,11 +1,48 @@
-//! Checks, and the planted defects that they find.
+//! Counts of records, checks, and the planted defects that they find.
 
 use core::fmt::Write as _;
 
 use broker_core::config::Quirks;
+use reports::account::Count;
 use sim_history::verdict::{CAUGHT, Check, Clause, Weakness};
 use sim_scenario::scenario::keys::TOP;
 use sim_scenario::toml_file::keys::Default;
+
+use crate::columns::columns;
+
+/// Lists the counts of records.
+pub fn counts() -> String {
+    let rows = Vec::from_iter(Count::ALL.iter().map(|count| (count.key(), count.meaning())));
+    columns(
+        "counts, for `forbid`, `at_most`, `at_least` and `expect`: the records that",
+        &rows,
+    )
+}
+
+/// What there is to say of a count of records.
+pub fn count(count: Count) -> String {
+    let key = count.key();
+    let owners = if count.is_of_groups() { "groups" } else { "topics" };
+    let mut text = format!("{key} (count)\n  Records that {}.\n", count.meaning());
+    let _ = writeln!(
+        text,
+        "  In a scenario, summed over all {owners}, whatever Kafka allows:"
+    );
+    let examples = [
+        (format!("forbid = [\"{key}\"]"), "it must be 0 in every trial"),
+        (format!("at_most = {{ {key} = 20 }}"), "the most in one trial"),
+        (format!("at_least = {{ {key} = 1 }}"), "the least in every trial"),
+        (format!("expect = [\"{key}\"]"), "it must be above 0 in some trial"),
+    ];
+    let widest = examples.iter().map(|(line, _)| line.len()).max().unwrap_or(0);
+    for (line, meaning) in examples {
+        let _ = writeln!(text, "    {line:<widest$}  # {meaning}");
+    }
+    if !count.checks().is_empty() {
+        let _ = writeln!(text, "  Checks that explain it: {}.", count.checks().join(", "));
+    }
+    text + "  See docs/records.md.\n"
+}
 
 /// What there is to say of a check.
 pub fn check(check: Check) -> String {

@@ -282,7 +282,8 @@ fn written_as(takes: Type) -> Option<&'static str> {
         Type::Target => "a target is written like \"broker 2\" or \"leader of orders/0\": trial explain targets",
         Type::Api => "APIs have Kafka's names: trial explain apis",
         Type::Measured => "what can be measured: trial explain measures",
-        Type::Check | Type::Counts => "checks are named by id or name: trial list",
+        Type::Check => "checks are named by id or name: trial list",
+        Type::Count | Type::Counts => "counts: trial explain counts; checks are named by id or name: trial list",
         Type::Quirk => "quirks: trial list",
         Type::Settings(settings) => match settings.kind {
             Kind::Broker => "Kafka's settings: trial explain cluster.config",

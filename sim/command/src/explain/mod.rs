@@ -15,6 +15,7 @@ mod settings;
 mod tests;
 
 use broker_core::config::Quirks;
+use reports::account::Count;
 use sim_engine::follow;
 use sim_engine::load::shipped;
 use sim_history::verdict::{Check, Clause, Weakness};
@@ -62,6 +63,8 @@ fn explanation(name: &str) -> Result<String, String> {
     let mut texts = Vec::new();
     texts.extend(glossary::named(name));
     texts.extend(absent::named(name));
+    texts.extend(Count::from_name(name).map(findings::count));
+    texts.extend((name == "counts").then(findings::counts));
     texts.extend(Check::from_name(name).map(findings::check));
     let is_meant = |weakness: &Weakness| name == "weaknesses" || name == weakness.name();
     texts.extend(Weakness::ALL.iter().copied().filter(is_meant).map(findings::weakness));
@@ -99,8 +102,11 @@ fn explanation(name: &str) -> Result<String, String> {
 }
 
 fn unknown(name: &str) -> String {
-    let topics = meanings::NAMES.iter().copied().chain(["follow", "weaknesses"]);
-    let checks = Check::names();
+    let topics = meanings::NAMES
+        .iter()
+        .copied()
+        .chain(["counts", "follow", "weaknesses"]);
+    let checks = Count::ALL.iter().map(|count| count.key()).chain(Check::names());
     let quirks = Quirks::ALL.iter().map(|(name, _)| *name);
     let shipped = shipped::all()
         .iter()

@@ -80,6 +80,14 @@ fn text(loaded: &Loaded) -> String {
             let _ = writeln!(text, "  in each trial {what}: {count} {}", check.title());
         }
     }
+    for (what, bounds) in [
+        ("at most", &scenario.counts_at_most),
+        ("at least", &scenario.counts_at_least),
+    ] {
+        for (count, records) in bounds {
+            let _ = writeln!(text, "  in each trial {what}: {records} {}", count.key());
+        }
+    }
     let _ = writeln!(
         text,
         "  allowed: anomalies that Kafka permits under these settings and faults; see `trial explain CHECK`"

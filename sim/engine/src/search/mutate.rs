@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 use broker_core::random::Random;
 use sim_scenario::faults::{PlannedFault, Target};
-use sim_scenario::scenario::{Bounds, Scenario, parse_fault, validate};
+use sim_scenario::scenario::{Bounds, CountBounds, Scenario, parse_fault, validate};
 use sim_scenario::toml_file::reader::Marks;
 use sim_scenario::toml_file::writer;
 
@@ -43,6 +43,8 @@ impl Mutation<'_> {
                 measures: Vec::new(),
                 at_least: Bounds::default(),
                 at_most: Bounds::default(),
+                counts_at_least: CountBounds::default(),
+                counts_at_most: CountBounds::default(),
                 failure: None,
                 ..parent.clone()
             };

@@ -1,9 +1,14 @@
 //! What must come out of the trials, as a scenario file says it: `expect`, `forbid`, `allow`, `at_most`, `at_least`.
+//!
+//! All but `allow` take the names of counts of records as well as those of checks. Lists hold a count by its key, and a
+//! check by its id.
 
 use std::collections::BTreeMap;
 
+use reports::account::Count;
+
 use crate::nearest::nearest;
-use crate::toml_file::reader::{Named, Value};
+use crate::toml_file::reader::{Named, Table, Value};
 use crate::toml_file::writer::{inline, text, texts};
 use crate::verdict::{Check, Weakness};
 
@@ -13,15 +18,27 @@ pub enum Expectation {
     /// No violation; anomalies that the contract allows are counted.
     #[default]
     Pass,
-    /// The named checks must each be found (as a violation or as allowed) in at least one of the scenario's trials,
-    /// and no other check may be violated in any.
+    /// The named counts and checks must each show (as a violation or as allowed) in at least one of the scenario's
+    /// trials, and no other check may be violated in any.
     Finds(Vec<String>),
 }
 
 /// Numbers of findings of one trial, by check: violations, and what the contract allows.
 pub type Bounds = BTreeMap<Check, u64>;
 
+/// Numbers of records of one trial, summed over its topics or groups.
+pub type CountBounds = BTreeMap<Count, u64>;
+
 impl Expectation {
+    /// The keys of the counts and the ids of the checks that must show.
+    #[must_use]
+    pub fn names(&self) -> &[String] {
+        match self {
+            Expectation::Pass => &[],
+            Expectation::Finds(names) => names,
+        }
+    }
+
     /// As it stands behind `expect`.
     pub(super) fn write(&self) -> String {
         match self {
@@ -33,7 +50,7 @@ impl Expectation {
 
 /// Reads `at_most`.
 pub(super) fn at_most(value: &Value<'_>, forbid: &[String]) -> Bounds {
-    counts(bounds(value, "reprocessed = 20", forbid))
+    counts(bounds(value, "repeated = 20", forbid))
 }
 
 /// Reads `at_least`, which must be possible together with `at_most`.
@@ -51,9 +68,54 @@ pub(super) fn at_least(value: &Value<'_>, forbid: &[String], at_most: &Bounds) -
     counts(at_least)
 }
 
-/// Writes either of them.
-pub(super) fn write_bounds(bounds: &Bounds) -> String {
-    inline(bounds.iter().map(|(check, count)| format!("{} = {count}", check.id())))
+/// Reads the counts in `at_most`.
+pub(super) fn counts_at_most(top: &Table<'_>, forbid: &[String]) -> Option<CountBounds> {
+    let bounds = count_bounds(top, "at_most", forbid)?.into_iter();
+    Some(bounds.map(|(_, count, most)| (count, most)).collect())
+}
+
+/// Reads the counts in `at_least`, which must be possible together with `at_most`.
+pub(super) fn counts_at_least(top: &Table<'_>, forbid: &[String], at_most: &CountBounds) -> Option<CountBounds> {
+    let mut at_least = CountBounds::new();
+    for (entry, count, least) in count_bounds(top, "at_least", forbid)? {
+        if let Some(most) = at_most.get(&count).filter(|most| least > **most) {
+            let message = format!("`{}` cannot be at least {least} and at most {most}", entry.name);
+            entry.problem(message, "lower `at_least`, or raise `at_most`");
+        }
+        at_least.insert(count, least);
+    }
+    Some(at_least)
+}
+
+/// The entries of a key that name counts. [`bounds`] reads the others, and reports a value that is no table.
+fn count_bounds<'a>(top: &Table<'a>, key: &str, forbid: &[String]) -> Option<Vec<(Named<'a>, Count, u64)>> {
+    let mut bounds: Vec<(Named<'a>, Count, u64)> = Vec::new();
+    for entry in top.get(key).filter(Value::is_table)?.named("")? {
+        let Some(count) = Count::from_name(entry.name) else {
+            continue;
+        };
+        let limit = if entry.value.is_zero() {
+            Some(0)
+        } else {
+            entry.value.count()
+        };
+        if forbid.iter().any(|name| name == count.key()) {
+            let message = format!("`{}` is forbidden, and has a bound", entry.name);
+            entry.problem(message, "remove the bound, or remove the count from `forbid`");
+        } else if bounds.iter().any(|(_, before, _)| *before == count) {
+            let message = format!("`{}` has a bound already", count.key());
+            entry.problem(message, "both spellings mean one count: remove one of them");
+        }
+        bounds.extend(limit.map(|limit| (entry, count, limit)));
+    }
+    Some(bounds)
+}
+
+/// Writes `at_most` or `at_least`.
+pub(super) fn write_bounds(checks: &Bounds, counts: &CountBounds) -> String {
+    let counts = counts.iter().map(|(count, limit)| (count.key(), limit));
+    let checks = checks.iter().map(|(check, limit)| (check.id(), limit));
+    inline(counts.chain(checks).map(|(name, limit)| format!("{name} = {limit}")))
 }
 
 fn counts(bounds: Vec<Bound<'_>>) -> Bounds {
@@ -70,12 +132,12 @@ pub(super) fn expected(value: &Value<'_>) -> Expectation {
                 "write `expect = \"pass\"` if nothing should be found",
             );
         }
-        return Expectation::Finds(names.iter().filter_map(check).collect());
+        return Expectation::Finds(names.iter().filter_map(stored_name).collect());
     }
     match value.text() {
         Some("pass") | None => Expectation::Pass,
         Some(name) => {
-            let hint = match Check::from_name(name) {
+            let hint = match required_id(name) {
                 Some(_) => format!("write a list: `expect = [\"{name}\"]`"),
                 None => "write `\"pass\"`, or a list of checks: `[\"lost-write\"]`".to_owned(),
             };
@@ -90,7 +152,7 @@ pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> 
     let values = value.list().unwrap_or_default();
     let mut names = Vec::new();
     for value in &values {
-        let Some(name) = check(value) else { continue };
+        let Some(name) = stored_name(value) else { continue };
         if matches!(expect, Expectation::Finds(expected) if expected.contains(&name)) {
             let message = format!("`{}` is expected and forbidden", value.text().unwrap_or_default());
             value.problem(message, "remove it from `expect`, or from `forbid`");
@@ -121,12 +183,17 @@ pub(super) fn allowed(value: &Value<'_>, forbid: &[String]) -> Vec<String> {
 /// Where the bound stands, the check, and how often.
 type Bound<'a> = (Named<'a>, Check, u64);
 
-/// The counts of a table such as `{ reprocessed = 20 }`.
+/// The bounds of the checks in a table such as `{ reprocessed = 20 }`.
 fn bounds<'a>(value: &Value<'a>, example: &str, forbid: &[String]) -> Vec<Bound<'a>> {
     let entries = value.named(example).unwrap_or_default();
     let bound = |entry: Named<'a>| {
         let Some(check) = Check::from_name(entry.name) else {
-            entry.problem(format!("unknown check `{}`", entry.name), check_hint(entry.name));
+            if Count::from_name(entry.name).is_none() {
+                entry.problem(
+                    format!("unknown count or check `{}`", entry.name),
+                    required_hint(entry.name),
+                );
+            }
             return None;
         };
         if entry.value.is_zero() {
@@ -155,14 +222,33 @@ fn bounds<'a>(value: &Value<'a>, example: &str, forbid: &[String]) -> Vec<Bound<
     bounds
 }
 
-/// The id of the check that is named.
-fn check(value: &Value<'_>) -> Option<String> {
+/// Reads the name of a count or a check.
+fn stored_name(value: &Value<'_>) -> Option<String> {
     let name = value.text()?;
-    let check = Check::from_name(name);
-    if check.is_none() {
-        value.problem(format!("unknown check `{name}`"), check_hint(name));
+    let id = required_id(name);
+    if id.is_none() {
+        value.problem(format!("unknown count or check `{name}`"), required_hint(name));
     }
-    check.map(|check| check.id().to_owned())
+    id.map(str::to_owned)
+}
+
+/// How `expect` and `forbid` store the name of a count or a check.
+fn required_id(name: &str) -> Option<&'static str> {
+    let count = || Count::from_name(name).map(Count::key);
+    Check::from_name(name).map(Check::id).or_else(count)
+}
+
+/// The way out when neither a count nor a check has this name. Of two that are equally near, it suggests the count.
+fn required_hint(name: &str) -> String {
+    let counts = || Count::ALL.iter().map(|count| count.key());
+    if Weakness::from_name(name).is_some() {
+        return check_hint(name);
+    }
+    if let Some(near) = nearest(name, counts().chain(Check::names())) {
+        return format!("did you mean `{near}`?");
+    }
+    let counts = Vec::from_iter(counts()).join(", ");
+    format!("the counts are {counts}; `trial list checks` lists the checks")
 }
 
 /// The way out when no check has this name.
@@ -187,6 +273,9 @@ pub fn allowed_id(name: &str) -> Option<&'static str> {
 /// The way out when `allow` has a name of neither.
 #[must_use]
 pub fn allow_hint(name: &str) -> String {
+    if Count::from_name(name).is_some() {
+        return "that is a count, which fails a trial only if `forbid` or `at_most` names it".to_owned();
+    }
     match nearest(name, Check::names().chain(Weakness::NAMES.iter().copied())) {
         Some(near) => format!("did you mean `{near}`?"),
         None => check_hint(name),

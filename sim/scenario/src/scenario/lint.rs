@@ -19,6 +19,7 @@ mod workers;
 use core::time::Duration;
 
 use broker_core::config::AcksSetting;
+use reports::account::Count;
 
 use super::cost::estimate;
 use super::measures::Quantity;
@@ -114,15 +115,16 @@ impl Lint<'_> {
 
     /// Whether the scenario expects a check to find something, or bounds how often it may.
     fn expects(&self, check: Check) -> bool {
-        let Scenario {
-            expect,
-            at_most,
-            at_least,
-            ..
-        } = self.scenario;
-        matches!(expect, Expectation::Finds(ids) if ids.iter().any(|id| id == check.id()))
-            || at_most.contains_key(&check)
-            || at_least.contains_key(&check)
+        let scenario = self.scenario;
+        let expected = scenario.expect.names();
+        let bounded = scenario.counts_at_most.keys().chain(scenario.counts_at_least.keys());
+        let counts = expected.iter().filter_map(|name| Count::from_name(name));
+        expected.iter().any(|id| id == check.id())
+            || scenario.at_most.contains_key(&check)
+            || scenario.at_least.contains_key(&check)
+            || counts
+                .chain(bounded.copied())
+                .any(|count| count.checks().contains(&check.id()))
     }
 
     fn expects_anything(&self) -> bool {

@@ -99,7 +99,7 @@ pub use container::{ImageName, Volume, VolumeSource};
 pub use database::{Database, DatabaseKind};
 pub use envelopes::{Envelope, Envelopes};
 pub use evidence::Evidence;
-pub use expectation::{Bounds, Expectation};
+pub use expectation::{Bounds, CountBounds, Expectation};
 pub use failure::Failure;
 pub use filter::Filter;
 pub use groups::GroupSettings;
@@ -178,12 +178,13 @@ section! {
         key("seeds", Form(&seeds::SEEDS), Value("\"0..3\""),
             "the seeds that `trial run` uses by default; `0..3` means 0, 1 and 2");
     expect: Expectation => value(|value| Some(expectation::expected(value)), |expect| Some(expect.write())),
-        key("expect", Either(&[Word(&["pass"]), NonEmpty(&Check)]), Value("\"pass\""),
-            "`pass`, or checks that must each find something in at least one trial: `expect = [\"lost-write\"]`. \
+        key("expect", Either(&[Word(&["pass"]), NonEmpty(&Either(&[Count, Check]))]), Value("\"pass\""),
+            "`pass`, or counts and checks that must each show in at least one trial: `expect = [\"lost-write\"]`. \
              Allowed findings count too. A violation of any other check still fails the scenario");
     forbid: Vec<String> => value(|value| Some(expectation::forbidden(value, &expect)), |names| Some(texts(names))),
-        key("forbid", List(&Check), Value("[]"),
-            "checks whose findings fail a trial, even where Kafka allows them: `forbid = [\"lost-write\"]`");
+        key("forbid", List(&Either(&[Count, Check])), Value("[]"),
+            "counts that must be 0, and checks that must find nothing, whatever Kafka allows: \
+             `forbid = [\"lost\", \"out-of-order\"]`");
     allow: Vec<String> => value(
         |value| Some(expectation::allowed(value, &forbid)),
         |names| (!names.is_empty()).then(|| texts(names)),
@@ -191,20 +192,25 @@ section! {
         key("allow", List(&Either(&[Check, Word(crate::verdict::Weakness::NAMES)])), Value("[]"),
             "checks, or weaknesses of Kafka, whose findings are reported but do not fail a trial: \
              `allow = [\"undelivered-commit\"]`");
+    /// The entries of `at_most` that name counts of records.
+    counts_at_most: CountBounds => together(|table| expectation::counts_at_most(table, &forbid), |_, _| ());
+    /// The same for `at_least`.
+    counts_at_least: CountBounds =>
+        together(|table| expectation::counts_at_least(table, &forbid, &counts_at_most), |_, _| ());
     at_most: Bounds => value(
         |value| Some(expectation::at_most(value, &forbid)),
-        |bounds| Some(expectation::write_bounds(bounds)),
+        |bounds| Some(expectation::write_bounds(bounds, &counts_at_most)),
     ),
         key("at_most", Counts, Value("{}"),
-            "the most that a check may find in one trial, allowed findings included: \
-             `at_most = { reprocessed = 20 }`. A trial with more is `missed`");
+            "the most that a count may reach or a check may find in one trial, whatever Kafka allows: \
+             `at_most = { repeated = 20 }`. A trial with more is `missed`");
     at_least: Bounds => value(
         |value| Some(expectation::at_least(value, &forbid, &at_most)),
-        |bounds| Some(expectation::write_bounds(bounds)),
+        |bounds| Some(expectation::write_bounds(bounds, &counts_at_least)),
     ),
         key("at_least", Counts, Value("{}"),
-            "the least that a check must find in every trial: `at_least = { lost-write = 1 }`. A trial with less is \
-             `missed`");
+            "the least that a count must reach or a check must find in every trial: `at_least = { processed = 100 }`. A \
+             trial with less is `missed`");
     quirks: Vec<String> => value(quirks::read, |names| Some(texts(names))),
         key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
     /// The same, as the core wants them.
@@ -328,6 +334,15 @@ pub struct Fork {
 }
 
 impl Scenario {
+    /// The counts of records that `forbid` or `at_most` limits.
+    pub fn limited_counts(&self) -> impl Iterator<Item = reports::account::Count> {
+        let forbidden = self
+            .forbid
+            .iter()
+            .filter_map(|name| reports::account::Count::from_name(name));
+        forbidden.chain(self.counts_at_most.keys().copied())
+    }
+
     /// Whether clients are judged only by their requests and responses. Real clients report nothing about themselves, and a
     /// value from a template has no marker by which a simulated client could identify its record.
     #[must_use]

@@ -149,6 +149,7 @@ fn of_type(takes: Type) -> Value {
         Type::Form(form) => json!({ "type": "string", "pattern": form.pattern }),
         Type::Word(words) => json!({ "type": "string", "enum": words }),
         Type::Check => json!({ "type": "string", "enum": checks() }),
+        Type::Count => json!({ "type": "string", "enum": counts() }),
         Type::Quirk => {
             let names: Vec<&str> = Quirks::ALL.iter().map(|(name, _)| *name).collect();
             json!({ "type": "string", "enum": names })
@@ -190,10 +191,12 @@ fn of_type(takes: Type) -> Value {
         Type::Strings => json!({ "type": "object", "additionalProperties": { "type": "string" } }),
         Type::Counts => {
             let count = of_type(Type::Whole(1, u64::MAX));
-            let properties: Map<String, Value> = checks()
+            let mut properties: Map<String, Value> = checks()
                 .into_iter()
                 .map(|check| (check.to_owned(), count.clone()))
                 .collect();
+            let records = of_type(Type::Whole(0, u64::MAX));
+            properties.extend(counts().into_iter().map(|name| (name, records.clone())));
             json!({ "type": "object", "properties": properties, "additionalProperties": false })
         }
         Type::Settings(settings) => of_settings(settings),
@@ -210,6 +213,11 @@ fn of_type(takes: Type) -> Value {
             json!({ "anyOf": types })
         }
     }
+}
+
+fn counts() -> std::collections::BTreeSet<String> {
+    let all = reports::account::Count::ALL.iter();
+    all.flat_map(|count| count.spellings()).collect()
 }
 
 fn checks() -> Vec<&'static str> {

@@ -79,6 +79,8 @@ pub enum Type {
     Word(&'static [&'static str]),
     /// The name of a check.
     Check,
+    /// The name of a count of records: `lost`.
+    Count,
     /// The name of a quirk.
     Quirk,
     /// Kafka's name of an API.
@@ -119,7 +121,7 @@ pub enum Type {
     Tables(&'static Section),
     /// A list of at least one table.
     NonEmptyTables(&'static Section),
-    /// A table whose keys are checks, and whose values are whole numbers of at least 1.
+    /// A table whose keys are counts or checks, and whose values are whole numbers. That of a check is at least 1.
     Counts,
     /// A table of strings under any names. Nothing in it is drawn, since a name may be `from` or `choose`.
     Strings,
@@ -357,6 +359,7 @@ impl Type {
         match self {
             Type::String => "strings".to_owned(),
             Type::Check => "checks".to_owned(),
+            Type::Either([Type::Count, Type::Check]) => "counts and checks".to_owned(),
             Type::Quirk => "quirks".to_owned(),
             Type::Target => "targets".to_owned(),
             Type::List(item) | Type::NonEmpty(item) => format!("lists of {}", item.plural()),
@@ -373,6 +376,7 @@ impl Display for Type {
             Type::Form(form) => f.write_str(form.words),
             Type::Word(_) => f.write_str(&one_of(self.choices())),
             Type::Check => f.write_str("check"),
+            Type::Count => f.write_str("count"),
             Type::Quirk => f.write_str("quirk"),
             Type::Api => f.write_str("API by Kafka's name"),
             Type::Target => f.write_str("target"),
@@ -402,7 +406,7 @@ impl Display for Type {
             Type::Table(_) => f.write_str("table"),
             Type::Tables(_) => f.write_str("list of tables"),
             Type::NonEmptyTables(_) => f.write_str("list of tables, at least one"),
-            Type::Counts => f.write_str("table of checks and whole numbers of at least 1"),
+            Type::Counts => f.write_str("table of counts or checks, and whole numbers"),
             Type::Strings => f.write_str("table of strings"),
             Type::Settings(_) | Type::GroupConfigs => f.write_str("table of Kafka's settings"),
             Type::Either(_) => f.write_str(&one_of(self.choices())),

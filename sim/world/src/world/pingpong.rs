@@ -105,6 +105,8 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         expect: Expectation::Pass,
         forbid: Vec::new(),
         allow: Vec::new(),
+        counts_at_most: Default::default(),
+        counts_at_least: Default::default(),
         at_most: Bounds::new(),
         at_least: Bounds::new(),
         self_test: false,

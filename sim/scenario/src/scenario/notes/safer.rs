@@ -11,7 +11,11 @@ use crate::verdict::Check;
 pub(super) fn claims(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let bounds = |check: &Check| {
         let names = [check.id(), check.name()];
-        scenario.at_most.contains_key(check) || scenario.forbid.iter().any(|name| names.contains(&name.as_str()))
+        scenario
+            .limited_counts()
+            .any(|count| count.checks().contains(&check.id()))
+            || scenario.at_most.contains_key(check)
+            || scenario.forbid.iter().any(|name| names.contains(&name.as_str()))
     };
     let warning = |message: &str, id: &str| {
         let key = if scenario.forbid.is_empty() {

@@ -1,0 +1,95 @@
+//! The names of the counts in scenario files and in `trial explain`.
+
+use super::Count;
+
+impl Count {
+    /// Every count, worst first.
+    pub const ALL: &[Count] = &[
+        Count::Lost,
+        Count::Skipped,
+        Count::Duplicated,
+        Count::Reordered,
+        Count::Failed,
+        Count::NotSent,
+        Count::Repeated,
+        Count::OutOfOrder,
+        Count::Remaining,
+        Count::DeadLettered,
+        Count::Aborted,
+        Count::Acknowledged,
+        Count::Processed,
+    ];
+
+    /// Its name in scenario files: that of its column, with hyphens for spaces.
+    #[must_use]
+    pub fn key(self) -> &'static str {
+        match self {
+            Count::NotSent => "not-sent",
+            Count::OutOfOrder => "out-of-order",
+            other => other.name(),
+        }
+    }
+
+    /// Its name as scenario files, tables and JSON spell it.
+    #[must_use]
+    pub fn spellings(self) -> [String; 3] {
+        [
+            self.key().to_owned(),
+            self.name().to_owned(),
+            self.key().replace('-', "_"),
+        ]
+    }
+
+    /// The count of this name, whether its words are joined by hyphens, spaces or underscores.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Count> {
+        let key = name.replace([' ', '_'], "-");
+        Count::ALL.iter().copied().find(|count| count.key() == key)
+    }
+
+    /// Whether groups have it. Otherwise topics do.
+    #[must_use]
+    pub fn is_of_groups(self) -> bool {
+        super::Group::default().get(self).is_some()
+    }
+
+    /// What it counts. The phrase follows "records that".
+    #[must_use]
+    pub fn meaning(self) -> &'static str {
+        match self {
+            Count::Lost => "were acknowledged, and are not in the log",
+            Count::Skipped => "a group never processed, because it moved past them or they were deleted first",
+            Count::Duplicated => "are in the log more than once",
+            Count::Reordered => "follow a record of the same partition that their producer sent later",
+            Count::Failed => "ended with an error, or with their producer's process",
+            Count::NotSent => "the load offered, but their producer never sent",
+            Count::Repeated => "a group processed more than once",
+            Count::OutOfOrder => "a group processed after a later record with the same key",
+            Count::Remaining => "a group had not finished when the trial ended",
+            Count::DeadLettered => "ended in a dead-letter topic",
+            Count::Aborted => "were acknowledged, but their transaction was aborted",
+            Count::Acknowledged => "were sent successfully",
+            Count::Processed => "a group processed at least once",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Count;
+
+    #[test]
+    fn every_count_has_one_name_in_three_spellings() {
+        // Serde's error lists the variants of the enum, so a new one cannot be missing from `ALL`.
+        let error = serde_json::from_str::<Count>("\"\"").unwrap_err().to_string();
+        let variants = Vec::from_iter(error.split('`').skip(3).step_by(2));
+        assert_eq!(variants.len(), Count::ALL.len(), "{error}");
+        for (&count, variant) in Count::ALL.iter().zip(variants) {
+            assert_eq!(count.key(), count.name().replace(' ', "-"));
+            assert_eq!(count.spellings()[2], variant);
+            for spelling in count.spellings() {
+                assert_eq!(Count::from_name(&spelling), Some(count));
+            }
+        }
+    }
+}
