@@ -13,6 +13,7 @@ use crate::figures::SeedFigures;
 use crate::latency::{self, Latencies};
 use crate::numbers::{counted, decimal, short, size, thousands};
 use crate::permissions::Permissions;
+use crate::requirements::Requirements;
 
 /// Said of a trial in which no client could have been wronged.
 pub const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
@@ -51,6 +52,9 @@ pub struct Details {
     /// Which outputs were compared. It is absent without real programs or pipelines, and in older files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked: Option<Checked>,
+    /// What the scenario asks for, and how each ended. It is absent in files from before 0.11.0.
+    #[serde(skip_serializing_if = "Requirements::is_empty")]
+    pub requirements: Requirements,
     /// What happened to the records of each topic and group.
     #[serde(rename = "record_counts", skip_serializing_if = "Account::is_empty")]
     pub account: Account,
@@ -187,6 +191,7 @@ impl Details {
         add_errors(&mut self.failed_sends, other.failed_sends);
         add_errors(&mut self.unknown_sends, other.unknown_sends);
         add_errors(&mut self.failed_commits, other.failed_commits);
+        self.requirements.merge(other.requirements);
         self.account.merge(other.account);
         self.figures.merge(other.figures);
         latency::add(&mut self.steady_latencies, &other.steady_latencies);
@@ -345,7 +350,8 @@ impl Coverage {
         }
     }
 
-    /// Why a good verdict of these `trials` says less than it seems to, a sentence each.
+    /// Why a good verdict of these `trials` says less than it seems to, a sentence each. Requirements that were not
+    /// checked are not among them.
     #[must_use]
     pub fn warnings(&self, trials: u64) -> Vec<String> {
         let is_vacuous = trials > 0 && self.without_contract == trials;
@@ -358,9 +364,8 @@ impl Coverage {
             )
         });
         let others = self
-            .unenforced
+            .absent
             .iter()
-            .chain(&self.absent)
             .chain(&self.cold_starts)
             .chain(&self.failed_commands)
             .chain(&self.pipelines)
@@ -369,15 +374,10 @@ impl Coverage {
                 true => sentence.clone(),
                 false => format!("{sentence} (in {} of {})", thousands(count), counted(trials, "trial")),
             });
-        self.faults()
-            .into_iter()
-            .chain(undisturbed)
-            .chain(contract)
-            .chain(others)
-            .collect()
+        undisturbed.into_iter().chain(contract).chain(others).collect()
     }
 
-    fn faults(&self) -> Option<String> {
+    pub(crate) fn faults(&self) -> Option<String> {
         const NAMED: usize = 5;
         if self.faults_planned > 0 && self.faults_fired == 0 {
             let planned = counted(self.faults_planned, "planned fault");

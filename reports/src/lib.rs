@@ -21,6 +21,7 @@
 //! | [`numbers`] | numbers as people read them |
 //! | [`openmetrics`] | the series and figures of trials, for Prometheus |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
+//! | [`requirements`] | what the user asked for, as met, missed or not checked |
 //! | [`run`] | a whole run for pages of CI systems: Markdown, annotations, JUnit XML (feature `junit`) |
 //! | [`summary`] | the table that the command prints after a run |
 //! | [`verdict`] | the word for how a trial came out |
@@ -49,6 +50,7 @@ pub mod permissions;
 #[cfg(feature = "plots")]
 pub mod plot;
 pub mod record;
+pub mod requirements;
 pub mod run;
 pub mod summary;
 #[doc(hidden)]

@@ -11,6 +11,7 @@ use crate::account::Account;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::findings::{Identified, Ranking};
+use crate::requirements::{Kind, Listing, Requirement, Requirements};
 use crate::summary::SummaryRow;
 use crate::table::Table;
 use crate::verdict::Word;
@@ -49,6 +50,9 @@ pub struct RunSummary {
     /// The shards of a merged run that it does not cover, in the same form.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_shards: Vec<(u16, u16)>,
+    /// The selected scenarios of which no trial ran, each with the reason.
+    #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+    pub not_run: Requirements,
 }
 
 /// What came of one scenario.
@@ -166,7 +170,11 @@ impl RunSummary {
     /// What the file system says.
     pub fn save(&self, folder: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(folder)?;
-        let mut json = serde_json::to_string_pretty(self).expect("numbers and texts are JSON");
+        let mut stored = self.clone();
+        for ScenarioSummary { row, .. } in &mut stored.scenarios {
+            row.details.requirements = row.requirements();
+        }
+        let mut json = serde_json::to_string_pretty(&stored).expect("numbers and texts are JSON");
         json.push('\n');
         whole::write(&folder.join(FILE), json.as_bytes())?;
         whole::write(&folder.join("summary.md"), self.markdown().as_bytes())
@@ -196,7 +204,24 @@ impl RunSummary {
         }
         self.scenarios
             .sort_by(|one, other| one.row.scenario.cmp(&other.row.scenario));
+        self.not_run.merge(other.not_run);
+        let scenarios = &self.scenarios;
+        self.not_run
+            .retain(|one| scenarios.iter().all(|ran| ran.row.scenario != one.name));
         Ok(())
+    }
+
+    /// The requirements of all scenarios, and those of the run itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requirements(&self) -> Listing {
+        let mut listing = Listing::of_rows(self.scenarios.iter().map(|scenario| &scenario.row));
+        let mut own = self.not_run.clone();
+        if !self.missing_shards.is_empty() {
+            own.set(Requirement::new(Kind::Shards, "").unknown(self.missing_shards_text().join("; ")));
+        }
+        listing.add("", own);
+        listing
     }
 
     /// The worst word of all scenarios.
@@ -234,12 +259,12 @@ impl RunSummary {
         total.weakness_lines().collect()
     }
 
-    /// `1 of 3 scenarios failed, and 2 worse than the baseline`
+    /// `1 of 3 scenarios failed, and 2 worse than the baseline; 1 requirement not checked`
     #[must_use]
     pub fn headline(&self) -> String {
         let all = numbers::counted(self.scenarios.len() as u64, "scenario");
         let compared = self.scenarios.iter().filter_map(|one| one.row.baseline.as_ref());
-        match (
+        let verdict = match (
             self.failed().count(),
             compared.filter(|verdict| verdict.is_worse()).count(),
         ) {
@@ -247,7 +272,8 @@ impl RunSummary {
             (failed, 0) => format!("{failed} of {all} failed"),
             (0, worse) => format!("{worse} of {all} worse than the baseline"),
             (failed, worse) => format!("{failed} of {all} failed, and {worse} worse than the baseline"),
-        }
+        };
+        verdict + &self.requirements().caveat()
     }
 
     /// The summary as Markdown, for the page of a CI job.
@@ -296,6 +322,7 @@ impl RunSummary {
                 escape::markdown(&remarks.join("; "))
             );
         }
+        text.push_str(&self.requirements().markdown());
         for grid in Grid::all(self) {
             let _ = write!(text, "\n{}", grid.markdown());
         }
@@ -403,6 +430,9 @@ impl RunSummary {
         let mut text = String::new();
         for missing in self.missing_shards_text() {
             let _ = writeln!(text, "::warning title=incomplete run::{missing}");
+        }
+        for line in self.requirements().not_checked_lines() {
+            let _ = writeln!(text, "::warning title=not checked::{}", escape::github_data(&line));
         }
         for scenario in self.failed() {
             let row = &scenario.row;

@@ -2,6 +2,7 @@
 
 mod anomalies;
 mod baseline;
+mod requirements;
 mod table;
 #[cfg(test)]
 mod tests;

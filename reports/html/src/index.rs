@@ -52,7 +52,8 @@ fn draw_titled(folder: &Path, summary: &RunSummary, title: &str) -> Result<PathB
     let trials = counted(scenarios.iter().map(|one| one.row.trials).sum(), "trial");
     let simulated = numbers::time(scenarios.iter().map(|one| one.row.sim_seconds * 1e3).sum());
     let errors = summary.not_deterministic.iter();
-    let missing = summary.missing_shards_text();
+    let mut missing = summary.missing_shards_text();
+    missing.extend(summary.not_run.iter().map(ToString::to_string));
     let errors: String = errors
         .map(|message| (Word::Error, message))
         .chain(missing.iter().map(|message| (Word::Inconclusive, message)))
@@ -327,6 +328,7 @@ fn details(row: &SummaryRow) -> Vec<String> {
         .chain(allowed)
         .chain(measures)
         .chain(warnings)
+        .chain(row.requirements().not_checked().map(ToString::to_string))
         .collect()
 }
 

@@ -1,4 +1,5 @@
-//! A run as JUnit XML: a test suite for each folder of scenarios, a test case for each scenario.
+//! A run as JUnit XML: a test suite for each folder of scenarios, a test case for each scenario, and a skipped one
+//! for each requirement that was not checked.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use super::{FailureSummary, RunSummary, ScenarioSummary};
 use crate::escape::{printable, terminal_lines};
 use crate::findings::{FindingRow, Ranking};
+use crate::requirements::{Kind, Requirement};
 use crate::verdict::Word;
 
 /// The XML.
@@ -26,6 +28,11 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
         let suite = suites.entry(suite).or_insert_with(|| TestSuite::new(printable(suite)));
         suite.add_test_case(case(name, scenario));
         suite.add_test_cases(baseline_case(name, scenario));
+        for requirement in scenario.row.requirements().not_checked() {
+            if requirement.kind != Kind::Baseline {
+                suite.add_test_case(skipped_case(&format!("{name}: "), &scenario.file, requirement));
+            }
+        }
         suite.add_test_cases(
             scenario
                 .row
@@ -33,6 +40,10 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
                 .iter()
                 .filter_map(|row| known_case(name, scenario, row)),
         );
+    }
+    for requirement in run.not_run.iter() {
+        let suite = suites.entry("not run").or_insert_with(|| TestSuite::new("not run"));
+        suite.add_test_case(skipped_case("", &requirement.name, requirement));
     }
     for missing in run.missing_shards_text() {
         let mut status = TestCaseStatus::skipped();
@@ -78,6 +89,7 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
     let mut case = TestCase::new(printable(name), status);
     case.set_classname(printable(&scenario.file));
     let mut output = Vec::from_iter(row.details.checked_line().as_deref().map(printable));
+    output.extend(row.requirements().iter().map(|one| printable(&one.to_string())));
     if !row.findings.is_empty() {
         let ranking = Ranking::of(&row.findings);
         output.push(format!("findings: {}", ranking.headline()));
@@ -94,6 +106,15 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
         case.set_system_out(output.join("\n"));
     }
     case.set_time(Duration::from_secs_f64(row.wall_seconds.max(0.0)));
+    case
+}
+
+/// The case of a requirement that was not checked. Its name begins with `prefix`.
+fn skipped_case(prefix: &str, file: &str, requirement: &Requirement) -> TestCase {
+    let mut status = TestCaseStatus::skipped();
+    status.set_message(printable(&format!("{}: {}", requirement.status, requirement.reason)));
+    let mut case = TestCase::new(printable(&format!("{prefix}{}", requirement.title())), status);
+    case.set_classname(printable(file));
     case
 }
 

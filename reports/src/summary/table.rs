@@ -21,6 +21,7 @@ use crate::account::{Account, Count};
 use crate::details::{SlowShutdown, with_errors};
 use crate::escape::{terminal, terminal_lines};
 use crate::record::GroupTotals;
+use crate::requirements::Listing;
 use crate::verdict::Word;
 use crate::{latency, numbers};
 
@@ -114,6 +115,9 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
         for warning in row.warnings() {
             let _ = writeln!(text, "{}", terminal(&format!("warning: {}: {warning}", row.scenario)));
         }
+    }
+    for line in Listing::of_rows(rows).not_checked_lines() {
+        let _ = writeln!(text, "{}", terminal(&line));
     }
     text
 }

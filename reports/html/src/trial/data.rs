@@ -180,7 +180,13 @@ impl<'a> Data<'a> {
             totals: record.totals,
             findings: findings(record, timeline, meaning),
             measures: measures.collect(),
-            notes: [&record.untested[..], &record.details.lines(), &record.details.notes].concat(),
+            notes: [
+                Vec::from_iter(record.details.requirements.not_checked().map(ToString::to_string)),
+                record.untested.clone(),
+                record.details.lines(),
+                record.details.notes.clone(),
+            ]
+            .concat(),
             missing: missing(trial, scenario_text.is_some()),
             commands: commands(trial, diagnosis.as_ref()),
             links: links(trial, diagnosis.as_ref())?,

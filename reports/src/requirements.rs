@@ -1,0 +1,364 @@
+//! What a user asked of a run, and whether it was met, missed or not checked.
+//!
+//! The last line, JUnit, Markdown, JSON and the exit code under `--strict` all derive from [`Requirements`].
+
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::numbers::{counted, thousands};
+use crate::table::{Cell, Table};
+
+/// Something that the user asked for, and how it ended in one trial or in several.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Requirement {
+    /// Where it was asked for.
+    pub kind: Kind,
+    /// Tells it from others of its kind: `lost`, `lag(billing) below 100`. It is empty if there can be no other.
+    pub name: String,
+    /// How it ended.
+    pub status: Status,
+    /// Why it was missed or not checked.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// Whether it was not checked because nothing put it to the test. Another trial can then still meet it, which is not
+    /// so if a miss may have gone unseen.
+    #[serde(default, rename = "idle", skip_serializing_if = "core::ops::Not::not")]
+    pub is_idle: bool,
+    /// The number of trials in which it ended so. It is absent if single trials do not decide it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trials: Option<u64>,
+}
+
+/// Where a requirement was asked for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Kind {
+    /// A count or a check in `forbid`.
+    Forbid,
+    /// One in `at_most`.
+    AtMost,
+    /// One in `at_least`.
+    AtLeast,
+    /// One in `expect`.
+    Expect,
+    /// A measure that has a bound.
+    Measure,
+    /// A pipeline's guarantee.
+    Pipeline,
+    /// An entry of `[[invariants]]`.
+    Invariant,
+    /// An entry of `[[faults]]`, or the nemesis. It must take effect.
+    Fault,
+    /// The comparison with `--baseline`.
+    Baseline,
+    /// A failure that a drill must try.
+    Failure,
+    /// A selected scenario, whose trials must run.
+    Scenario,
+    /// The shards of a merged run, which must all be there.
+    Shards,
+}
+
+/// How a requirement ended, from good to bad.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Status {
+    /// It was put to the test, and held.
+    Met,
+    /// Whether it holds is not known.
+    NotChecked,
+    /// It does not hold.
+    Missed,
+}
+
+/// Requirements, ordered by kind and name. They can be merged across trials and shards in any order.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Requirements(Vec<Requirement>);
+
+/// The requirements of several scenarios, each with its scenario's name. That is empty for those of a whole run.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
+pub struct Listing(Vec<(String, Requirement)>);
+
+impl Requirement {
+    /// A requirement that was met.
+    #[must_use]
+    pub fn new(kind: Kind, name: impl Into<String>) -> Requirement {
+        Requirement {
+            kind,
+            name: name.into(),
+            status: Status::Met,
+            reason: String::new(),
+            is_idle: false,
+            trials: None,
+        }
+    }
+
+    /// The same, but missed.
+    #[must_use]
+    pub fn missed(self, reason: impl Into<String>) -> Requirement {
+        self.ended(Status::Missed, false, reason.into())
+    }
+
+    /// The same, but not checked: it may have been missed unseen.
+    #[must_use]
+    pub fn unknown(self, reason: impl Into<String>) -> Requirement {
+        self.ended(Status::NotChecked, false, reason.into())
+    }
+
+    /// The same, but not checked: nothing put it to the test.
+    #[must_use]
+    pub fn idle(self, reason: impl Into<String>) -> Requirement {
+        self.ended(Status::NotChecked, true, reason.into())
+    }
+
+    fn ended(self, status: Status, is_idle: bool, reason: String) -> Requirement {
+        Requirement {
+            status,
+            reason,
+            is_idle,
+            ..self
+        }
+    }
+
+    /// Its kind and its name: `forbid lost`.
+    #[must_use]
+    pub fn title(&self) -> String {
+        format!("{} {}", self.kind, self.name).trim_end().to_owned()
+    }
+
+    /// Of the results of two trials, the one that ranks higher stands for both.
+    fn rank(&self) -> (bool, Status) {
+        (!self.is_idle, self.status)
+    }
+
+    fn merge(&mut self, other: Requirement) {
+        if other.rank() > self.rank() {
+            *self = other;
+        } else if other.rank() == self.rank() {
+            self.trials = self.trials.into_iter().chain(other.trials).reduce(u64::saturating_add);
+            if other.reason < self.reason {
+                self.reason = other.reason;
+            }
+        }
+    }
+}
+
+impl Requirements {
+    /// Whether nothing was asked for, or the file is from before 0.11.0.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Each of them.
+    pub fn iter(&self) -> impl Iterator<Item = &Requirement> {
+        self.0.iter()
+    }
+
+    /// Those that were not checked.
+    pub fn not_checked(&self) -> impl Iterator<Item = &Requirement> {
+        self.iter().filter(|one| one.status == Status::NotChecked)
+    }
+
+    /// The one of this kind and name.
+    #[must_use]
+    pub fn get(&self, kind: Kind, name: &str) -> Option<&Requirement> {
+        Some(&self.0[self.position(kind, name).ok()?])
+    }
+
+    /// Adds a result, and merges it with what is known of the same requirement.
+    pub fn add(&mut self, requirement: Requirement) {
+        match self.position(requirement.kind, &requirement.name) {
+            Ok(index) => self.0[index].merge(requirement),
+            Err(index) => self.0.insert(index, requirement),
+        }
+    }
+
+    /// Adds a result in place of what is known of the same requirement.
+    pub fn set(&mut self, requirement: Requirement) {
+        match self.position(requirement.kind, &requirement.name) {
+            Ok(index) => self.0[index] = requirement,
+            Err(index) => self.0.insert(index, requirement),
+        }
+    }
+
+    /// Keeps only those for which `keep` is true.
+    pub fn retain(&mut self, keep: impl FnMut(&Requirement) -> bool) {
+        self.0.retain(keep);
+    }
+
+    /// Lets other trials decide all that were not checked.
+    #[doc(hidden)]
+    pub fn leave_to_other_trials(&mut self) {
+        for requirement in &mut self.0 {
+            requirement.is_idle = requirement.status == Status::NotChecked;
+        }
+    }
+
+    /// Adds other trials of the same scenario.
+    pub fn merge(&mut self, other: Requirements) {
+        for requirement in other.0 {
+            self.add(requirement);
+        }
+    }
+
+    fn position(&self, kind: Kind, name: &str) -> Result<usize, usize> {
+        self.0.binary_search_by(|one| (one.kind, &*one.name).cmp(&(kind, name)))
+    }
+}
+
+impl Listing {
+    /// The requirements of a single scenario, which need not be named.
+    #[must_use]
+    pub fn of(requirements: Requirements) -> Listing {
+        let mut listing = Listing::default();
+        listing.add("", requirements);
+        listing
+    }
+
+    pub fn add(&mut self, scenario: &str, requirements: Requirements) {
+        self.0
+            .extend(requirements.0.into_iter().map(|one| (scenario.to_owned(), one)));
+    }
+
+    #[must_use]
+    pub fn count(&self, status: Status) -> u64 {
+        self.0.iter().filter(|(_, one)| one.status == status).count() as u64
+    }
+
+    /// `not checked: orders: forbid skipped: the scenario has no worker`, for each that was not checked.
+    #[must_use]
+    pub fn not_checked_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (scenario, one) in self.0.iter().filter(|(_, one)| one.status == Status::NotChecked) {
+            let separator = if scenario.is_empty() { "" } else { ": " };
+            lines.push(format!(
+                "{}: {scenario}{separator}{}: {}",
+                one.status,
+                one.title(),
+                one.reason
+            ));
+        }
+        lines
+    }
+
+    /// `1 requirement missed, 2 not checked`, or `3 requirements met` if all were. `None` if there are none.
+    #[must_use]
+    pub fn headline(&self) -> Option<String> {
+        let all = |count| counted(count, "requirement");
+        Some(match (self.count(Status::Missed), self.count(Status::NotChecked)) {
+            _ if self.0.is_empty() => return None,
+            (0, 0) => format!("{} met", all(self.0.len() as u64)),
+            (0, open) => format!("{} not checked", all(open)),
+            (missed, 0) => format!("{} missed", all(missed)),
+            (missed, open) => format!("{} missed, {} not checked", all(missed), thousands(open)),
+        })
+    }
+
+    /// `; 1 requirement not checked`, to follow a verdict. It is empty if all were checked.
+    #[must_use]
+    pub fn caveat(&self) -> String {
+        match self.count(Status::NotChecked) {
+            0 => String::new(),
+            open => format!("; {} not checked", counted(open, "requirement")),
+        }
+    }
+
+    /// A table of the worst ones. It is empty if there are none.
+    #[must_use]
+    pub fn markdown(&self) -> String {
+        /// CI systems limit the size of a page.
+        const WORST: usize = 50;
+        if self.0.is_empty() {
+            return String::new();
+        }
+        let mut worst = Vec::from_iter(&self.0);
+        worst.sort_by_key(|(_, one)| core::cmp::Reverse(one.status));
+        let first = usize::from(self.0.iter().all(|(scenario, _)| scenario.is_empty()));
+        let head = ["scenario", "requirement", "result", "reason"][first..].to_vec();
+        let labels = head.len();
+        let mut table = Table::new(head, labels);
+        for (scenario, one) in worst.into_iter().take(WORST) {
+            let cells = [
+                Cell::new(scenario),
+                Cell::new(one.title()),
+                Cell::new(one.status).bad_if(one.status != Status::Met),
+                Cell::new(&one.reason),
+            ];
+            table.rows.push(cells.into_iter().skip(first).collect());
+        }
+        let totals = [Status::Met, Status::Missed, Status::NotChecked]
+            .map(|status| format!("{} {status}", thousands(self.count(status))));
+        format!("\n**Requirements:** {}\n\n{}", totals.join(", "), table.markdown())
+    }
+}
+
+/// `not checked: forbid skipped: the scenario has no worker`
+impl fmt::Display for Requirement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.reason.is_empty() { "" } else { ": " };
+        write!(f, "{}: {}{separator}{}", self.status, self.title(), self.reason)
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Kind::Forbid => "forbid",
+            Kind::AtMost => "at_most",
+            Kind::AtLeast => "at_least",
+            Kind::Expect => "expect",
+            Kind::Measure => "measure",
+            Kind::Pipeline => "pipeline",
+            Kind::Invariant => "invariant",
+            Kind::Fault => "fault",
+            Kind::Baseline => "baseline",
+            Kind::Failure => "failure",
+            Kind::Scenario => "scenario",
+            Kind::Shards => "shards",
+        })
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Status::Met => "met",
+            Status::NotChecked => "not checked",
+            Status::Missed => "missed",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trial_that_meets_a_requirement_outweighs_only_idle_ones() {
+        let mut met = Requirement::new(Kind::Forbid, "lost");
+        met.trials = Some(1);
+        let ascending = [
+            met.clone().idle("no topic"),
+            met.clone(),
+            met.clone().unknown("a lower bound"),
+            met.missed("3 records"),
+        ];
+        for (one, first) in ascending.iter().enumerate() {
+            for (other, second) in ascending.iter().enumerate() {
+                let mut merged = Requirements::default();
+                merged.add(first.clone());
+                merged.add(second.clone());
+                let mut expected = ascending[one.max(other)].clone();
+                expected.trials = Some(if one == other { 2 } else { 1 });
+                assert_eq!(merged.0, [expected]);
+            }
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Completes the requirements of a scenario's trials with those that only all of them together decide.
+
+use super::SummaryRow;
+use crate::requirements::{Kind, Listing, Requirement, Requirements};
+
+impl Listing {
+    /// The requirements of these scenarios.
+    pub fn of_rows<'a>(rows: impl IntoIterator<Item = &'a SummaryRow>) -> Listing {
+        let mut listing = Listing::default();
+        for row in rows {
+            listing.add(&row.scenario, row.requirements());
+        }
+        listing
+    }
+}
+
+impl SummaryRow {
+    /// How each requirement of the scenario ended.
+    #[must_use]
+    pub fn requirements(&self) -> Requirements {
+        let mut all = self.details.requirements.clone();
+        for check in self.missing() {
+            all.set(Requirement::new(Kind::Expect, check).missed("no trial showed it"));
+        }
+        // A stored row has the result of its own comparison, which a merge or a later comparison replaces.
+        all.retain(|one| one.kind != Kind::Baseline);
+        if let Some(verdict) = &self.baseline {
+            let baseline = Requirement::new(Kind::Baseline, "");
+            all.set(if verdict.is_worse() {
+                baseline.missed(verdict.worse.join("; "))
+            } else if verdict.judged == 0 {
+                baseline.unknown([&[verdict.headline()], &verdict.notes[..]].concat().join("; "))
+            } else {
+                baseline
+            });
+        }
+        self.add_from_coverage(&mut all);
+        all
+    }
+
+    /// Summaries from before 0.11.0 have only their coverage to tell what was not checked, and so have faults that were
+    /// injected into a running cluster. A hunt's derived faults are often idle, and nobody asked for them.
+    fn add_from_coverage(&self, all: &mut Requirements) {
+        let lacks = |kinds: &[Kind]| !self.details.requirements.iter().any(|one| kinds.contains(&one.kind));
+        if lacks(&[Kind::Fault])
+            && self.derived.is_none()
+            && let Some(reason) = self.coverage.faults()
+        {
+            all.set(Requirement::new(Kind::Fault, "plan").idle(reason));
+        }
+        if lacks(&[Kind::Forbid, Kind::AtMost]) && !self.coverage.unenforced.is_empty() {
+            let reasons = Vec::from_iter(self.coverage.unenforced.keys().map(String::as_str));
+            all.set(Requirement::new(Kind::Forbid, "").idle(reasons.join("; ")));
+        }
+    }
+}
