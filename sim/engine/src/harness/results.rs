@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use reports::escape::terminal;
 use reports::numbers::counted;
+use reports::requirements::Requirements;
 use reports::run::ScenarioSummary;
 
 use crate::runner::Outcome;
@@ -118,6 +119,12 @@ impl Sweep {
         failures.into_iter()
     }
 
+    /// How each requirement of the scenario ended: met, missed or not checked.
+    #[must_use]
+    pub fn requirements(&self) -> Requirements {
+        self.summary.row.requirements()
+    }
+
     /// Asserts that all trials came out as the scenario expects.
     ///
     /// # Panics
@@ -142,6 +149,9 @@ impl fmt::Display for Sweep {
         let failures = Failures::of(core::slice::from_ref(&self.summary));
         f.write_str(&failures.text(|_, seed| self.folders.get(&seed).cloned()))?;
         let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
+        let warnings = warnings.chain(Vec::from_iter(
+            row.requirements().not_checked().map(ToString::to_string),
+        ));
         let troubles = self.troubles.iter().map(|trouble| format!("error: {trouble}"));
         for line in row.details.lines().into_iter().chain(warnings).chain(troubles) {
             write!(f, "\n{}", terminal(&line))?;

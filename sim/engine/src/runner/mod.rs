@@ -22,7 +22,7 @@ use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::program::OwnProgram;
-use crate::scenario::{Expectation, Scenario, Time};
+use crate::scenario::{Scenario, Time};
 use crate::verdict::{Check, Findings};
 use crate::world::external::{self, Gateway, Site};
 use crate::world::{self, End, Report, Setup};
@@ -48,6 +48,7 @@ use fan_out::FanOut;
 #[doc(hidden)]
 pub use fresh::on_fresh_thread;
 use from_wire::FromWire;
+use outcome::bounds::Seen;
 use outcome::{Guests, IdleFault, Unenforced, Warning};
 pub use outcome::{Judgement, Outcome, Verdict};
 pub use own_checks::View;
@@ -275,6 +276,7 @@ fn conclude(
         .map_or_else(Vec::new, |series| measure(scenario, series, length));
     let open_measure = measures.iter().find(|measured| measured.is_met.is_none());
     let open_measure = open_measure.map(|measured| format!("a measure could not be judged: {}", measured.evidence));
+    let unjudged = undecided.clone();
     let undecided = undecided.or(open_measure);
     let verdict = Verdict::of(&judged.findings, undecided.clone());
 
@@ -290,9 +292,15 @@ fn conclude(
     details.account = judged.account;
     details.slow_shutdown.clone_from(&report.slow_shutdown);
     note_findings(&mut details, &judged.findings);
+    let seen = Seen {
+        findings: &judged.findings,
+        measured: &measures,
+        account: &details.account,
+        is_cut_off: length.is_cut_off,
+    };
     let mut outcome = Outcome {
         seed,
-        judgement: Judgement::of(scenario, &judged.findings, &verdict, &measures),
+        judgement: Judgement::without(scenario, seen, &verdict, |_| false),
         verdict,
         findings: judged.findings,
         plan,
@@ -322,9 +330,19 @@ fn conclude(
         observation,
         identities: Default::default(),
     };
+    outcome.identities.is_cut_off = length.is_cut_off;
+    let trial = outcome::requirements::Trial {
+        scenario,
+        outcome: &outcome,
+        guests,
+        undecided: unjudged.as_deref(),
+        distinct: &judged.distinct,
+        compared: &judged.compared,
+        invariants: &judged.invariants,
+    };
+    outcome.details.requirements = trial.requirements();
     if guests == Guests::RealClients {
         outcome.identities.undecided = undecided;
-        outcome.identities.is_cut_off = matches!(report.end, End::Limit(_));
         identify::identify(&mut outcome, scenario, &judged.distinct, &report);
         let focused = outcome.identities.focused().and_then(|one| one.finding.as_ref());
         let distinct = judged.distinct.into_iter().find(|one| Some(&one.finding) == focused);
@@ -428,11 +446,7 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
     let zones = zones.collect();
     let warm_up = SimTime::after(scenario.warm_up);
     let is_from_wire = scenario.is_judged_from_wire();
-    let expected: &[String] = match &scenario.expect {
-        Expectation::Pass => &[],
-        Expectation::Finds(names) => names,
-    };
-    let tolerated = scenario.allow.iter().chain(expected);
+    let tolerated = scenario.allow.iter().chain(scenario.expect.names());
     FanOut {
         checks: standard_checks(scenario, own.programs, &names),
         tolerated: tolerated.filter_map(|name| Check::from_name(name)).collect(),

@@ -17,8 +17,10 @@ use crate::panics::Panic;
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Findings, Ruling};
 
+pub(super) mod bounds;
 mod identities;
 mod judgement;
+pub(super) mod requirements;
 mod signature;
 mod unenforced;
 mod warning;
@@ -26,6 +28,8 @@ mod warning;
 #[doc(hidden)]
 pub use identities::{Accepted, Identities, Occurrence, identified};
 pub use judgement::{Judgement, Verdict};
+#[doc(hidden)]
+pub use requirements::idle_limits;
 pub use signature::Signature;
 #[doc(hidden)]
 pub use unenforced::Guests;
@@ -117,6 +121,16 @@ impl Outcome {
     #[must_use]
     pub fn faults_fired(&self) -> u64 {
         (self.plan.len() - self.idle_faults.len()) as u64
+    }
+
+    /// What the limits of its scenario are judged by.
+    fn seen(&self) -> bounds::Seen<'_> {
+        bounds::Seen {
+            findings: &self.findings,
+            measured: &self.measures,
+            account: &self.details.account,
+            is_cut_off: self.identities.is_cut_off,
+        }
     }
 
     /// Asserts that the trial came out as its scenario expects.

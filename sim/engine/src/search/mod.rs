@@ -247,6 +247,9 @@ impl<'a> Hunt<'a> {
         if planned.case().is_some() {
             // With the scenario's own file, this seed gives another trial.
             tally.allowed.values_mut().for_each(|allowed| allowed.first_seed = None);
+            // The user did not ask for the faults that the search has made up.
+            let requirements = &mut tally.details.requirements;
+            requirements.retain(|one| one.kind != reports::requirements::Kind::Fault);
         } else {
             source.donors.extend(outcome.plan.iter().cloned());
             source.donors.drain(..source.donors.len().saturating_sub(DONORS));

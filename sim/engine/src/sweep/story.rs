@@ -30,16 +30,17 @@ pub fn story(outcome: &Outcome) -> String {
             _ if measured.bounds.is_empty() => "taken",
             Some(true) => "met",
             Some(false) => "missed",
-            None => "undecided",
+            None => continue,
         };
         lines.push(format!("measure {word}: {}", measured.evidence));
     }
     lines.extend(outcome.warnings.iter().filter_map(|warning| match warning {
-        Warning::IdleFault(_) => None,
+        Warning::IdleFault(_) | Warning::Unenforced(_) => None,
         Warning::Pipeline(_) => Some(format!("warning: {warning}")),
         Warning::NotChecked(_) => Some(warning.to_string()),
         _ => Some(format!("untested: {warning}")),
     }));
+    lines.extend(outcome.details.requirements.not_checked().map(ToString::to_string));
     lines.extend(outcome.details.notes.iter().map(|note| format!("note: {note}")));
     lines.iter().map(|line| terminal(line) + "\n").collect()
 }

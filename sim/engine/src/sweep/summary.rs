@@ -5,8 +5,8 @@ use reports::summary::{Expected, SummaryRow};
 
 use super::failures::rank;
 use super::tally::Tally;
+use crate::scenario::Scenario;
 use crate::scenario::notes::quick_notes;
-use crate::scenario::{Expectation, Scenario};
 use crate::toml_file::reader::Marks;
 use crate::verdict::Check;
 
@@ -40,11 +40,7 @@ pub fn summarize(
     is_complete: bool,
     replay: impl Fn(u64) -> String,
 ) -> ScenarioSummary {
-    let expected = match &scenario.expect {
-        Expectation::Finds(checks) => &checks[..],
-        Expectation::Pass => &[],
-    };
-    let expected = expected.iter().map(|check| Expected {
+    let expected = scenario.expect.names().iter().map(|check| Expected {
         check: Check::from_name(check).map_or_else(|| check.clone(), Check::title),
         first_seed: tally.first_found.get(check).copied(),
         trials: tally.found.get(check).copied().unwrap_or(0),

@@ -17,28 +17,40 @@ use draws::{Draws, Occupied};
 /// those of the nemesis.
 #[must_use]
 pub fn plan(scenario: &Scenario, seed: u64) -> FaultPlan {
+    let mut plan = FaultPlan::from_iter(fixed(scenario).into_iter().map(|(_, planned)| planned));
+    if let Some(spec) = &scenario.nemesis {
+        plan.extend(draw(scenario, &surroundings(scenario), spec, seed));
+    }
+    // Stable: faults of one moment keep the order of the file, fixed ones first.
+    plan.sort_by_key(|planned| planned.at);
+    plan
+}
+
+/// The faults of a plan that `[[faults]]` asks for, in its order. Each has the index of its entry.
+#[doc(hidden)]
+#[must_use]
+pub fn fixed(scenario: &Scenario) -> Vec<(usize, PlannedFault)> {
+    let surroundings = surroundings(scenario);
+    let mut fixed = Vec::new();
+    for (index, entry) in scenario.faults.iter().enumerate() {
+        for planned in entry.each(scenario.duration) {
+            match planned.fault.series(planned.at, &surroundings) {
+                Some(series) => fixed.extend(series.into_iter().map(|step| (index, step))),
+                None => fixed.push((index, planned)),
+            }
+        }
+    }
+    fixed.sort_by_key(|(_, planned)| planned.at);
+    fixed
+}
+
+fn surroundings(scenario: &Scenario) -> Surroundings {
     let mut surroundings = scenario.surroundings(&[]);
     // The sender of the requests is not under test, and would not resume after a kill.
     surroundings
         .programs
         .pop_if(|_| scenario.programs.last().is_some_and(|group| group.is_load));
-    let mut plan: FaultPlan = Vec::new();
-    let fixed = scenario
-        .faults
-        .iter()
-        .flat_map(|planned| planned.each(scenario.duration));
-    for planned in fixed {
-        match planned.fault.series(planned.at, &surroundings) {
-            Some(series) => plan.extend(series),
-            None => plan.push(planned),
-        }
-    }
-    if let Some(spec) = &scenario.nemesis {
-        plan.extend(draw(scenario, &surroundings, spec, seed));
-    }
-    // Stable: faults of one moment keep the order of the file, fixed ones first.
-    plan.sort_by_key(|planned| planned.at);
-    plan
+    surroundings
 }
 
 fn draw(scenario: &Scenario, surroundings: &Surroundings, spec: &NemesisSpec, seed: u64) -> Vec<PlannedFault> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use reports::findings::{Harm, Identified, Identity};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::judgement::misses;
+use super::bounds::misses;
 use super::{Judgement, Outcome, Signature, Verdict};
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Word};
@@ -93,6 +93,8 @@ impl Outcome {
             one.about.known = accepted.get(&one.about.identity).cloned();
         }
         if is_accepted {
+            // An accepted crash or stall leaves work undone, and so unchecked.
+            self.details.requirements.leave_to_other_trials();
             self.identities.focus = None;
             match self.identities.headline().map(|one| one.about.identity.to_string()) {
                 Some(title) => self.focus(scenario, &title),
@@ -103,15 +105,10 @@ impl Outcome {
         identity.check = self.judgement.word.to_string();
         identity.step = match self.judgement.failure() {
             Some(Signature::Inconclusive(reason)) => without_numbers(reason),
-            Some(signature) if signature.word() == Word::Missed => {
+            Some(signature) if matches!(signature, Signature::Count(..)) || signature.word() == Word::Missed => {
                 // The signature names only the first, which would hide the others once it is accepted.
-                let all = misses(
-                    scenario,
-                    &self.findings,
-                    &self.measures,
-                    self.identities.undecided.is_none(),
-                );
-                Vec::from_iter(all.iter().map(|miss| miss.signature.to_string())).join(", ")
+                let all = misses(scenario, self.seen(), self.identities.undecided.is_none());
+                Vec::from_iter(all.iter().map(|(_, signature)| signature.to_string())).join(", ")
             }
             _ => return,
         };
@@ -121,6 +118,7 @@ impl Outcome {
         let fault = self.fired.iter().rposition(|fired| *fired);
         about.fault = fault.map(|index| self.plan[index].fault.entry().key.name.to_owned());
         if about.known.is_some() {
+            self.details.requirements.leave_to_other_trials();
             self.judgement = Judgement::new(Word::Allowed, None, String::new(), self.judgement.found.clone());
         }
         self.identities.all.push(Occurrence {
@@ -137,7 +135,7 @@ impl Outcome {
             Some(reason) if !has_stalled || self.identities.is_cut_off => Verdict::Inconclusive { reason },
             _ => Verdict::Pass,
         };
-        self.judgement = Judgement::without(scenario, &self.findings, &verdict, &self.measures, |_| true);
+        self.judgement = Judgement::without(scenario, self.seen(), &verdict, |_| true);
         self.judgement.word = self.judgement.word.max(Word::Allowed);
     }
 

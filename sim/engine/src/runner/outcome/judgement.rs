@@ -1,11 +1,13 @@
 //! From what the checks found, and what the scenario expects, to one word.
 
+use reports::account::{Account, Count};
 use reports::record::Measured;
+use reports::requirements::Kind;
 
+use super::bounds::{Seen, amount, misses};
 use super::signature::Signature;
 use crate::history::SimTime;
 use crate::scenario::{Expectation, Scenario};
-use crate::units::show_count;
 use crate::verdict::{Check, Finding, Findings, Ruling, Word};
 
 /// How a trial ended, by its checks alone.
@@ -67,29 +69,34 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    /// Judges a trial of `scenario`, whose measures have the values `measured`.
+    /// Judges a trial of `scenario`, whose measures have the values `measured`. It knows no counts of records.
     #[must_use]
     pub fn of(scenario: &Scenario, findings: &Findings, verdict: &Verdict, measured: &[Measured]) -> Judgement {
-        Judgement::without(scenario, findings, verdict, measured, |_| false)
+        let seen = Seen {
+            findings,
+            measured,
+            account: &Account::default(),
+            is_cut_off: false,
+        };
+        Judgement::without(scenario, seen, verdict, |_| false)
     }
 
-    /// The same, but accepted findings fail nothing.
-    pub(super) fn without(
+    /// The same with counts of records. Accepted findings fail nothing.
+    pub(in crate::runner) fn without(
         scenario: &Scenario,
-        findings: &Findings,
+        seen: Seen<'_>,
         verdict: &Verdict,
-        measured: &[Measured],
         is_accepted: fn(&Finding) -> bool,
     ) -> Judgement {
-        let expected: &[String] = match &scenario.expect {
-            Expectation::Pass => &[],
-            Expectation::Finds(names) => names,
-        };
+        let findings = seen.findings;
+        let expected = scenario.expect.names();
         let is_expected = |check: Check| expected.iter().any(|name| name == check.id());
         let is_found = |check: Check| findings.found(check) > 0;
         let found = Check::ALL.iter().copied();
         let found = found.filter(|check| is_expected(*check) && is_found(*check));
-        let found: Vec<&'static str> = found.map(Check::id).collect();
+        let mut counts = Vec::from_iter(expected.iter().filter_map(|name| Count::from_name(name)));
+        counts.retain(|count| amount(scenario, seen, *count).0.records > 0);
+        let found = Vec::from_iter(found.map(Check::id).chain(counts.iter().map(|count| count.key())));
         if let Some(reason) = sim_check::model_defect(findings) {
             return Judgement::inconclusive(&reason, found);
         }
@@ -103,10 +110,10 @@ impl Judgement {
         }
         // What was seen before a limit ended the trial was seen; what was not seen might still have come.
         let is_whole = !matches!(verdict, Verdict::Inconclusive { .. });
-        let misses = misses(scenario, findings, measured, is_whole);
-        if let Some(first) = misses.first() {
-            let evidence: Vec<&str> = misses.iter().map(|miss| &*miss.evidence).collect();
-            return Judgement::new(Word::Missed, Some(first.signature.clone()), evidence.join("; "), found);
+        let misses = misses(scenario, seen, is_whole);
+        if let Some((_, first)) = misses.first() {
+            let evidence = Vec::from_iter(misses.iter().map(|(missed, _)| &*missed.reason));
+            return Judgement::new(first.word(), Some(first.clone()), evidence.join("; "), found);
         }
         if let Verdict::Inconclusive { reason } = verdict {
             return Judgement::inconclusive(reason, found);
@@ -114,6 +121,15 @@ impl Judgement {
         let shown = earliest(&|finding| is_expected(finding.check) && !matches!(finding.ruling, Ruling::Unknown(_)));
         if let Some(finding) = shown {
             return Judgement::by(Word::Found, finding, found);
+        }
+        if let Some(&count) = counts.first() {
+            let evidence = seen.account.sentence(count).unwrap_or_default();
+            return Judgement::new(
+                Word::Found,
+                Some(Signature::Count(Kind::Expect, count)),
+                evidence,
+                found,
+            );
         }
         let is_allowed = Check::ALL.iter().any(|check| findings.allowed(*check) > 0);
         let word = if is_allowed { Word::Allowed } else { Word::Pass };
@@ -205,44 +221,6 @@ fn may_be_on_purpose(check: Check) -> bool {
         check,
         C::UndeliveredCommit | C::StaleOwnerCommit | C::OverlappingOwners | C::StalledConsumer | C::AbortedRead
     )
-}
-
-/// Something that the scenario wants, and that the trial did not give.
-pub(super) struct Miss {
-    /// Equal for misses of one kind.
-    pub signature: Signature,
-    /// What was wanted, and what came, in a phrase.
-    evidence: String,
-}
-
-pub(super) fn misses(scenario: &Scenario, findings: &Findings, measured: &[Measured], is_whole: bool) -> Vec<Miss> {
-    let mut misses = out_of_bounds(scenario, findings, is_whole);
-    for missed in measured.iter().filter(|measured| measured.is_met == Some(false)) {
-        misses.push(Miss {
-            signature: Signature::Measure(missed.what.clone()),
-            evidence: missed.evidence.clone(),
-        });
-    }
-    misses
-}
-
-/// The checks that found too much, or too little; the latter only of a trial that is whole.
-fn out_of_bounds(scenario: &Scenario, findings: &Findings, is_whole: bool) -> Vec<Miss> {
-    let miss = |kind: fn(Check) -> Signature, check: Check, wanted: String| {
-        let count = check.unit().show(findings.found(check));
-        Miss {
-            signature: kind(check),
-            evidence: format!("{}: {count}, {wanted} wanted", check.title()),
-        }
-    };
-    let above = scenario.at_most.iter();
-    let above = above.filter(|(check, most)| findings.found(**check) > **most);
-    let above = above.map(|(check, most)| miss(Signature::AtMost, *check, format!("at most {}", show_count(*most))));
-    let below = scenario.at_least.iter();
-    let below = below.filter(|(check, least)| is_whole && findings.found(**check) < **least);
-    let below =
-        below.map(|(check, least)| miss(Signature::AtLeast, *check, format!("at least {}", show_count(*least))));
-    above.chain(below).collect()
 }
 
 #[cfg(test)]

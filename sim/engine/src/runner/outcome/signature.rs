@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use reports::account::Count;
+use reports::requirements::Kind;
 use serde::{Deserialize, Serialize};
 
 use crate::verdict::{Check, Word};
@@ -17,6 +19,8 @@ pub enum Signature {
     AtMost(Check),
     /// The check found less than `at_least` requires.
     AtLeast(Check),
+    /// This count of records decided the trial, by the requirement of this kind.
+    Count(Kind, Count),
     /// This measure was missed.
     Measure(String),
     /// The trial could not be judged, for this reason.
@@ -33,7 +37,8 @@ impl Signature {
     pub fn word(&self) -> Word {
         match self {
             Signature::Finding(..) | Signature::Foreign(_) => Word::Violation,
-            Signature::AtMost(_) | Signature::AtLeast(_) | Signature::Measure(_) => Word::Missed,
+            Signature::Count(Kind::Forbid | Kind::Expect, _) => Word::Violation,
+            Signature::AtMost(_) | Signature::AtLeast(_) | Signature::Count(..) | Signature::Measure(_) => Word::Missed,
             Signature::Inconclusive(_) => Word::Inconclusive,
             Signature::Internal(_) => Word::Error,
         }
@@ -66,6 +71,7 @@ impl Signature {
             Signature::Finding(check, shape) => format!("{}: {shape}", name(*check)),
             Signature::AtMost(check) => format!("at_most: {}", name(*check)),
             Signature::AtLeast(check) => format!("at_least: {}", name(*check)),
+            Signature::Count(kind, count) => format!("{kind}: {}", count.key()),
             Signature::Measure(measure) => format!("measure: {measure}"),
             Signature::Inconclusive(reason) => format!("inconclusive: {reason}"),
             Signature::Internal(text) | Signature::Foreign(text) => text.clone(),
@@ -89,6 +95,12 @@ impl From<Signature> for String {
 impl From<String> for Signature {
     fn from(stored: String) -> Signature {
         let (kind, rest) = stored.split_once(": ").unwrap_or((&stored, ""));
+        let mut kinds = [Kind::Forbid, Kind::AtMost, Kind::AtLeast, Kind::Expect].into_iter();
+        if let Some(count) = Count::from_name(rest)
+            && let Some(kind) = kinds.find(|known| known.to_string() == kind)
+        {
+            return Signature::Count(kind, count);
+        }
         let known = match kind {
             _ if Word::of_failure(&stored) == Word::Error => return Signature::Internal(stored),
             "at_most" => Check::from_name(rest).map(Signature::AtMost),
@@ -112,6 +124,11 @@ mod tests {
             (Signature::Finding(Check::R3, "measure: b".into()), "R3: measure: b"),
             (Signature::AtMost(Check::L11), "at_most: L11"),
             (Signature::AtLeast(Check::LostWrite), "at_least: lost-write"),
+            (
+                Signature::Count(Kind::Forbid, Count::OutOfOrder),
+                "forbid: out-of-order",
+            ),
+            (Signature::Count(Kind::AtMost, Count::Lost), "at_most: lost"),
             (Signature::Measure("lag(a)".into()), "measure: lag(a)"),
             (Signature::Inconclusive("a limit".into()), "inconclusive: a limit"),
             (Signature::Internal("internal error at a".into()), "internal error at a"),

@@ -2,7 +2,9 @@
 
 use core::fmt;
 
-use crate::scenario::{CommitMode, Scenario, WorkerProgram};
+use reports::account::Count;
+
+use crate::scenario::{CommitMode, Keys, Scenario, WorkerProgram};
 use crate::verdict::Check;
 
 /// A check that a scenario relies on, and that cannot find anything in it.
@@ -36,6 +38,9 @@ enum Need {
     Pipeline,
     Aggregate,
     TransactionalWorker,
+    Transactions,
+    ShareGroup,
+    Keys,
     RealClients,
     Rust,
     RustOrInvariant,
@@ -50,10 +55,35 @@ impl Unenforced {
             .filter_map(|id| Some(("forbid", Check::from_name(id)?)));
         let bounded = scenario.at_most.keys().map(|check| ("at_most", *check));
         forbidden.chain(bounded).filter_map(move |(key, check)| {
-            let need = *needs(check).iter().find(|need| !need.is_met(scenario, guests))?;
+            let need = unmet_need(scenario, guests, check)?;
             Some(Unenforced { key, check, need })
         })
     }
+}
+
+/// Why a check cannot find anything in a scenario, if it cannot. It names the count that does the job instead.
+pub(super) fn why_unenforced(scenario: &Scenario, guests: Guests, check: Check) -> Option<String> {
+    let why = unmet_need(scenario, guests, check)?.why();
+    let count = match check {
+        Check::OutputOrder | Check::ExactlyOnceOrder => Count::OutOfOrder,
+        Check::MissingOutput | Check::SkippedProcessing => Count::Skipped,
+        Check::DuplicateOutput | Check::NeedlessRepeat | Check::Reprocessed => Count::Repeated,
+        _ => return Some(why.to_owned()),
+    };
+    if scenario.is_judged_from_wire() || scenario.workers.is_empty() {
+        return Some(why.to_owned());
+    }
+    Some(format!("{why}; for simulated workers, name `{}` instead", count.key()))
+}
+
+/// Whether some records may have keys.
+pub(super) fn has_keys(scenario: &Scenario, guests: Guests) -> bool {
+    let mut producers = scenario.producers.iter();
+    guests != Guests::None || producers.any(|group| group.keys.distribution != Keys::None)
+}
+
+fn unmet_need(scenario: &Scenario, guests: Guests, check: Check) -> Option<Need> {
+    needs(check).iter().copied().find(|need| !need.is_met(scenario, guests))
 }
 
 fn needs(check: Check) -> &'static [Need] {
@@ -67,29 +97,35 @@ fn needs(check: Check) -> &'static [Need] {
         | C::DuplicateHop
         | C::Provenance
         | C::EarlyRetry
-        | C::RetryKeyOrder
         | C::DeadWorker
         | C::IdleGroup
         | C::L9 => &[Need::Reports, Need::Group],
+        C::RetryKeyOrder => &[Need::Reports, Need::Group, Need::Keys],
         C::NonmonotonicPoll
         | C::PausedPoll
         | C::UndetectedTruncation
         | C::DeletedUnread
         | C::ThrownOut
-        | C::Overload
-        | C::IntermediateRead
-        | C::PrecommittedRead
-        | C::EarlyRead => &[Need::Reports, Need::Consumer],
-        C::UnfoundedAck
-        | C::KeyMoved
-        | C::WrongPartition
-        | C::FailedSends
-        | C::UnavailablePartition
-        | C::StalledProducer
-        | C::S4 => &[Need::Reports],
+        | C::Overload => &[Need::Reports, Need::Consumer],
+        C::IntermediateRead | C::PrecommittedRead | C::EarlyRead => {
+            &[Need::Reports, Need::Consumer, Need::Transactions]
+        }
+        C::TornTransaction
+        | C::OutcomeLie
+        | C::ZombieEffect
+        | C::WriteReadCycle
+        | C::UnstableOffset
+        | C::TransactionOrder
+        | C::TimedOutTransaction
+        | C::X5 => &[Need::Transactions],
+        C::OverlappingHolders | C::FinishedRedelivered | C::DeliveriesExhausted | C::MissingDeadLetter => {
+            &[Need::ShareGroup]
+        }
+        C::KeyMoved | C::WrongPartition => &[Need::Reports, Need::Keys],
+        C::UnfoundedAck | C::FailedSends | C::UnavailablePartition | C::StalledProducer | C::S4 => &[Need::Reports],
         C::PollSkip | C::StalledConsumer | C::UnexplainedReset | C::UncommittedRead => &[Need::Consumer],
         C::SlowPoll => &[Need::ReportsOrPrograms, Need::Group],
-        C::AbortedRead => &[Need::Consumer, Need::ReportsOrPipeline],
+        C::AbortedRead => &[Need::Consumer, Need::ReportsOrPipeline, Need::Transactions],
         C::LostCommittedOffset | C::StaleOwnerCommit | C::OverlappingOwners => &[Need::Group],
         C::UndeliveredCommit => &[Need::Wire, Need::Group],
         C::MissingOutput | C::DuplicateOutput => &[Need::Pipeline],
@@ -127,16 +163,21 @@ impl Need {
             Need::TransactionalWorker => {
                 guests == Guests::Rust || workers.any(|group| group.commit == CommitMode::Transaction)
             }
+            Need::Transactions => {
+                guests != Guests::None
+                    || workers.any(|group| group.commit == CommitMode::Transaction)
+                    || scenario.producers.iter().any(|group| group.transactions.is_some())
+            }
+            Need::ShareGroup => guests != Guests::None || workers.any(|group| group.share.is_some()),
+            Need::Keys => has_keys(scenario, guests),
             Need::RealClients => guests == Guests::RealClients,
             Need::RustOrInvariant => guests == Guests::Rust || !scenario.invariants.is_empty(),
             Need::Rust => guests == Guests::Rust,
         }
     }
-}
 
-impl fmt::Display for Unenforced {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let why = match self.need {
+    fn why(self) -> &'static str {
+        match self {
             Need::Reports | Need::ReportsOrPrograms => {
                 "it needs what clients report about themselves, and only their traffic is visible"
             }
@@ -147,15 +188,24 @@ impl fmt::Display for Unenforced {
             Need::Pipeline => "no pipeline or `transform` worker says which outputs are owed",
             Need::Aggregate => "no pipeline has an `aggregate`",
             Need::TransactionalWorker => "no worker has `commit = \"transaction\"`",
+            Need::Transactions => "no client uses transactions",
+            Need::ShareGroup => "no worker is in a share group",
+            Need::Keys => "no producer has `keys`",
             Need::RealClients => "only `trial run --exec` runs commands",
             Need::RustOrInvariant => "only a Rust test or `[[invariants]]` can define a check",
             Need::Rust => "only a Rust test has user-defined code",
-        };
+        }
+    }
+}
+
+impl fmt::Display for Unenforced {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "`{}` names {}, which cannot be checked: {why}",
+            "`{}` names {}, which cannot be checked: {}",
             self.key,
-            self.check.title()
+            self.check.title(),
+            self.need.why()
         )
     }
 }
