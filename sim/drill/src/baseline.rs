@@ -27,6 +27,7 @@ impl Results {
             }
         }
         self.has_baseline = true;
+        self.judge_failures();
     }
 }
 

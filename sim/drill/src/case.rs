@@ -3,6 +3,8 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use reports::requirements::{self, Requirement, Requirements};
+use sim_engine::runner::outcome::idle_limits;
 use sim_history::verdict::Check;
 use sim_scenario::scenario::measures::{Aggregate, Quantity};
 use sim_scenario::scenario::parse::parse;
@@ -23,8 +25,9 @@ const CALM: Duration = Duration::from_secs(10);
 /// The load goes on for this long after the failure.
 const AFTERMATH: Duration = Duration::from_secs(25);
 
-/// The scenario from which all cases derive: without faults, and with a steady load on every topic.
-pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>) -> Scenario {
+/// The scenario from which all cases derive: without faults, and with a steady load on every topic. `unchecked` gets
+/// the requirements that it leaves out.
+pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut Requirements) -> Scenario {
     let mut base = Scenario {
         faults: Vec::new(),
         nemesis: None,
@@ -33,6 +36,7 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>) -> Scenario {
         cases: None,
         expect: Expectation::Pass,
         at_least: BTreeMap::new(),
+        counts_at_least: BTreeMap::new(),
         warm_start: true,
         warm_up: START_UP + Duration::from_millis(scenario.cluster.config.group_initial_rebalance_delay_ms),
         ..scenario.clone()
@@ -74,15 +78,23 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>) -> Scenario {
             Quantity::Retried | Quantity::DeadLettered | Quantity::Stored
         );
         if measure.from > first_fault || ends_early || grows_with_time {
-            notes.push(format!(
-                "{measure} was not judged, since it depends on the file's own timeline"
-            ));
+            let requirement = Requirement::new(requirements::Kind::Measure, measure.to_string());
+            unchecked.set(requirement.unknown("it depends on the file's own timeline"));
         } else {
             base.measures.push(Measure {
                 from: base.warm_up,
                 until: None,
                 ..measure.clone()
             });
+        }
+    }
+    for id in scenario.forbid.iter().filter(|id| !base.forbid.contains(id)) {
+        let requirement = Requirement::new(requirements::Kind::Forbid, id);
+        unchecked.set(requirement.unknown("the drill's own producers write to retry and dead-letter topics"));
+    }
+    for requirement in idle_limits(scenario, "it is about the file's own faults").iter() {
+        if requirement.kind == requirements::Kind::AtLeast {
+            unchecked.set(requirement.clone());
         }
     }
     base
@@ -110,7 +122,7 @@ pub(crate) struct Case {
     /// A probing load that needed no change is the full one.
     pub load: Load,
     pub is_primed: bool,
-    /// The checks that the user forbids, and how many of the first measures are the user's.
+    /// The counts and checks that the user forbids, and how many of the first measures are the user's.
     pub own_forbid: Vec<String>,
     pub own_measures: usize,
 }
@@ -139,6 +151,7 @@ impl Case {
         if load == Load::Probe || kind.is_severe() {
             scenario.measures.clear();
             scenario.at_most.clear();
+            scenario.counts_at_most.clear();
         }
         if kind.tests_capacity() {
             scenario
@@ -173,7 +186,7 @@ impl Case {
 
 /// The loads under which a kind of failure is tried. Bounds on lag or latency mean nothing under a probing load.
 pub(crate) fn loads(base: &Scenario, kind: Kind, wants_full: bool) -> &'static [Load] {
-    let has_bounds = !base.measures.is_empty() || !base.at_most.is_empty();
+    let has_bounds = !base.measures.is_empty() || !base.at_most.is_empty() || !base.counts_at_most.is_empty();
     let has_lag_to_show = !load::busy_readers(base).is_empty() && load::affordable_share(base) >= 1.0;
     let needs_full = (wants_full || has_bounds || has_lag_to_show) && !kind.is_severe();
     if kind.tests_capacity() {

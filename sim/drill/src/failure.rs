@@ -55,8 +55,14 @@ impl Failure {
     }
 }
 
-/// The failures of a scenario whose replicas are pinned. `notes` gets what is left out.
-pub(crate) fn derive(scenario: &Scenario, every_broker: bool, notes: &mut Vec<String>) -> Vec<Failure> {
+/// The failures of a scenario whose replicas are pinned. `untried` gets the kinds that it needs and that cannot be
+/// tried, each with the reason.
+pub(crate) fn derive(
+    scenario: &Scenario,
+    every_broker: bool,
+    notes: &mut Vec<String>,
+    untried: &mut Vec<(Kind, &str)>,
+) -> Vec<Failure> {
     let cluster = &scenario.cluster;
     let ids = cluster.initial_ids();
     let mut brokers = Vec::from_iter(ids.iter().map(|id| Domain::of(&[*id])));
@@ -75,7 +81,8 @@ pub(crate) fn derive(scenario: &Scenario, every_broker: bool, notes: &mut Vec<St
     let mut wiped = brokers.clone();
     wiped.retain(|broker| has_quorum(cluster, broker.voters(scenario)));
     if wiped.len() < brokers.len() {
-        notes.push("no voter lost its disk: with fewer than three, that can destroy the cluster's metadata".into());
+        let reason = "no voter lost its disk: with fewer than three, that can destroy the cluster's metadata";
+        untried.push((Kind::DiskLoss, reason));
     }
     let mut restarted = Vec::from_iter(brokers.iter().map(|broker| broker.brokers[0]));
     for id in &ids {
@@ -89,7 +96,7 @@ pub(crate) fn derive(scenario: &Scenario, every_broker: bool, notes: &mut Vec<St
         Failure::of(Kind::ControllerCrash),
         Failure::of(Kind::PowerLoss),
     ];
-    failures.extend(client_failures(scenario, notes).into_iter().map(Failure::of));
+    failures.extend(client_failures(scenario, untried).into_iter().map(Failure::of));
     let mut add = |kind, domains: &[Domain]| {
         failures.extend(domains.iter().cloned().map(|domain| Failure { kind, domain }));
     };
@@ -120,7 +127,7 @@ pub(crate) fn derive(scenario: &Scenario, every_broker: bool, notes: &mut Vec<St
     failures
 }
 
-fn client_failures(scenario: &Scenario, notes: &mut Vec<String>) -> Vec<Kind> {
+fn client_failures(scenario: &Scenario, untried: &mut Vec<(Kind, &str)>) -> Vec<Kind> {
     let mut kinds = vec![Kind::DoubleLoad];
     let producers = || scenario.producers.iter();
     if producers().any(|group| group.config.acks != AcksSetting::None) {
@@ -133,7 +140,8 @@ fn client_failures(scenario: &Scenario, notes: &mut Vec<String>) -> Vec<Kind> {
         kinds.extend([Kind::ConsumerCrash, Kind::ConsumerHang, Kind::Redeploy]);
     }
     if !scenario.consumers.is_empty() {
-        notes.push("`[[consumers]]` did not fail, since they have no group to take over; `[[workers]]` do".into());
+        let reason = "`[[consumers]]` did not fail, since they have no group to take over; `[[workers]]` do";
+        untried.push((Kind::ConsumerCrash, reason));
     }
     kinds
 }

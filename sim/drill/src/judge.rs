@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::{Amount, Group, Topic};
+use reports::account::{Amount, Count, Group, Topic};
 use reports::latency::{Distribution, Span};
 use reports::record::{Indicator, RunRecord};
+use reports::requirements::{self, Status};
 use sim_engine::runner::{Outcome, Verdict};
 use sim_history::verdict::{Check, Ruling};
 use sim_scenario::faults::{PlannedFault, Target};
@@ -225,6 +226,15 @@ fn add_misses(case: &Case, outcome: &Outcome, cells: &mut Vec<Cell>) {
                 .iter_mut()
                 .find(|cell| measure.of.as_deref() == Some(cell.subject.name()));
             add_miss(named.unwrap_or(&mut cluster), &measured.what, &measured.evidence);
+        }
+    }
+    for requirement in outcome.details.requirements.iter() {
+        let is_of_count = matches!(
+            requirement.kind,
+            requirements::Kind::Forbid | requirements::Kind::AtMost
+        ) && Count::from_name(&requirement.name).is_some();
+        if is_of_count && requirement.status == Status::Missed && !case.failure.kind.is_severe() {
+            add_miss(&mut cluster, &requirement.name, &requirement.reason);
         }
     }
     let mut failed = BTreeSet::new();

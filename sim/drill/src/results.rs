@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use reports::account::Amount;
+use reports::requirements::{self, Listing, Requirement, Requirements};
 use serde::{Deserialize, Serialize};
 
 use crate::kind::Kind;
@@ -25,8 +26,11 @@ pub struct Results {
     pub has_baseline: bool,
     /// What the scenario supposes about the real cluster.
     pub assumed: Vec<String>,
-    /// What was not tried, or was changed for the drill.
+    /// What was changed for the drill.
     pub notes: Vec<String>,
+    /// The single failures, and the limits of the scenario. It is absent in files from before 0.11.0.
+    #[serde(default)]
+    pub requirements: Requirements,
     pub rows: Vec<Row>,
 }
 
@@ -171,6 +175,28 @@ impl Results {
         } else {
             cell.is_red(row.kind)
         }
+    }
+
+    /// Makes each single failure a requirement. A baseline changes which of them are missed.
+    pub(crate) fn judge_failures(&mut self) {
+        let mut failures = Requirements::default();
+        for row in self.rows.iter().filter(|row| !row.kind.is_severe()) {
+            let failure = Requirement::new(requirements::Kind::Failure, row.title());
+            let failing = row.cells.iter().find(|cell| self.is_failing(row, cell));
+            failures.add(match (failing, &row.inconclusive) {
+                (Some(cell), _) => failure.missed(format!("{} did not survive it", cell.subject.name())),
+                (None, Some(reason)) => failure.unknown(reason),
+                (None, None) => failure,
+            });
+        }
+        for failure in failures.iter() {
+            self.requirements.set(failure.clone());
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn listing(&self) -> Listing {
+        Listing::of(self.requirements.clone())
     }
 
     pub fn has_failed(&self) -> bool {

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reports::requirements::{self, Requirement, Requirements};
 use sim_engine::runner::Outcome;
+use sim_engine::runner::outcome::idle_limits;
 use sim_engine::sweep::identity;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::toml_file::error::ScenarioError;
@@ -97,10 +99,11 @@ impl Drill {
             return Err(DrillError::NoTopics);
         }
         let mut notes = Vec::new();
-        let mut base = case::base(scenario, &mut notes);
+        let mut requirements = Requirements::default();
+        let mut base = case::base(scenario, &mut notes, &mut requirements);
         base.seeds = options.seed..options.seed + 1;
         survey(&mut base, trials)?;
-        let mut planned = plan(&base, options, &mut notes);
+        let mut planned = plan(&base, options, &mut notes, &mut requirements);
         let planned_rows = planned.len();
         if planned.is_empty() {
             return Err(DrillError::NothingSelected);
@@ -114,7 +117,15 @@ impl Drill {
             cases.push(case_of(&base, row, &row.name, trials)?);
         }
         let mut treatments = Vec::new();
-        for (row, planned) in judged(Purpose::Failures, &cases, trials).into_iter().zip(&planned) {
+        let limits = idle_limits(&base, "no single failure was tried with it");
+        requirements.merge(limits.clone());
+        for ((row, judged), planned) in judged(Purpose::Failures, &cases, trials).into_iter().zip(&planned) {
+            // A case also has the drill's own criteria, which its row shows.
+            for requirement in judged.iter().filter(|one| limits.get(one.kind, &one.name).is_some()) {
+                if !row.kind.is_severe() {
+                    requirements.add(requirement.clone());
+                }
+            }
             let row = Row {
                 number: planned.number,
                 ..row
@@ -128,7 +139,7 @@ impl Drill {
         }
         let single = treatments.iter().filter(|treatment| !treatment.kind().is_severe());
         let cured = applied(scenario, single.flat_map(Treatment::verified));
-        let results = Results {
+        let mut results = Results {
             schema_version: SCHEMA_VERSION,
             build: identity::build().to_owned(),
             key: identity::hash([base.write().to_string().as_str(), &format!("{options:?}")]),
@@ -137,9 +148,11 @@ impl Drill {
             shard,
             assumed: base.assumed.clone(),
             notes,
+            requirements,
             rows: priced(&base, treatments, trials),
             ..Results::default()
         };
+        results.judge_failures();
         let cured = (cured != *scenario && shard.is_none()).then(|| cured.write().concise());
         Ok(Drill { results, cured })
     }
@@ -159,11 +172,28 @@ fn survey(base: &mut Scenario, trials: Trials<'_>) -> Result<(), DrillError> {
     Ok(())
 }
 
-fn plan(base: &Scenario, options: &Options, notes: &mut Vec<String>) -> Vec<Planned> {
+fn plan(base: &Scenario, options: &Options, notes: &mut Vec<String>, unchecked: &mut Requirements) -> Vec<Planned> {
+    let is_selected =
+        |kind: &String| !options.skip.contains(kind) && (options.only.is_empty() || options.only.contains(kind));
+    let mut untried = Vec::new();
+    let failures = failure::derive(base, options.every_broker, notes, &mut untried);
+    let mut leave_out = |kind: &String, reason: &str| {
+        if is_selected(kind) {
+            unchecked.set(Requirement::new(requirements::Kind::Failure, kind).idle(reason));
+        }
+    };
+    for kind in &options.only {
+        if failures.iter().all(|failure| failure.kind.name() != kind) {
+            leave_out(kind, "it does not apply to this scenario");
+        }
+    }
+    for (kind, reason) in untried {
+        leave_out(&kind.name().to_owned(), reason);
+    }
     let mut planned = Vec::new();
-    for failure in failure::derive(base, options.every_broker, notes) {
+    for failure in failures {
         let kind = failure.kind.name().to_owned();
-        if options.skip.contains(&kind) || !(options.only.is_empty() || options.only.contains(&kind)) {
+        if !is_selected(&kind) {
             continue;
         }
         let name = match (&failure.domain.zone, &failure.domain.brokers[..]) {
@@ -225,11 +255,11 @@ fn case_of(base: &Scenario, planned: &Planned, name: &str, trials: Trials<'_>) -
     Case::new(base, &planned.failure, planned.load, name, &owners)
 }
 
-fn judged(purpose: Purpose, cases: &[Case], trials: Trials<'_>) -> Vec<Row> {
+fn judged(purpose: Purpose, cases: &[Case], trials: Trials<'_>) -> Vec<(Row, Requirements)> {
     let mut rows = Vec::new();
     let scenarios = cases.iter().map(|case| &case.scenario).collect();
     trials(purpose, scenarios, &mut |index, outcome| {
-        rows.push(judge(&cases[index], outcome))
+        rows.push((judge(&cases[index], outcome), outcome.details.requirements.clone()))
     });
     rows
 }
@@ -247,7 +277,7 @@ fn rerun(base: &Scenario, planned: &[Planned], treatments: &mut [Treatment], tri
             treated.push((treatment, cured));
         }
     }
-    for (row, (treatment, cured)) in judged(Purpose::Cures, &cases, trials).into_iter().zip(treated) {
+    for ((row, _), (treatment, cured)) in judged(Purpose::Cures, &cases, trials).into_iter().zip(treated) {
         treatment.take_rerun(&cured, row);
     }
 }

@@ -64,6 +64,7 @@ impl Results {
         if (&self.build, &self.key, self.has_baseline) != (&shard.build, &shard.key, shard.has_baseline) {
             return Err(StoredError::OtherDrill(folder.to_owned()));
         }
+        self.requirements.merge(shard.requirements);
         self.rows.extend(shard.rows);
         self.rows.sort_by_key(|row| row.number);
         if self.rows.windows(2).any(|pair| pair[0].number == pair[1].number) {

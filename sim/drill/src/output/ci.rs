@@ -31,6 +31,13 @@ pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
             .set_system_out(lines.join("\n"));
         suite.add_test_case(case);
     }
+    for requirement in words::without_row(results) {
+        let mut status = TestCaseStatus::skipped();
+        status.set_message(printable(&format!("{}: {}", requirement.status, requirement.reason)));
+        let mut case = TestCase::new(printable(&requirement.title()), status);
+        case.set_classname(printable(&results.file));
+        suite.add_test_case(case);
+    }
     if results.missing_rows() > 0 {
         suite.add_test_case(TestCase::new("all shards", unsuccessful("shards are missing")));
     }

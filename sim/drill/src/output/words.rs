@@ -5,6 +5,7 @@ use std::path::Path;
 
 use reports::escape::shell_word;
 use reports::numbers::{counted, thousands};
+use reports::requirements::Requirement;
 
 use crate::kind::Kind;
 use crate::results::{Cell, Figures, Harm, Load, Results, Row, Subject};
@@ -30,14 +31,21 @@ pub(super) fn headline(results: &Results) -> String {
         BTreeSet::from_iter(single.map(Row::title)).len() as u64,
         "single failure",
     );
-    match (results.has_baseline, failing.is_empty()) {
+    let verdict = match (results.has_baseline, failing.is_empty()) {
         (true, false) => format!("failed: worse than the baseline for {}", names(failing, 60)),
         (false, false) => format!("failed: {} did not survive every single failure", names(failing, 50)),
         _ if results.is_inconclusive() => "inconclusive: not every failure was tested".to_owned(),
         (true, true) => format!("passed: no worse than the baseline in {single}"),
         (false, true) if harmed.is_empty() => format!("passed: no loss and no lasting outage in {single}"),
         (false, true) => format!("passed in {single}, with lesser weaknesses in {}", names(harmed, 50)),
-    }
+    };
+    verdict + &results.listing().caveat()
+}
+
+/// The requirements that were not checked, and that no row shows as inconclusive.
+pub(super) fn without_row(results: &Results) -> impl Iterator<Item = &Requirement> {
+    let not_checked = results.requirements.not_checked();
+    not_checked.filter(|one| results.rows.iter().all(|row| row.title() != one.name))
 }
 
 /// What the reader must know to trust the result, each with its label.
@@ -53,6 +61,12 @@ pub(super) fn remarks(results: &Results) -> Vec<(&'static str, String)> {
         if let Some(reason) = &row.inconclusive {
             remarks.push(("inconclusive", format!("when {}, {reason}", row.title())));
         }
+    }
+    for requirement in without_row(results) {
+        remarks.push((
+            "not checked",
+            format!("{}: {}", requirement.title(), requirement.reason),
+        ));
     }
     if results.missing_rows() > 0 {
         let missing = format!(
