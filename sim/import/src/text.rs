@@ -26,7 +26,7 @@ warm_start = true # the load begins when the groups have formed
 seeds = "0..3"
 
 # Uncomment to fail on these anomalies even where the settings allow them.
-# forbid = ["lost-write", "skipped-processing"]
+# forbid = ["lost", "skipped"]
 "#;
 
 /// Records per second of a producer that writes to all topics.
