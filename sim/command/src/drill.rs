@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use reports::escape::{terminal, terminal_lines};
 use reports::numbers::counted;
+use reports::requirements::Status;
 use reports::whole;
 use sim_drill::results::Results;
 use sim_drill::{Drill, DrillError, Options, Purpose, output};
@@ -25,6 +26,7 @@ use crate::plan::{CI_FOLDER, PlanError, load_simulated, threads, variable_seed};
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
+use crate::strict::{StrictArgs, last_line};
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
 use crate::{Host, stale, wall};
@@ -99,7 +101,7 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
         voice.report(terminal(&format!("error: {trouble}")));
         exit = exit.or_worse(Exit::Internal);
     }
-    Ok(exit)
+    Ok(strictly(exit, &results, args.strict, voice))
 }
 
 /// Gives the drill's scenarios to the sweep engine.
@@ -183,7 +185,10 @@ impl Trials<'_> {
 /// At least one of the folders must have a drill.
 pub fn merge(args: &MergeArgs, host: &Host, mut voice: Voice) -> Exit {
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
-    let result = merged(args).map(|whole| conclude(&whole, &publish, args.verbose, &mut voice));
+    let result = merged(args).map(|whole| {
+        let exit = conclude(&whole, &publish, args.verbose, &mut voice);
+        strictly(exit, &whole, args.strict, &mut voice)
+    });
     end(result, voice)
 }
 
@@ -219,10 +224,10 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
 }
 
 /// Draws the page of a stored drill again.
-pub fn redraw(folder: &Path, voice: &mut Voice) -> Exit {
+pub fn redraw(folder: &Path, strict: StrictArgs, voice: &mut Voice) -> Exit {
     let results = Results::load(folder).map_err(refusal);
-    match results.and_then(|results| output::save(&results, folder).map_err(refusal)) {
-        Ok(()) => Exit::AsExpected,
+    match results.and_then(|results| output::save(&results, folder).map(|()| results).map_err(refusal)) {
+        Ok(results) => strict.report(Exit::AsExpected, &results.listing(), voice),
         Err(error) => report(&error, voice),
     }
 }
@@ -242,6 +247,16 @@ fn conclude(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut 
         (false, true) => Exit::Inconclusive,
         (false, false) => Exit::AsExpected,
     }
+}
+
+/// Applies `--strict`. If a requirement was not checked, the last line says so.
+fn strictly(exit: Exit, results: &Results, strict: StrictArgs, voice: &mut Voice) -> Exit {
+    let requirements = results.listing();
+    let exit = strict.exit(exit, &requirements);
+    if let Some(line) = last_line(exit, &requirements).filter(|_| requirements.count(Status::NotChecked) > 0) {
+        voice.say(line);
+    }
+    exit
 }
 
 fn refusal(error: impl ToString) -> PlanError {

@@ -43,6 +43,7 @@ mod run;
 mod shard;
 mod signals;
 mod stale;
+mod strict;
 mod summary;
 mod trial;
 mod vary;

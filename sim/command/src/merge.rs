@@ -18,6 +18,7 @@ use super::args::{CommandLine, MergeArgs};
 use super::bands::{Bands, BandsError};
 use super::exit::Exit;
 use super::publish::Publish;
+use super::strict::last_line;
 use super::voice::Voice;
 use super::{Host, drill, folder, hunt, summary};
 use parts::Parts;
@@ -99,11 +100,13 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     }
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
     let replay = failures.first().map(|(_, first)| terminal(&first.replay));
-    let ending: Vec<String> = publish.index_line().into_iter().chain(replay).collect();
+    let requirements = whole.requirements();
+    exit = args.strict.exit(exit.or_worse(of_hunts), &requirements);
+    let ending = [publish.index_line(), last_line(exit, &requirements), replay];
+    let ending = Vec::from_iter(ending.into_iter().flatten());
     if !ending.is_empty() {
         voice.say(format!("\n{}", ending.join("\n")));
     }
-    exit = exit.or_worse(of_hunts);
     if let Err(error) = publish.write(whole, &mut voice) {
         voice.report(format!("error: {error}"));
         exit = exit.or_worse(Exit::Internal);

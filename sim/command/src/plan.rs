@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use reports::requirements::{Kind, Requirement, Requirements};
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::sweep::failures::counted;
 use sim_engine::sweep::keep::KeepError;
@@ -25,8 +26,8 @@ use super::shard::Shard;
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.
     pub scenarios: Vec<(Loaded, Range<u64>)>,
-    /// How many were left out because they [need `--exec`](needs_exec), or have no programs for it to run.
-    pub skipped: usize,
+    /// Those that were left out because they [need `--exec`](needs_exec), or have no programs for it to run.
+    pub skipped: Requirements,
     /// Which seeds these are.
     pub mode: Mode,
     /// The part of them that is run.
@@ -251,7 +252,7 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
     }
     Ok(RunPlan {
         cells,
-        skipped: skipped.len(),
+        skipped: not_run(&skipped, NEEDS_EXEC),
         ..run_plan(args, selected, seeds)
     })
 }
@@ -375,7 +376,7 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
         fail_fast: args.fail_fast && !args.no_fail_fast,
         out: out.or_else(|| args.profile.map(|_| PathBuf::from(CI_FOLDER))),
         plain: args.profile.is_some(),
-        skipped: 0,
+        skipped: Requirements::default(),
         jobs: 1,
         overrides: Overrides::default(),
         cells: Cells::new(),
@@ -418,6 +419,18 @@ pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>, scenario: &Scen
             .or(scenario.failure.as_ref().map(|failure| failure.seed))
             .ok_or(PlanError::NoSeed),
     }
+}
+
+/// Why a scenario that [`needs_exec`] was skipped.
+pub const NEEDS_EXEC: &str = "it has programs or pipelines, which run only with `--exec`";
+
+/// Selected scenarios of which no trial runs, for this reason.
+pub fn not_run<'a>(scenarios: impl IntoIterator<Item = &'a Loaded>, reason: &str) -> Requirements {
+    let mut not_run = Requirements::default();
+    for loaded in scenarios {
+        not_run.set(Requirement::new(Kind::Scenario, &loaded.scenario.name).idle(reason));
+    }
+    not_run
 }
 
 /// Whether a scenario is about real programs.

@@ -8,6 +8,7 @@ use reports::escape::{relative_path, terminal};
 use reports::numbers::counted;
 use reports::openmetrics::Exposition;
 use reports::record::RunRecord;
+use reports::requirements::Listing;
 use reports::run::{self, FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
 use reports::{plot, whole};
@@ -66,9 +67,11 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
 
     let (mut kept, mut drawn, mut without_events) = (Kept::default(), 0, 0);
     let mut metrics = Exposition::default();
+    let mut of_trials = Listing::default();
     for path in &trials {
         let result = Trial::load(path).and_then(|trial| {
             let record = trial.record();
+            of_trials.add(&record.scenario, record.details.requirements.clone());
             // Otherwise `folder` is not that of the trial's run, but above or below it.
             if *path
                 == folder
@@ -117,7 +120,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         ));
     }
     if folder::is_drill(folder) && !has_summary {
-        return Ok(exit.or_worse(drill::redraw(folder, voice)));
+        return Ok(exit.or_worse(drill::redraw(folder, args.strict, voice)));
     }
     match &mut summary {
         Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),
@@ -130,6 +133,10 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         }
         None => {}
     }
+    let requirements = match &summary {
+        Some(summary) => summary.requirements(),
+        None => of_trials,
+    };
     let last = match summary.is_some() || !kept.scenarios.is_empty() {
         true => {
             if let Some(error) = &refusal {
@@ -148,7 +155,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             .filter(|_| drawn > 0),
     };
     last.into_iter().for_each(|line| voice.remark(line));
-    Ok(exit)
+    Ok(args.strict.report(exit, &requirements, voice))
 }
 
 fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
@@ -283,6 +290,7 @@ impl Kept {
             not_deterministic: Vec::new(),
             shards: Vec::new(),
             missing_shards: Vec::new(),
+            not_run: Default::default(),
         }
     }
 }

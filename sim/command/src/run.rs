@@ -51,12 +51,6 @@ pub fn run(args: &RunArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.sweep.quiet);
     let ran = plan(args, host.seed_variable.as_deref()).and_then(|plan| {
         let (store, sweep_file) = open(&plan, plan.mode == Mode::Sweep, host)?;
-        if plan.skipped > 0 {
-            let skipped = counted(plan.skipped as u64, "scenario");
-            voice.remark(format!(
-                "skipped {skipped} with programs or pipelines, which run only with `--exec`"
-            ));
-        }
         let run = Run {
             is_verbose: args.verbose,
             ..Run::new(plan, &host.simulator, &store, None)
@@ -211,7 +205,7 @@ impl<'a> Run<'a> {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }
         let publish = Publish::new(&args.publish, self.store.used_folder().as_deref(), args.profile, host);
-        self.report(swept, &collected, publish, &args.baseline, voice)
+        self.report(swept, &collected, publish, args, voice)
     }
 
     /// A single trial with real clients shares the terminal with them, and is described in full instead of in a table.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use reports::escape::shell_word;
+use reports::escape::{shell_word, terminal};
 use reports::run::RunSummary;
 use reports::summary::{SummaryRow, brief_table, standard_table, table};
 use sim_history::verdict::Word;
@@ -13,18 +13,22 @@ use super::voice::Voice;
 /// Columns of the table in a log or a file.
 const TABLE_WIDTH: usize = 120;
 
-/// The table and the warnings. Of several scenarios each passing one gets the short form, unless `is_verbose`.
+/// The table, the warnings, and what was not checked. Of several scenarios each passing one gets the short form, unless `is_verbose`.
 #[must_use]
 pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String {
     let rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
     let (width, colour) = (voice.columns().unwrap_or(TABLE_WIDTH), voice.colour());
-    if is_verbose {
+    let mut text = if is_verbose {
         table(&rows, width, colour)
     } else if rows.len() == 1 {
         standard_table(&rows, width, colour)
     } else {
         brief_table(&rows, width, colour)
+    };
+    for requirement in summary.not_run.iter() {
+        text += &(terminal(&requirement.to_string()) + "\n");
     }
+    text
 }
 
 /// The exit code that the trials ask for.

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::{Seed, SeedRange, time};
 use crate::overrides::Overrides;
+use crate::strict::StrictArgs;
 
 /// The failed trial.
 #[derive(Args, Debug)]
@@ -86,6 +87,8 @@ pub struct ConfirmArgs {
     /// Stop at the first seed that shows the failure
     #[arg(long)]
     pub fail_fast: bool,
+    #[command(flatten)]
+    pub strict: StrictArgs,
     #[command(flatten)]
     pub overrides: Overrides,
     /// Number of trials to run in parallel; each runs a JVM for every node [default: the number of cores, at most 4]

@@ -12,6 +12,7 @@ use super::{Profile, PublishArgs, Seed, time};
 use crate::folder::stored_baseline;
 use crate::overrides::Overrides;
 use crate::shard::Shard;
+use crate::strict::StrictArgs;
 
 #[derive(Args, Debug)]
 pub struct DrillArgs {
@@ -54,6 +55,8 @@ pub struct DrillArgs {
     /// Output folder [default: trial-runs/TIME]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub strict: StrictArgs,
     #[command(flatten)]
     pub publish: PublishArgs,
     /// Output style, as for `trial run`

@@ -13,6 +13,7 @@ use crate::filter::Filter;
 use crate::overrides::Overrides;
 use crate::search::derived::{Odd, kind_names};
 use crate::shard::Shard;
+use crate::strict::StrictArgs;
 
 /// `trial hunt`
 #[derive(Args, Debug)]
@@ -90,6 +91,8 @@ pub struct HuntArgs {
     pub no_plots: bool,
     #[command(flatten)]
     pub overrides: Overrides,
+    #[command(flatten)]
+    pub strict: StrictArgs,
     #[command(flatten)]
     pub publish: PublishArgs,
     /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a

@@ -21,6 +21,7 @@ use super::baseline::BaselineArgs;
 use super::filter::Filter;
 use super::grid::Axis;
 use super::shard::Shard;
+use super::strict::StrictArgs;
 use super::vary::Vary;
 use crate::overrides::Overrides;
 pub use sim_engine::sweep::seed::{Seed, SeedError, SeedRange};
@@ -219,6 +220,8 @@ pub struct ReportArgs {
     pub no_plots: bool,
     #[command(flatten)]
     pub baseline: BaselineArgs,
+    #[command(flatten)]
+    pub strict: StrictArgs,
     /// Print only errors, and the comparison with a baseline
     #[arg(short, long)]
     pub quiet: bool,
@@ -327,6 +330,8 @@ pub struct SweepArgs {
     #[command(flatten)]
     pub baseline: BaselineArgs,
     #[command(flatten)]
+    pub strict: StrictArgs,
+    #[command(flatten)]
     pub publish: PublishArgs,
     /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a
     /// progress bar, and on GitHub Actions adds annotations and a job summary
@@ -366,6 +371,8 @@ pub struct MergeArgs {
     /// Output folder for the merged summary, and for the first trial of each kind of failure
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub strict: StrictArgs,
     #[command(flatten)]
     pub publish: PublishArgs,
 }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use reports::curves::Curves;
 use reports::escape::{shell_word, terminal};
 use reports::numbers::counted;
+use reports::requirements::{Kind, Listing, Requirement, Requirements};
 use reports_html::timeline::{Command, Purpose};
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::Wanted;
@@ -34,6 +35,7 @@ use crate::line::TrialLine;
 use crate::plan;
 use crate::plan::{PlanError, load_simulated, needs_exec, threads};
 use crate::progress::Progress;
+use crate::strict::say_not_checked;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
 use crate::{Host, bands, signals, wall};
@@ -60,7 +62,9 @@ struct Confirmation<'a> {
     loaded: Loaded,
     seeds: Vec<u64>,
     sought: Sought,
-    /// A line for each check, bound and measure that Kafka gives no evidence for.
+    /// The checks, bounds and measures that Kafka gives no evidence for.
+    unjudged: Requirements,
+    /// A line for each of them.
     not_checked: Vec<String>,
     executor: OnKafka,
     store: Store,
@@ -116,7 +120,13 @@ impl<'a> Confirmation<'a> {
             )));
         }
         let sought = Sought::of(&loaded.scenario);
-        let not_checked = not_checked(&loaded.scenario, &seeds, &sought);
+        let unjudged = unjudged_in(&loaded.scenario, &seeds, &sought);
+        let mut not_checked = Vec::from_iter(
+            unjudged
+                .iter()
+                .map(|one| format!("not checked on Kafka: {}", one.reason)),
+        );
+        not_checked.sort();
         for line in &not_checked {
             voice.report(terminal(&format!("warning: {line}")));
         }
@@ -159,6 +169,7 @@ impl<'a> Confirmation<'a> {
             loaded,
             seeds,
             sought,
+            unjudged,
             not_checked,
             executor,
             store: store.with_plots(!args.no_plots),
@@ -241,12 +252,14 @@ impl<'a> Confirmation<'a> {
         let version = self.executor.kafka.version();
         let outcome = &mut finished.outcome;
         outcome.untested.extend_from_slice(&self.not_checked);
+        outcome.details.requirements.merge(self.unjudged.clone());
         if !self.args.exec {
             // The scenario has no real program, and so no output.
             outcome.details.checked = None;
         }
         if let Some(record) = &mut outcome.record {
             record.untested.extend_from_slice(&self.not_checked);
+            record.details.requirements.clone_from(&outcome.details.requirements);
             record.details.checked.clone_from(&outcome.details.checked);
         }
         let Some(timeline) = &mut outcome.timeline else { return };
@@ -334,13 +347,16 @@ impl<'a> Confirmation<'a> {
         if let Some(line) = example.folder.as_deref().and_then(report_line) {
             voice.say(line);
         }
-        for line in self.not_checked.iter().chain(&tally.details.checked_line()) {
-            voice.say(terminal(line));
+        if let Some(line) = tally.details.checked_line() {
+            voice.say(terminal(&line));
         }
-        voice.say(self.conclusion(results));
+        let requirements = Listing::of(tally.details.requirements.clone());
+        say_not_checked(&requirements, voice);
+        voice.say(self.conclusion(results) + &requirements.caveat());
         if exit != Exit::AsExpected {
             voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
         }
+        let exit = self.args.strict.exit(exit, &requirements);
         // A failure that cannot be seen must not look like a pass.
         if self.sought.is_hidden {
             exit.or_worse(Exit::Inconclusive)
@@ -400,16 +416,18 @@ impl<'a> Confirmation<'a> {
     }
 }
 
-fn not_checked(scenario: &Scenario, seeds: &[u64], sought: &Sought) -> Vec<String> {
-    let checks = sought
-        .unchecked
-        .iter()
-        .map(|check| format!("{}, which {NEEDS_MODEL}", check.name()));
-    let bounds = seeds
-        .iter()
-        .flat_map(|seed| unjudged(&scenario.case(drawing_seed(scenario, *seed))));
-    let all = BTreeSet::from_iter(checks.chain(bounds));
-    all.iter().map(|what| format!("not checked on Kafka: {what}")).collect()
+fn unjudged_in(scenario: &Scenario, seeds: &[u64], sought: &Sought) -> Requirements {
+    let mut all = Requirements::default();
+    for check in &sought.unchecked {
+        let reason = format!("{}, which {NEEDS_MODEL}", check.name());
+        all.set(Requirement::new(Kind::Expect, check.title()).unknown(reason));
+    }
+    for seed in seeds {
+        for requirement in unjudged(&scenario.case(drawing_seed(scenario, *seed))) {
+            all.set(requirement);
+        }
+    }
+    all
 }
 
 fn load(args: &ConfirmArgs, host: &Host) -> Result<Loaded, PlanError> {

@@ -162,6 +162,7 @@ impl Confirmation<'_> {
             not_deterministic: Vec::new(),
             shards: Vec::new(),
             missing_shards: Vec::new(),
+            not_run: Default::default(),
         }
     }
 }

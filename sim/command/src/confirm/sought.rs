@@ -1,13 +1,15 @@
 //! Which failure is to be confirmed, and whether a trial shows it.
 
+use reports::account::Count;
+use reports::requirements::Kind;
 use sim_check::is_checked_on_kafka;
 use sim_engine::runner::Outcome;
 use sim_engine::runner::outcome::Signature;
 use sim_history::verdict::{Check, Word};
 use sim_programs::kafka::unjudged::measure_obstacle;
-use sim_scenario::scenario::{Expectation, Scenario};
+use sim_scenario::scenario::Scenario;
 
-/// The check or measure of a finding's `[failure]`, or else the checks that the scenario expects. Without any,
+/// The count, check or measure of a finding's `[failure]`, or else what the scenario expects. Without any,
 /// every failure counts.
 pub(super) struct Sought {
     /// Each with whether a finding counts although Kafka's contract allows it.
@@ -15,6 +17,8 @@ pub(super) struct Sought {
     /// The checks that need the model's inside view.
     pub unchecked: Vec<Check>,
     measure: Option<String>,
+    /// Each with the number of records that it must exceed.
+    counts: Vec<(Count, u64)>,
     /// Whether some of it cannot be seen on Kafka.
     pub is_hidden: bool,
 }
@@ -22,10 +26,7 @@ pub(super) struct Sought {
 impl Sought {
     pub fn of(scenario: &Scenario) -> Sought {
         let checks = |names: &[String]| Vec::from_iter(names.iter().filter_map(|name| Check::from_name(name)));
-        let expected = match &scenario.expect {
-            Expectation::Finds(names) => checks(names),
-            Expectation::Pass => Vec::new(),
-        };
+        let expected = checks(scenario.expect.names());
         let named = [expected.clone(), checks(&scenario.forbid)].concat();
         let failure = scenario
             .failure
@@ -38,8 +39,20 @@ impl Sought {
                 unchecked: Vec::new(),
                 is_hidden: measures.all(|measure| measure_obstacle(scenario, measure).is_some()),
                 measure: Some(name),
+                counts: Vec::new(),
             };
         }
+        let (counts, expected) = match failure {
+            Some(Signature::Count(Kind::Forbid | Kind::AtMost, count)) => {
+                let most = scenario.counts_at_most.get(&count).copied().unwrap_or(0);
+                (vec![(count, most)], Vec::new())
+            }
+            Some(Signature::Finding(..)) => (Vec::new(), expected),
+            _ => {
+                let counts = scenario.expect.names().iter().filter_map(|name| Count::from_name(name));
+                (counts.map(|count| (count, 0)).collect(), expected)
+            }
+        };
         let mut sought = failure
             .and_then(|failure| failure.check())
             .map_or(expected, |check| vec![check]);
@@ -57,7 +70,8 @@ impl Sought {
                 .map(|check| (check, named.contains(&check)))
                 .collect(),
             measure: None,
-            is_hidden: !unchecked.is_empty(),
+            is_hidden: !unchecked.is_empty() || counts.iter().any(|(count, _)| !is_on_the_wire(*count)),
+            counts,
             unchecked,
         }
     }
@@ -66,10 +80,11 @@ impl Sought {
         if let Some(name) = &self.measure {
             return format!("a miss of the measure {name}");
         }
-        if self.checks.is_empty() {
+        if self.checks.is_empty() && self.counts.is_empty() {
             return "any failure".to_owned();
         }
-        Vec::from_iter(self.checks.iter().map(|(check, _)| check.name())).join(" or ")
+        let counts = self.counts.iter().map(|(count, _)| count.key());
+        Vec::from_iter(self.checks.iter().map(|(check, _)| check.name()).chain(counts)).join(" or ")
     }
 
     /// What a trial shows of it, if anything.
@@ -83,7 +98,7 @@ impl Sought {
                 .find(|measured| measured.what == *name)
                 .map(|measured| measured.evidence.clone());
         }
-        if self.checks.is_empty() {
+        if self.checks.is_empty() && self.counts.is_empty() {
             let has_failed = matches!(outcome.judgement.word, Word::Violation | Word::Missed);
             return outcome
                 .judgement
@@ -99,8 +114,19 @@ impl Sought {
             };
             (count > 0).then(|| format!("{} ({})", check.name(), check.unit().show(count)))
         });
+        let account = &outcome.details.account;
+        let exceeded = self
+            .counts
+            .iter()
+            .filter(|(count, most)| account.sum(*count).records > *most);
+        let shown = shown.chain(exceeded.filter_map(|(count, _)| account.sentence(*count)));
         Some(Vec::from_iter(shown).join(", ")).filter(|text| !text.is_empty())
     }
+}
+
+/// Whether requests, responses and logs show a count.
+fn is_on_the_wire(count: Count) -> bool {
+    !count.is_of_groups() && !matches!(count, Count::Failed | Count::NotSent)
 }
 
 #[cfg(test)]

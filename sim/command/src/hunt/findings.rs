@@ -9,7 +9,7 @@ use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::whole;
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::Outcome;
-use sim_engine::runner::outcome::{Signature, identified};
+use sim_engine::runner::outcome::{Signature, identified, idle_limits};
 use sim_engine::sweep::accepting::Known;
 use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::identity;
@@ -210,6 +210,16 @@ impl<'a> Findings<'a> {
             };
             // The trials of a hunt have different faults, and only the kept ones have figures.
             summary.row.details.figures = Default::default();
+            if scenario.cases.is_none() {
+                // Drawn bounds have another name in each trial.
+                let limits = idle_limits(scenario, "no trial of the hunt had it; `trial run` checks it");
+                for limit in limits.iter() {
+                    let known = &mut summary.row.details.requirements;
+                    if known.get(limit.kind, &limit.name).is_none() {
+                        known.set(limit.clone());
+                    }
+                }
+            }
             summary.row.derived = hunted.derived.as_ref().map(|searched| searched.table.clone());
             self.list_findings(&mut summary, hunted);
             for (key, failure) in keyed_failures(&mut summary) {
@@ -228,7 +238,12 @@ impl<'a> Findings<'a> {
             conclude(&mut summary);
             Some(summary)
         };
+        let untried = self
+            .scenarios
+            .iter()
+            .filter(|loaded| corpus.scenarios[&loaded.scenario.name].tally.trials == 0);
         RunSummary {
+            not_run: plan::not_run(untried, "the hunt ended before its first trial"),
             schema_version: SCHEMA_VERSION,
             build: identity::build().to_owned(),
             scenarios: self.scenarios.iter().filter_map(of_scenario).collect(),

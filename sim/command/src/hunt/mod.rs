@@ -32,11 +32,12 @@ use super::backend::{Backend, Clients};
 use super::exit::Exit;
 use super::folder::mark_unfinished;
 use super::lint::warn_of_limits;
-use super::plan::{CI_FOLDER, PlanError, load_all, needs_exec, selected, threads, variable_seed};
+use super::plan::{CI_FOLDER, NEEDS_EXEC, PlanError, load_all, needs_exec, not_run, selected, threads, variable_seed};
 use super::publish::{Publish, PublishError};
 use super::run::report_error;
 use super::shard::Shard;
 use super::signals::interruption;
+use super::strict::{last_line, say_not_checked};
 use super::voice::Voice;
 use super::wall::{self};
 use super::{Host, summary};
@@ -111,10 +112,10 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         Some(seed) => Some(seed),
         None => variable_seed(host.seed_variable.as_deref())?,
     };
-    let mut scenarios = if args.exec {
-        load_programs(args, host)?
+    let (mut scenarios, skipped) = if args.exec {
+        (load_programs(args, host)?, Vec::new())
     } else {
-        load(args, voice)?
+        load(args)?
     };
     let known = known::load(args.known.as_deref(), if args.exec { &scenarios } else { &[] })?;
     let has_known = known.values().any(|accepted| !accepted.is_empty());
@@ -201,6 +202,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     findings.shrink(&mut corpus, &backend, &budget, voice)?;
 
     let mut whole = findings.summary(&corpus, args.shard);
+    whole.not_run.merge(not_run(&skipped, NEEDS_EXEC));
     if is_unfinished {
         mark_unfinished(&folder)?;
         exit = exit.or_worse(Exit::Inconclusive);
@@ -222,6 +224,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     report::tried(&whole, &corpus, voice);
     report::checked(&whole, voice);
     report::warnings(&whole, voice);
+    say_not_checked(&whole.requirements(), voice);
     for difference in &whole.not_deterministic {
         voice.report(format!("error: {difference}"));
     }
@@ -241,7 +244,10 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let has_summary = !is_unfinished || args.shard.is_none();
     let publish = Publish::new(&args.publish, has_summary.then_some(&*folder), args.profile, host);
     let replay = failures.first().map(|(_, first)| terminal(&first.replay));
-    let ending: Vec<String> = publish.index_line().into_iter().chain(replay).collect();
+    let requirements = whole.requirements();
+    exit = args.strict.exit(exit, &requirements);
+    let ending = [publish.index_line(), last_line(exit, &requirements), replay];
+    let ending = Vec::from_iter(ending.into_iter().flatten());
     voice.say(format!("\n{}", ending.join("\n")));
     publish.write(&whole, voice)?;
     Ok(exit)
@@ -315,23 +321,19 @@ fn derive(
     Ok(failed == scenarios.len())
 }
 
-/// The selected scenarios, by name.
-fn load(args: &HuntArgs, voice: &mut Voice) -> Result<Vec<Loaded>, PlanError> {
+/// The selected scenarios by name, and those that are skipped because they need `--exec`.
+fn load(args: &HuntArgs) -> Result<(Vec<Loaded>, Vec<Loaded>), PlanError> {
     let all = load_all(&args.paths, &args.overrides)?;
     let mut all = selected(all, &args.filters)?;
     let skipped: Vec<Loaded> = all.extract_if(.., |loaded| needs_exec(&loaded.scenario)).collect();
-    for Loaded { scenario, .. } in skipped {
-        let error = PlanError::NeedsExec(scenario.name);
-        if all.is_empty() {
-            return Err(error);
-        }
-        voice.remark(format!("skipped: {error}"));
+    if let (Some(first), []) = (skipped.first(), &all[..]) {
+        return Err(PlanError::NeedsExec(first.scenario.name.clone()));
     }
     all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));
-    Ok(all)
+    Ok((all, skipped))
 }
 
-/// The same for `--exec`. If one file asks for real time, all get it.
+/// The selected scenarios for `--exec`. If one file asks for real time, all get it.
 fn load_programs(args: &HuntArgs, host: &Host) -> Result<Vec<Loaded>, PlanError> {
     let found = files::find(&args.paths)?;
     let asks_for_real_time = found

@@ -133,6 +133,9 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
             detail: comparison,
             ..judged.row
         };
+        // All that a committed finding asks is not to fail again. After a fix, its faults may find nothing to hit.
+        summary.row.details.requirements = Default::default();
+        summary.row.coverage = Default::default();
     }
     Ok(Regression { summary, exit })
 }

@@ -49,15 +49,10 @@ pub fn checked(whole: &RunSummary, voice: &mut Voice) {
     }
 }
 
-/// Earlier findings, and what a scenario forbids in vain. Random trials often have idle faults, so those are left out.
+/// Earlier findings, and inputs that left a pipeline's main path.
 pub fn warnings(whole: &RunSummary, voice: &mut Voice) {
     for ScenarioSummary { row, .. } in &whole.scenarios {
-        for warning in row
-            .important_notes
-            .iter()
-            .chain(row.coverage.unenforced.keys())
-            .chain(row.coverage.pipelines.keys())
-        {
+        for warning in row.important_notes.iter().chain(row.coverage.pipelines.keys()) {
             voice.say(terminal(&format!("warning: {}: {warning}", row.scenario)));
         }
     }

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use reports::numbers::counted;
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::runner::outcome::{Guests, Unenforced};
 use sim_engine::sweep::keep::Store;
@@ -186,12 +185,6 @@ fn run(
         }
         for (loaded, _) in &plan.scenarios {
             warn(loaded, mode.as_ref(), options.bind, &mut voice);
-        }
-        if plan.skipped > 0 {
-            let skipped = counted(plan.skipped as u64, "scenario");
-            voice.remark(format!(
-                "skipped {skipped} without programs: leave out `--exec` to run those"
-            ));
         }
         let echo = match mode {
             Some(Mode::Serve(_)) => Echo::No,

@@ -7,7 +7,7 @@ use sim_scenario::scenario::Time;
 use super::REAL_TIME_JOBS_PER_CORE;
 use crate::args::{RunArgs, places};
 use crate::overrides::Overrides;
-use crate::plan::{PlanError, RunPlan, needs_exec, plan_programs, selected};
+use crate::plan::{PlanError, RunPlan, needs_exec, not_run, plan_programs, selected};
 use crate::{Host, grid};
 
 /// All trials of a run share an executor, so one scenario in real time puts all of them in real time.
@@ -31,7 +31,7 @@ pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanE
     let (scenarios, cells) = grid::expand(&chosen, &args.vary, &args.overrides, load)?;
     let mut plan = plan_programs(args, scenarios, host.seed_variable.as_deref())?;
     plan.cells = cells;
-    plan.skipped = skipped.len();
+    plan.skipped = not_run(&skipped, "it has no programs, and runs only without `--exec`");
     if is_real_time && args.jobs.is_none() {
         plan.jobs *= REAL_TIME_JOBS_PER_CORE;
     }

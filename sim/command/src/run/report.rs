@@ -4,6 +4,7 @@ use std::io;
 
 use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
+use reports::requirements::{Kind, Listing, Requirement};
 use reports::run::grid::Grid;
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use sim_engine::runner::Outcome;
@@ -17,11 +18,12 @@ use sim_engine::sweep::summary::summarize;
 use sim_engine::sweep::tally::Group;
 
 use super::{Collected, Run};
-use crate::baseline::BaselineArgs;
+use crate::args::SweepArgs;
 use crate::exit::Exit;
-use crate::plan::Mode;
+use crate::plan::{Mode, not_run};
 use crate::publish::Publish;
 use crate::shard::Shard;
+use crate::strict::{last_line, say_not_checked};
 use crate::summary::{command, exit, results};
 use crate::verdict::{Occasion, verdict_text};
 use crate::voice::Voice;
@@ -33,11 +35,13 @@ impl Run<'_> {
         mut swept: Swept,
         collected: &Collected,
         mut publish: Publish,
-        baseline: &BaselineArgs,
+        args: &SweepArgs,
         voice: &mut Voice,
     ) -> Exit {
+        let baseline = &args.baseline;
         self.draw_comparisons(collected, &mut swept.troubles);
         let mut summary = self.summary(&swept);
+        self.note_unrun(&mut summary, &swept);
         if let Some(folder) = publish.folder.as_ref().filter(|_| self.plan.plots)
             && let Err(error) = reports::plot::grids(&summary, folder)
         {
@@ -65,12 +69,19 @@ impl Run<'_> {
                 return exit;
             }
         }
+        let requirements = summary.requirements();
+        exit = args.strict.exit(exit, &requirements);
+        let last_line = last_line(exit, &requirements);
         match &collected.single {
             Some(outcome) => {
                 self.print_trial(outcome, &summary.scenarios[0], &swept, &publish, voice);
+                say_not_checked(&Listing::of(summary.not_run.clone()), voice);
+                if let Some(line) = last_line {
+                    voice.say(line);
+                }
                 self.shrink(&Failures::of(&summary.scenarios), &swept, voice);
             }
-            None => self.print_table(&summary, &swept, collected, &publish, voice),
+            None => self.print_table(&summary, &swept, collected, &publish, last_line, voice),
         }
         if let Err(error) = publish.write(&summary, voice) {
             voice.report(format!("error: {error}"));
@@ -123,13 +134,14 @@ impl Run<'_> {
         }
     }
 
-    /// The last line is the command that replays a failure, or else the page to open.
+    /// The last line is the command that replays a failure, or else `last_line`, or else the page to open.
     fn print_table(
         &self,
         summary: &RunSummary,
         swept: &Swept,
         collected: &Collected,
         publish: &Publish,
+        last_line: Option<String>,
         voice: &mut Voice,
     ) {
         voice.say(results(summary, self.is_verbose, voice));
@@ -162,6 +174,7 @@ impl Run<'_> {
         };
         let mut ending = Vec::from_iter(publish.index_line());
         ending.extend(failed.or(only).and_then(|folder| report_line(&folder)));
+        ending.extend(last_line);
         ending.extend(
             failures
                 .first()
@@ -241,6 +254,28 @@ impl Run<'_> {
             not_deterministic: not_deterministic.collect(),
             shards: plan.shard.map(Shard::numbers).into_iter().collect(),
             missing_shards: Vec::new(),
+            not_run: plan.skipped.clone(),
+        }
+    }
+
+    /// Notes the scenarios whose trials were left out by an interruption, or for lack of time.
+    fn note_unrun(&self, summary: &mut RunSummary, swept: &Swept) {
+        if self.plan.fail_fast && !summary.word().is_as_expected() {
+            return;
+        }
+        let planned = || self.plan.scenarios.iter().zip(&swept.tallies);
+        let unrun = planned().filter(|(_, tally)| tally.trials == 0);
+        let unrun = not_run(
+            unrun.map(|((loaded, _), _)| loaded),
+            "the run ended before its first trial",
+        );
+        summary.not_run.merge(unrun);
+        let begun = planned().filter(|(_, tally)| tally.trials > 0);
+        for (((_, seeds), tally), ScenarioSummary { row, .. }) in begun.zip(&mut summary.scenarios) {
+            if tally.trials < seeds.end - seeds.start && !matches!(self.plan.mode, Mode::For(_)) {
+                let requirement = Requirement::new(Kind::Scenario, "").unknown("the run ended before its last seed");
+                row.details.requirements.set(requirement);
+            }
         }
     }
 

@@ -103,6 +103,7 @@ pub fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     case.measures
         .retain(|measure| measure_obstacle(&drawn, measure).is_none());
     case.at_least.clear();
+    case.counts_at_least.clear();
     case
 }
 

@@ -1,5 +1,6 @@
 //! The measures and bounds of a scenario that a trial on real Kafka cannot judge.
 
+use reports::requirements::{Kind, Requirement};
 use sim_check::is_checked_on_kafka;
 use sim_history::verdict::Check;
 use sim_scenario::scenario::measures::Quantity;
@@ -9,24 +10,33 @@ use super::obstacles::share_groups;
 
 pub const NEEDS_MODEL: &str = "needs the model's inside view";
 
-/// Each of them by name, with its reason. The scenario has nothing left to draw.
-pub fn unjudged(case: &Scenario) -> Vec<String> {
-    let measures = case.measures.iter().filter_map(|measure| {
-        let why = measure_obstacle(case, measure)?;
-        Some(format!("the measure {measure}, which {why}"))
-    });
+/// Each of them, with a reason that names it. The scenario has nothing left to draw.
+pub fn unjudged(case: &Scenario) -> Vec<Requirement> {
+    let mut unjudged = Vec::new();
+    for measure in &case.measures {
+        if let Some(why) = measure_obstacle(case, measure) {
+            let requirement = Requirement::new(Kind::Measure, measure.to_string());
+            unjudged.push(requirement.unknown(format!("the measure {measure}, which {why}")));
+        }
+    }
     let forbidden = case
         .forbid
         .iter()
-        .filter_map(|name| Some(("forbid", Check::from_name(name)?)));
-    let at_most = case.at_most.keys().map(|check| ("at_most", *check));
-    let unchecked = forbidden
+        .filter_map(|name| Some((Kind::Forbid, Check::from_name(name)?)));
+    let at_most = case.at_most.keys().map(|check| (Kind::AtMost, *check));
+    for (kind, check) in forbidden
         .chain(at_most)
-        .filter(|(_, check)| !is_checked_on_kafka(*check));
-    let unchecked = unchecked.map(|(key, check)| format!("{} in `{key}`, which {NEEDS_MODEL}", check.name()));
-    let at_least = case.at_least.keys();
-    let at_least = at_least.map(|check| format!("{} in `at_least`, which needs the model's timing", check.name()));
-    measures.chain(unchecked).chain(at_least).collect()
+        .filter(|(_, check)| !is_checked_on_kafka(*check))
+    {
+        let reason = format!("{} in `{kind}`, which {NEEDS_MODEL}", check.name());
+        unjudged.push(Requirement::new(kind, check.title()).unknown(reason));
+    }
+    let checks = case.at_least.keys().map(|check| check.name());
+    for name in checks.chain(case.counts_at_least.keys().map(|count| count.key())) {
+        let reason = format!("{name} in `at_least`, which needs the model's timing");
+        unjudged.push(Requirement::new(Kind::AtLeast, name).unknown(reason));
+    }
+    unjudged
 }
 
 /// Why Kafka gives no figure for a measure, or one with another meaning than on the model.

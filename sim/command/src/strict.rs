@@ -1,0 +1,54 @@
+//! `--strict`, and the line that says what a result rests on.
+
+use clap::Args;
+use reports::escape::terminal;
+use reports::requirements::{Listing, Status};
+
+use crate::exit::Exit;
+use crate::voice::Voice;
+
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct StrictArgs {
+    /// Exit with 2 if a requirement was not checked, such as a `forbid` that had nothing to judge, a fault that took no
+    /// effect, or a scenario that was skipped
+    #[arg(long, overrides_with = "strict")]
+    pub strict: bool,
+}
+
+impl StrictArgs {
+    /// The exit code of a command whose trials alone ask for `exit`.
+    pub fn exit(self, exit: Exit, requirements: &Listing) -> Exit {
+        if self.strict && requirements.count(Status::NotChecked) > 0 {
+            exit.or_worse(Exit::Inconclusive)
+        } else {
+            exit
+        }
+    }
+
+    /// The same for `trial report`, which gives no verdict on the trials. It says what makes it exit with 2.
+    pub fn report(self, exit: Exit, requirements: &Listing, voice: &mut Voice) -> Exit {
+        if self.strict {
+            say_not_checked(requirements, voice);
+        }
+        self.exit(exit, requirements)
+    }
+}
+
+/// Says why each of them was not checked.
+pub fn say_not_checked(requirements: &Listing, voice: &mut Voice) {
+    for line in requirements.not_checked_lines() {
+        voice.say(terminal(&line));
+    }
+}
+
+/// `passed; 1 requirement not checked`. Only the commands that repeat a failure may follow it.
+pub fn last_line(exit: Exit, requirements: &Listing) -> Option<String> {
+    let word = match exit {
+        Exit::AsExpected => "passed",
+        Exit::Inconclusive => "inconclusive",
+        // A failure that no requirement explains has been described already.
+        _ if requirements.count(Status::Missed) + requirements.count(Status::NotChecked) == 0 => return None,
+        _ => "failed",
+    };
+    Some(format!("{word}; {}", requirements.headline()?))
+}
