@@ -24,6 +24,7 @@ mod record_format;
 mod records;
 mod renaming;
 mod repeats;
+mod requirements;
 mod schema;
 mod seeded;
 mod services;

@@ -568,7 +568,7 @@ fn a_sweep_of_trials_that_test_nothing_says_so() {
     idle.assert_pass();
     let said = idle.to_string();
     for expected in [
-        "warning: none of 2 planned faults ever took effect",
+        "not checked: fault 1 (kill): it never took effect",
         "warning: no send was promised anything, and nobody got a record",
     ] {
         assert!(said.contains(expected), "{said}");

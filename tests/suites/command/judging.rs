@@ -68,8 +68,8 @@ fn a_forbid_that_cannot_be_checked_says_so(place: &Place) {
         place.scenario("a", "", &format!("duration = '4s'\n{keys}"));
         let said = place.real("run scenarios --seeds 0..1 --quiet").ended(0);
         match why {
-            Some(why) => _ = said.prints(&format!("cannot be checked: {why}")),
-            None => assert!(!said.out.contains("cannot be checked"), "{}", said.out),
+            Some(why) => _ = said.prints(&format!(": {why}")).prints("not checked: a: "),
+            None => assert!(!said.out.contains("not checked"), "{}", said.out),
         }
     }
 }
@@ -81,7 +81,7 @@ fn a_fault_that_matched_no_message_is_named_whichever_broker_led(place: &Place) 
     place
         .real("run scenarios --seeds 0..6")
         .ended(0)
-        .prints("took effect in no trial: drop")
+        .prints("not checked: a: fault 2 (drop): it never took effect")
         .prints("faults: 6 of 12 took effect");
 }
 

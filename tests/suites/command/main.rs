@@ -40,6 +40,7 @@ mod released;
 mod releases;
 mod replays;
 mod report;
+mod requirements;
 mod runs;
 #[path = "../seeded.rs"]
 mod seeded;
@@ -96,6 +97,7 @@ fn main() -> ExitCode {
         drills::TESTS,
         earlier::TESTS,
         judging::TESTS,
+        requirements::TESTS,
         released::TESTS,
         releases::TESTS,
         #[cfg(virtual_time)]

@@ -380,13 +380,17 @@ fn faults_that_never_fired_are_reported(place: &Place) {
         place.write(&path, &format!("{text}{fault}"));
     }
     let said = place.trial("run scenarios").ended(0);
-    let warnings: Vec<&str> = said.out.lines().filter(|line| line.starts_with("warning:")).collect();
+    let warnings: Vec<&str> = said
+        .out
+        .lines()
+        .filter(|line| line.starts_with("warning:") || line.starts_with("not checked:"))
+        .collect();
     assert_eq!(
         warnings,
         [
             "warning: half: no fault took effect in 2 of 3 trials",
-            "warning: lazy: none of 6 planned faults ever took effect",
-            "warning: tired: took effect in no trial: fault 1"
+            "not checked: lazy: fault plan: none of 6 planned faults ever took effect",
+            "not checked: tired: fault plan: took effect in no trial: fault 1"
         ]
     );
 }

@@ -36,7 +36,7 @@ fn run_exec_takes_folders_and_filters(place: &Place) {
     job(place, "suite/bad/job.toml", "exit 3", "");
     place.write("suite/simulated.toml", CLUSTER);
     let said = place.real("run suite --exec --json").ended(1);
-    said.prints("skipped 1 scenario without programs")
+    said.prints("it has no programs, and runs only without `--exec`")
         .prints("bad/job, seed 0: violation")
         .prints("good/job, seed 5: pass");
     assert_eq!(said.json().len(), 3);

@@ -104,6 +104,6 @@ fn a_sweep_of_exec_says_what_it_did_not_test(place: &Place) {
     );
     exec(place, "--seeds 0..2 --quiet", "true")
         .ended(0)
-        .prints("warning: job: none of 2 planned faults ever took effect")
-        .prints("warning: job: `forbid` names reprocessed, which cannot be checked");
+        .prints("not checked: job: fault 1 (kill): it never took effect")
+        .prints("not checked: job: forbid reprocessed: it needs what clients report");
 }

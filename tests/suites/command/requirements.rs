@@ -1,0 +1,223 @@
+//! Requirements in each output, and `--strict` in each verb.
+
+use serde_json::{Value, json};
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    every_output_says_what_was_not_checked,
+    a_violation_outweighs_what_was_not_checked,
+    #[ignore = "long"]
+    a_forbidden_count_is_replayed_shrunk_explained_and_hunted,
+    hints_lead_to_a_requirement_that_works,
+    merged_shards_check_what_one_of_them_could_not,
+    a_resumed_sweep_remembers_what_was_not_checked,
+    a_skipped_scenario_is_not_checked,
+    a_trigger_that_never_fired_is_not_checked,
+    a_drill_judges_counts_and_names_what_it_did_not_try,
+];
+
+const UNREAD: &str = r#"duration = "5s"
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5 }]
+"#;
+
+/// A pool of threads finishes the records of one key in any order.
+const POOL: &str = r#"duration = "14s"
+warm_start = true
+cluster.config.offsets.topic.num.partitions = 1
+topics = [{ name = "queue" }]
+producers = [{ name = "web", topic = "queue", rate = 30, keys = { distribution = "uniform", count = 1 } }]
+services = [{ name = "db", latency = "50ms" }]
+workers = [{ name = "admit", topics = ["queue"], service = "db", commit = "async-pool" }]
+"#;
+
+fn stored(place: &Place, path: &str) -> Value {
+    serde_json::from_str(&place.text(path)).expect("JSON")
+}
+
+fn every_output_says_what_was_not_checked(place: &Place) {
+    place.write("a.toml", &format!("forbid = ['lost', 'skipped']\n{UNREAD}"));
+    let reason = "the scenario has no consumer or worker";
+    let expected = |trials: u64| {
+        json!([
+            { "kind": "forbid", "name": "lost", "status": "met", "trials": trials },
+            { "kind": "forbid", "name": "skipped", "status": "not_checked", "reason": reason, "idle": true, "trials": trials },
+        ])
+    };
+    let said = place.real("run a.toml --out out --junit junit.xml").ended(0);
+    said.prints(&format!("not checked: a: forbid skipped: {reason}"));
+    assert_eq!(said.last_line(), "passed; 1 requirement not checked");
+    let summary = stored(place, "out/summary.json");
+    assert_eq!(summary["scenarios"][0]["row"]["requirements"], expected(3));
+    assert_eq!(stored(place, "out/a/0/record.json")["requirements"], expected(1));
+    let junit = place.text("junit.xml");
+    assert!(
+        junit.contains(&format!("<skipped message=\"not checked: {reason}\"")),
+        "{junit}"
+    );
+    assert!(
+        junit.contains("met: forbid lost") && !junit.contains("<failure"),
+        "{junit}"
+    );
+    let page = place.text("out/summary.md");
+    assert!(
+        page.starts_with("## trial: 1 scenario as expected; 1 requirement not checked"),
+        "{page}"
+    );
+    assert!(
+        page.contains("1 met, 0 missed, 1 not checked") && page.contains(reason),
+        "{page}"
+    );
+    for file in ["out/index.html", "out/a/0/report.html"] {
+        assert!(place.text(file).contains(reason), "{file}");
+    }
+    let said = place.real("run a.toml --seed 0 --json --strict").ended(2);
+    assert_eq!(said.json()[0]["requirements"], expected(1));
+    assert_eq!(said.err.lines().last(), Some("inconclusive; 1 requirement not checked"));
+
+    place
+        .real("merge out --annotations")
+        .prints("::warning title=not checked::");
+    for command in ["hunt a.toml --trials 1", "merge out", "report out", "report out/a/0"] {
+        place.real(command).ended(0);
+        place.real(&format!("{command} --strict")).ended(2).prints(reason);
+    }
+    let said = place
+        .real("run a.toml --seed 0 --strict --set forbid=['lost']")
+        .ended(0);
+    assert_eq!(said.last_line(), "passed; 1 requirement met");
+}
+
+fn a_violation_outweighs_what_was_not_checked(place: &Place) {
+    place.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
+    let said = place.real("run a.toml --seed 0 --strict").ended(1);
+    said.prints("failed; 1 requirement missed, 1 not checked");
+    assert_eq!(said.last_line(), "trial replay a.toml --seed 0");
+}
+
+fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(place: &Place) {
+    place.write("a.toml", &format!("forbid = ['out of order']\n{POOL}"));
+    for (command, exit) in [
+        ("replay a.toml --seed 0", 1),
+        ("shrink a.toml --seed 0 --out small", 1),
+        ("replay small/a/0/shrunk/scenario.toml", 1),
+        ("why small/a/0/shrunk/scenario.toml --reruns 2", 1),
+        ("hunt a.toml --trials 1 --no-shrink", 1),
+    ] {
+        place.real(command).ended(exit).prints("forbid: out-of-order");
+    }
+    assert!(place.text("small/a/0/shrunk/scenario.toml").contains("async-pool"));
+}
+
+fn hints_lead_to_a_requirement_that_works(place: &Place) {
+    place.write("a.toml", POOL);
+    let run = |name: &str| place.real(&format!("run a.toml --seed 0 --strict --set forbid=['{name}']"));
+    run("out-of-oder").ended(64).prints("did you mean `out-of-order`?");
+    run("disorder").ended(64).prints("the counts are lost, skipped,");
+    run("output-order").ended(2).prints("name `out-of-order` instead");
+    run("out-of-order")
+        .ended(1)
+        .prints("records by admit, which the scenario forbids");
+    place
+        .real("run a.toml --allow lost")
+        .ended(64)
+        .prints("that is a count");
+    place
+        .real("explain out_of_order")
+        .ended(0)
+        .prints("forbid = [\"out-of-order\"]");
+}
+
+/// Some seeds send nothing.
+const SOMETIMES: &str = r#"duration = "5s"
+forbid = ["lost"]
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 0.2 }]
+"#;
+
+fn merged_shards_check_what_one_of_them_could_not(place: &Place) {
+    place.write("a.toml", SOMETIMES);
+    let lines = place.real("run a.toml --seeds 0..12 --json").ended(0).json();
+    let seed_with = |status: &str| {
+        let line = lines.iter().find(|line| line["requirements"][0]["status"] == status);
+        line.expect("the seeds differ")["seed"].clone()
+    };
+    for (out, status, exit) in [("idle", "not_checked", 2), ("busy", "met", 0)] {
+        let seed = seed_with(status);
+        place
+            .real(&format!("run a.toml --seed {seed} --strict --out {out}"))
+            .ended(exit);
+    }
+    let said = place.real("merge idle busy --strict").ended(0);
+    assert_eq!(said.last_line(), "passed; 1 requirement met");
+
+    place.real("run a.toml --seeds 0..12 --shard 1/2 --out half").ended(0);
+    place.real("merge half").ended(0);
+    place
+        .real("merge half --strict")
+        .ended(2)
+        .prints("shard 2 of 2 is missing");
+}
+
+fn a_resumed_sweep_remembers_what_was_not_checked(place: &Place) {
+    place.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
+    let sweep = "run a.toml --seeds 0..3 --jobs 1 --out out";
+    place.real(&format!("{sweep} --fail-fast")).ended(1);
+    place.real(sweep).ended(1).prints("1 trial skipped");
+    let summary = stored(place, "out/summary.json");
+    let skipped = &summary["scenarios"][0]["row"]["requirements"][1];
+    assert_eq!(
+        (&skipped["status"], &skipped["trials"]),
+        (&json!("not_checked"), &json!(3))
+    );
+}
+
+fn a_skipped_scenario_is_not_checked(place: &Place) {
+    place.scenario("simulated", "passes", "");
+    place.scenario("real", "passes", "programs = [{ name = 'job', command = 'true' }]");
+    let reason = "not checked: scenario real: it has programs or pipelines";
+    for verb in [
+        "run scenarios --out out --junit junit.xml",
+        "merge out",
+        "hunt scenarios --trials 1",
+    ] {
+        let said = place.trial(verb).ended(0);
+        assert_eq!(said.prints(reason).last_line(), "passed; 1 requirement not checked");
+        place.trial(&format!("{verb} --strict")).ended(2);
+    }
+    assert!(place.text("junit.xml").contains("<skipped"));
+    assert_eq!(stored(place, "out/summary.json")["not_run"][0]["name"], "real");
+    place.trial("run scenarios --strict -E !real").ended(0);
+}
+
+fn a_trigger_that_never_fired_is_not_checked(place: &Place) {
+    // The first fault's time differs from seed to seed.
+    let faults = "faults = [{ at = { from = '1s', to = '2s' }, when = 'elections(orders/0) >= 5', kill = 'broker 2' }, \
+        { at = '3s', for = '10ms', pause = 'broker 1' }]";
+    place.write("a.toml", &format!("{faults}\n{UNREAD}"));
+    let said = place.real("run a.toml --strict").ended(2);
+    said.prints("not checked: a: fault 1 (kill): its trigger never fired");
+    assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
+}
+
+fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
+    place.write("a.toml", &format!("forbid = ['lost']\n{UNREAD}"));
+    let drill = "drill a.toml --no-cures --out out --junit junit.xml --only no-failure";
+    place.real(&format!("{drill} --strict")).ended(0);
+    let said = place.real(&format!("{drill} --set forbid=['acknowledged']")).ended(1);
+    said.prints("which the scenario forbids");
+
+    let said = place
+        .real(&format!("{drill},zone-crash --set forbid=['skipped']"))
+        .ended(0);
+    said.prints("not checked: failure zone-crash: it does not apply")
+        .prints("not checked: forbid skipped");
+    assert_eq!(said.last_line(), "passed; 2 requirements not checked");
+    assert_eq!(place.text("junit.xml").matches("<skipped").count(), 2);
+    assert!(place.text("out/drill.md").contains("2 requirements not checked"));
+    for command in [&format!("{drill},zone-crash"), "merge out", "report out"] {
+        place.real(&format!("{command} --strict")).ended(2);
+    }
+}
