@@ -13,7 +13,7 @@ spec:
       containers:
         - name: trial
           image: registry.example.com/trial:VERSION # Built from sim/packages/Dockerfile.
-          args: [--shards, "8"]
+          args: [--shards, "8", --strict]
           command:
             - /bin/sh
             - -c
