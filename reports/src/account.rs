@@ -4,14 +4,17 @@
 //! renders it. `docs/records.md` defines the counts.
 
 mod amount;
+mod cause;
 mod names;
 mod text;
 
+use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 pub use amount::Amount;
+pub use cause::{Cause, Causes};
 
 /// The checks that see a lost record from another side.
 pub(crate) const ECHOES_OF_A_LOSS: [&str; 3] = ["false-ack-offset", "inconsistent-offset", "R3"];
@@ -54,6 +57,9 @@ pub struct Topic {
     pub reordered: Amount,
     /// The longest time without writes, in seconds.
     pub longest_outage: Option<f64>,
+    /// Why records were lost or not sent.
+    #[serde(skip_serializing_if = "Causes::is_empty")]
+    pub causes: Causes,
 }
 
 /// The records of the topics that a group reads. By default, everything is unknown.
@@ -83,6 +89,9 @@ pub struct Group {
     pub unrecovered_trials: u64,
     /// The trials in which it could not keep up with the load.
     pub overloaded_trials: u64,
+    /// Why records were skipped or processed out of order.
+    #[serde(skip_serializing_if = "Causes::is_empty")]
+    pub causes: Causes,
 }
 
 /// One of the counts of a [`Topic`] or a [`Group`], which document them. The worst comes first.
@@ -154,7 +163,7 @@ impl Count {
         }
     }
 
-    /// The ids of the checks whose findings explain it.
+    /// The ids of the checks whose findings are about the same records.
     #[doc(hidden)]
     #[must_use]
     pub fn checks(self) -> &'static [&'static str] {
@@ -208,6 +217,7 @@ impl Topic {
         self.duplicated += other.duplicated;
         self.reordered += other.reordered;
         self.longest_outage = longer(self.longest_outage, other.longest_outage);
+        self.causes.merge(&other.causes);
     }
 }
 
@@ -243,6 +253,7 @@ impl Group {
         self.recovery = longer(self.recovery, other.recovery);
         self.unrecovered_trials += other.unrecovered_trials;
         self.overloaded_trials += other.overloaded_trials;
+        self.causes.merge(&other.causes);
     }
 }
 
@@ -285,6 +296,20 @@ impl Account {
     pub fn total(&self, count: Count) -> Option<u64> {
         let sum = self.sum(count);
         (sum != Amount::UNKNOWN).then_some(sum.records)
+    }
+
+    /// The causes of a count in all topics or groups with their records, largest first. Only `lost`, `skipped`,
+    /// `not sent` and `out of order` have causes.
+    #[must_use]
+    pub fn causes(&self, count: Count) -> Vec<(Cause, u64)> {
+        let of_topics = self.topics.values().map(|topic| &topic.causes);
+        let mut sum = Causes::default();
+        for causes in of_topics.chain(self.groups.values().map(|group| &group.causes)) {
+            sum.merge(causes);
+        }
+        let mut causes = Vec::from_iter(sum.of(count));
+        causes.sort_by_key(|(_, records)| Reverse(*records));
+        causes
     }
 
     /// When the anomalies happened, by kind and time.

@@ -23,7 +23,7 @@ impl Account {
     #[doc(hidden)]
     pub const LEGEND: &str = "Records are totals over all seeds. Lag and times are those of the worst seed.";
 
-    /// `lost: 73 of 900 records in clicks, 5 of 100 records in audit`, unless no record is known to be so.
+    /// `lost: 73 of 900 records in clicks, 5 of 100 records in audit (acks=1)`, unless no record is known to be so.
     #[must_use]
     pub fn sentence(&self, count: Count) -> Option<String> {
         let mut amounts = Vec::from_iter(self.amounts(count).filter(|(_, amount)| amount.records > 0));
@@ -47,7 +47,39 @@ impl Account {
             let records = amounts[NAMED..].iter().map(|(_, amount)| amount.records).sum();
             parts.push(format!("{} in {} more", thousands(records), amounts.len() - NAMED));
         }
-        (!parts.is_empty()).then(|| format!("{}: {}", count.name(), parts.join(", ")))
+        if parts.is_empty() {
+            return None;
+        }
+        let causes = self.causes_text(count).map(|causes| format!(" ({causes})"));
+        Some(format!(
+            "{}: {}{}",
+            count.name(),
+            parts.join(", "),
+            causes.unwrap_or_default()
+        ))
+    }
+
+    /// `acks=1`, or with several causes `acks=1: 70; unclean leader election: 8`.
+    fn causes_text(&self, count: Count) -> Option<String> {
+        let mut causes = Vec::new();
+        let mut without_cause = self.sum(count).records;
+        for (cause, records) in self.causes(count) {
+            causes.push((cause.text(), records));
+            without_cause = without_cause.saturating_sub(records);
+        }
+        if causes.is_empty() {
+            return None;
+        }
+        if without_cause > 0 {
+            causes.push(("cause not recorded", without_cause));
+        }
+        if let [(only, _)] = causes[..] {
+            return Some(only.to_owned());
+        }
+        let numbered = causes
+            .iter()
+            .map(|(cause, records)| format!("{cause}: {}", thousands(*records)));
+        Some(Vec::from_iter(numbered).join("; "))
     }
 
     /// `billing cannot keep up`, if there is such a group.

@@ -3,14 +3,15 @@
 use super::{AllowedCount, SummaryRow};
 use crate::account::Count;
 use crate::account::ECHOES_OF_A_LOSS;
-use crate::numbers::counted;
 use crate::verdict::titled;
 
 /// The records that had one kind of anomaly.
 pub(super) struct Anomaly<'a> {
-    /// `lost: 37 of 900 records in orders (lost-write: acks=1)`
+    /// `lost: 37 of 900 records in orders (acks=1)`
     pub text: String,
-    /// The allowed findings that it names.
+    /// The lowest seed that had such records, if that is known.
+    pub first_seed: Option<u64>,
+    /// The allowed findings about the same records.
     pub findings: Vec<&'a AllowedCount>,
 }
 
@@ -57,21 +58,32 @@ impl SummaryRow {
                 .filter(|finding| count.checks().contains(&&*finding.check));
             let findings = Vec::from_iter(findings);
             let mut causes = Vec::new();
-            for finding in &findings {
-                causes.push(format!("{}: {}", finding.title(), finding.reasons_text()));
+            // The sentence has the causes that were counted. Other counts, and older files, have only findings.
+            if details.account.causes(count).is_empty() {
+                for finding in &findings {
+                    causes.push(format!("{}: {}", finding.title(), finding.reasons_text()));
+                }
             }
             if count == Count::Failed {
                 causes.extend(details.failed_sends.keys().chain(details.unknown_sends.keys()).cloned());
                 causes.sort();
                 causes.dedup();
             }
-            if count == Count::Skipped && self.groups.skipped > 0 {
-                causes.push(format!("workers gave up {}", counted(self.groups.skipped, "time")));
-            }
             if !causes.is_empty() {
                 text += &format!(" ({})", causes.join("; "));
             }
-            anomalies.push(Anomaly { text, findings });
+            let trials = details.figures.trials().iter();
+            let seeds = trials
+                .filter(|trial| trial.anomalies.contains_key(&count))
+                .map(|trial| trial.seed);
+            let first_seed = seeds
+                .min()
+                .or_else(|| findings.iter().filter_map(|finding| finding.first_seed).min());
+            anomalies.push(Anomaly {
+                text,
+                first_seed,
+                findings,
+            });
         }
         anomalies
     }

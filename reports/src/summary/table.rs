@@ -4,7 +4,7 @@
 //! scenario                  verdict       trials   records   sim time     wall
 //! durability/leader-killed  pass             100     1.0 M    6,000 s   12.3 s
 //! durability/acks-one       allowed          100     1.0 M    6,000 s   11.9 s
-//!     lost: 37 of 1,000,000 records in orders (lost-write: acks=1)
+//!     lost: 37 of 1,000,000 records in orders (acks=1)
 //!
 //! 2 scenarios, 200 trials · 1 allowed · 1 pass
 //! 2.0 M records acknowledged, 2.0 M consumed, 12,000 simulated s in 24.2 s of wall time, summed over trials (496×)
@@ -241,6 +241,7 @@ fn listed(row: &SummaryRow) -> Vec<String> {
     for finding in row.other_findings() {
         anomalies.push(Anomaly {
             text: allowed(finding),
+            first_seed: finding.first_seed,
             findings: vec![finding],
         });
     }
@@ -277,12 +278,10 @@ fn request_details(row: &SummaryRow) -> Vec<String> {
 fn causes(row: &SummaryRow, length: Length) -> Vec<String> {
     let mut lines = Vec::new();
     for anomaly in row.anomalies() {
-        lines.push(
-            match anomaly.findings.iter().filter_map(|finding| finding.first_seed).min() {
-                Some(seed) if row.trials > 1 => format!("{}, first in seed {seed}", anomaly.text),
-                _ => anomaly.text,
-            },
-        );
+        lines.push(match anomaly.first_seed {
+            Some(seed) if row.trials > 1 => format!("{}, first in seed {seed}", anomaly.text),
+            _ => anomaly.text,
+        });
     }
     let findings = if length == Length::Full {
         row.allowed.iter().collect()

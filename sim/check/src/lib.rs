@@ -324,7 +324,7 @@ impl Checks {
                 .or(programs.undecided)
                 .or(outputs.undecided)
                 .or(invariants.undecided),
-            account: self.counter.finish(&self.model, &self.rules, is_drained),
+            account: self.counter.finish(&self.model, &self.nodes, &self.rules, is_drained),
             groups: self.model.groups.totals(),
             warnings: outputs.warnings,
             compared: outputs.compared,

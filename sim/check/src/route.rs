@@ -91,6 +91,7 @@ impl Checks {
             Event::PartitionsLost(fact) => &fact.partitions,
             Event::PositionReset(fact) => {
                 self.rules.position_reset(scene, model, fact);
+                self.counter.readers.position_reset(model, at, node, fact);
                 model.stream(scene, fact.partition).reset(fact);
                 model.clients.has_position(node, fact.partition);
                 if let Some(group) = model.groups.of_member(node).map(|group| group.index) {
@@ -269,7 +270,10 @@ impl Checks {
 
     /// Matches the committed logs with the sends, batch by batch, while both are in the processor's cache.
     pub(crate) fn place_sends(&mut self, is_drained: bool) {
-        self.place_batches(&self.model.batches_by_commit(|partition| partition.ledger.batches.len()));
+        self.place_batches(
+            &self.model.batches_by_commit(|partition| partition.ledger.batches.len()),
+            false,
+        );
         self.model.place_lost();
         self.rules
             .sends_placed(&mut scene!(self, self.now, NOWHERE), &self.model, is_drained);
@@ -282,12 +286,12 @@ impl Checks {
             .model
             .batches_by_commit(|partition| self.model.settled_batches(partition, &self.nodes));
         if !settled.is_empty() {
-            self.place_batches(&settled);
+            self.place_batches(&settled, true);
             self.model.forget_placed();
         }
     }
 
-    fn place_batches(&mut self, batches: &[(u64, usize, usize)]) {
+    fn place_batches(&mut self, batches: &[(u64, usize, usize)], will_forget: bool) {
         let scene = &mut scene!(self, self.now, NOWHERE);
         let mut placed = PlacedBatch::default();
         for &(_, partition, batch) in batches {
@@ -295,6 +299,11 @@ impl Checks {
             self.model.place_batch(&mut placed);
             self.rules.batch_placed(scene, &self.model, &placed);
             self.counter.topics.batch_placed(&self.model, &placed);
+            if will_forget {
+                self.counter
+                    .readers
+                    .before_forgetting(&self.model, scene.nodes, &placed);
+            }
         }
     }
 }

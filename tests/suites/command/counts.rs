@@ -44,7 +44,7 @@ fn every_output_shows_the_same_loss(place: &Place) {
     let acknowledged = &trial["record_counts"]["topics"]["orders"]["acknowledged"];
     assert!(lost(trial) > 0);
     let sentence = format!("lost: {} of {acknowledged} records in orders", lost(trial));
-    said.prints(&format!("{sentence} (lost-write: acks=1)"));
+    said.prints(&format!("{sentence} (acks=1)"));
     assert!(!said.err.contains("false-ack-offset"), "one loss is one line");
     assert!(
         said.err.find("\n    orders ").unwrap() < said.err.find("\n    audit ").unwrap(),

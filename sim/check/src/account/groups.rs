@@ -4,18 +4,22 @@
 
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::PositionReset;
 use broker_core::types::{GroupId, NodeId, Offset};
 use reports::account::{self, Account, Amount, Count};
 
+use super::Marks;
+use super::skips::{Omissions, Reader, Skips};
 use super::topics::removed_before_loss;
 use super::undone::{Attempts, is_due_again};
-use super::{Marks, UidSet};
 use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
+use crate::model::placement::PlacedBatch;
 use crate::model::records::Committed;
 use crate::model::sends::Send;
-use crate::model::{Model, Partition, grown};
+use crate::model::uid_set::UidSet;
+use crate::model::{Model, Nodes, Partition, grown};
 use crate::rules::Rules;
 
 #[derive(Default)]
@@ -23,8 +27,11 @@ pub(crate) struct Readers {
     /// By [`Group::index`].
     groups: Vec<Work>,
     share_groups: SortedMap<GroupId, Work>,
+    /// What each group has left out. A group may start after its first records were forgotten, so it needs no index.
+    omissions: SortedMap<GroupId, Omissions>,
     /// By the index of their entry in the contract.
     consumers: Vec<Work>,
+    consumer_omissions: Vec<Omissions>,
     /// That index for each node that has polled, if it is such a consumer.
     entries: SortedMap<NodeId, Option<usize>>,
     marks: Marks,
@@ -44,6 +51,7 @@ struct Work {
 struct Inputs<'a> {
     topics: SortedSet<&'a str>,
     isolation: IsolationLevel,
+    omissions: &'a Omissions,
     /// See [`Readers::sends`].
     sends: &'a [Vec<usize>],
 }
@@ -60,19 +68,27 @@ enum Fate {
 impl Readers {
     #[inline]
     pub fn process_ended(&mut self, model: &Model, (at, node): (At, NodeId), group: usize, ended: &ProcessEnded) {
-        if let (Some(uid), ProcessOutcome::Processed) = (ended.processing.uid, ended.outcome) {
-            let copy = model.groups.copies.get(uid).filter(|copy| copy.is_retry_of(group));
-            let original = copy.map_or(uid, |copy| copy.input);
-            let work = grown(&mut self.groups, group);
-            work.attempts.processed(model, node, original);
-            work.add(model, at, original, &mut self.marks);
+        let Some(uid) = ended.processing.uid else { return };
+        let read_at = (ended.processing.partition, ended.processing.offset);
+        let (original, _) = model.groups.copies.input(group, uid, read_at);
+        match ended.outcome {
+            ProcessOutcome::Processed => {
+                let work = grown(&mut self.groups, group);
+                work.attempts.processed(model, node, original);
+                work.add(model, at, original, &mut self.marks);
+            }
+            ProcessOutcome::Skipped => self.gave_up(model, &model.groups.list()[group].id, original),
+            _ => {}
         }
     }
 
     pub fn share_process_ended(&mut self, model: &Model, at: At, group: &GroupId, ended: &ProcessEnded) {
         let work = self.share_groups.entry(group.clone()).or_default();
-        if let (Some(uid), ProcessOutcome::Processed) = (ended.processing.uid, ended.outcome) {
-            work.add(model, at, uid, &mut self.marks);
+        let Some(uid) = ended.processing.uid else { return };
+        match ended.outcome {
+            ProcessOutcome::Processed => work.add(model, at, uid, &mut self.marks),
+            ProcessOutcome::Skipped => self.gave_up(model, group, uid),
+            _ => {}
         }
     }
 
@@ -91,9 +107,74 @@ impl Readers {
         work.is_some_and(|work| work.processed.contains(original))
     }
 
+    fn gave_up(&mut self, model: &Model, group: &GroupId, uid: Uid) {
+        if uid < model.sends.next_uid() {
+            self.omissions.entry(group.clone()).or_default().given_up.insert(uid);
+        }
+    }
+
+    /// Call it before the model applies the fact.
+    pub fn position_reset(&mut self, model: &Model, at: At, node: NodeId, fact: &PositionReset) {
+        let Some(consumer) = model.wire.clients.consumer(node) else {
+            return;
+        };
+        let policy = consumer.config.auto_offset_reset;
+        if let Some(entry) = self.entry(model, node) {
+            grown(&mut self.consumer_omissions, entry).position_reset(at, fact, policy, None);
+        } else if let Some(id) = &consumer.config.group_id {
+            let progress = model.groups.named(id).and_then(|group| group.work.of(fact.partition));
+            let owed = progress.map(|progress| progress.frontier());
+            let omissions = self.omissions.entry(id.as_str().into()).or_default();
+            omissions.position_reset(at, fact, policy, owed);
+        }
+    }
+
+    /// Notes why the unprocessed records of a batch were skipped, while the model still knows them.
+    pub fn before_forgetting(&mut self, model: &Model, nodes: &Nodes, batch: &PlacedBatch) {
+        let log = &model.partitions[batch.partition];
+        let Some(topic) = log.topic.map(|topic| model.topics[topic].name.as_str()) else {
+            return;
+        };
+        let note = |reader: Reader<'_>, work: Option<&Work>, omissions: &mut Omissions| {
+            let mut skips = Skips::new(model, nodes, reader);
+            for placed in &batch.records {
+                if let (Some(uid), Some(send)) = (placed.record.uid, placed.send)
+                    && !work.is_some_and(|work| work.processed.contains(uid))
+                {
+                    let cause = skips.cause(omissions, &model.sends.sends[send]);
+                    omissions.forgotten.insert(uid, cause);
+                }
+            }
+        };
+        for (entry, consumers) in model.contract.consumers.iter().enumerate() {
+            if consumers.topic == topic {
+                let omissions = grown(&mut self.consumer_omissions, entry);
+                note(Reader::Consumers(&[]), self.consumers.get(entry), omissions);
+            }
+        }
+        for workers in &model.contract.workers {
+            if workers.subscription().any(|name| name == topic) {
+                let omissions = self.omissions.entry(workers.group.as_str().into()).or_default();
+                match model.groups.named(&workers.group) {
+                    Some(group) => note(Reader::Group(group), self.groups.get(group.index), omissions),
+                    None => note(Reader::Consumers(&[]), None, omissions),
+                }
+            }
+        }
+    }
+
+    /// The index of the contract's consumers that a node is one of.
+    fn entry(&mut self, model: &Model, node: NodeId) -> Option<usize> {
+        *self.entries.entry(node).or_insert_with(|| {
+            let (name, _) = model.contract.names.get(&node)?.split_once('/')?;
+            let mut all = model.contract.consumers.iter();
+            all.position(|consumers| consumers.name == name)
+        })
+    }
+
     /// A scenario's consumers without a group process what they poll.
     pub fn polled(&mut self, model: &Model, at: At, node: NodeId, records: &[PolledRecord]) {
-        let Some(entry) = *self.entries.entry(node).or_insert_with(|| entry_of(model, node)) else {
+        let Some(entry) = self.entry(model, node) else {
             return;
         };
         let work = grown(&mut self.consumers, entry);
@@ -106,7 +187,14 @@ impl Readers {
         }
     }
 
-    pub(super) fn finish(mut self, model: &Model, rules: &Rules, is_drained: bool, account: &mut Account) {
+    pub(super) fn finish(
+        mut self,
+        model: &Model,
+        nodes: &Nodes,
+        rules: &Rules,
+        is_drained: bool,
+        account: &mut Account,
+    ) {
         self.sends.resize(model.sends.topic_count(), Vec::new());
         for (index, send) in model.sends.sends.iter() {
             self.sends[send.topic as usize].push(index);
@@ -117,13 +205,13 @@ impl Readers {
             })
         };
         for group in model.groups.list().iter().filter(|group| group.work.is_reported) {
-            let mut counts = self.count_group(model, group, is_drained);
+            let mut counts = self.count_group(model, nodes, group, is_drained);
             counts.out_of_order = late(rules.key_order.as_ref().map(|rule| &rule.late), &group.id);
             account.groups.insert(group.id.0.to_string(), counts);
         }
         for id in model.shares.groups.keys() {
             if self.share_groups.contains_key(id) || model.groups.workers.of_group(id).next().is_some() {
-                let mut counts = self.count_share_group(model, id);
+                let mut counts = self.count_share_group(model, nodes, id);
                 counts.out_of_order = late(rules.share_processing.as_ref().map(|rule| &rule.late), id);
                 account.groups.insert(id.0.to_string(), counts);
             }
@@ -133,12 +221,12 @@ impl Readers {
             if account.groups.contains_key(&name) {
                 name += " (no group)";
             }
-            account.groups.insert(name, self.count_consumers(model, entry));
+            account.groups.insert(name, self.count_consumers(model, nodes, entry));
         }
         account.marks.extend(self.marks.0.into_values());
     }
 
-    fn count_group(&mut self, model: &Model, group: &Group, is_drained: bool) -> account::Group {
+    fn count_group(&mut self, model: &Model, nodes: &Nodes, group: &Group, is_drained: bool) -> account::Group {
         let work = grown(&mut self.groups, group.index);
         for uid in core::mem::take(&mut work.attempts).undone(model) {
             work.processed.remove(uid);
@@ -187,6 +275,7 @@ impl Readers {
             sends: &self.sends,
             topics: subscribed.chain(read).collect(),
             isolation: group.work.isolation,
+            omissions: self.omissions.entry(group.id.clone()).or_default(),
         };
         let forwarded = |send: &Send| {
             if copies.contains(send.uid) {
@@ -197,14 +286,16 @@ impl Readers {
                 waiting.contains(send.uid).then_some(Fate::Remaining)
             }
         };
-        grown(&mut self.groups, group.index).count(model, &inputs, &mut self.marks, &forwarded, &has_passed)
+        let skips = Skips::new(model, nodes, Reader::Group(group));
+        grown(&mut self.groups, group.index).count(model, &inputs, skips, &mut self.marks, &forwarded, &has_passed)
     }
 
-    fn count_share_group(&mut self, model: &Model, id: &GroupId) -> account::Group {
+    fn count_share_group(&mut self, model: &Model, nodes: &Nodes, id: &GroupId) -> account::Group {
         let inputs = Inputs {
             sends: &self.sends,
             topics: model.shares.groups[id].topics(),
             isolation: model.share_settings(id).isolation,
+            omissions: self.omissions.entry(id.clone()).or_default(),
         };
         let work = self.share_groups.entry(id.clone()).or_default();
         let forwarded = |send: &Send| {
@@ -212,23 +303,19 @@ impl Readers {
             let share = model.shares.find(id, model.partitions[index].id)?;
             share.has_dead_letter(model, offset).then_some(Fate::DeadLettered)
         };
-        work.count(model, &inputs, &mut self.marks, &forwarded, &|_, log, offset| {
+        let skips = Skips::new(model, nodes, Reader::ShareGroup(id));
+        work.count(model, &inputs, skips, &mut self.marks, &forwarded, &|_, log, offset| {
             let share = model.shares.find(id, log.id);
             is_deleted(log, offset)
                 || share.is_some_and(|share| offset < share.start() || share.ending(model, offset).is_some())
         })
     }
 
-    fn count_consumers(&mut self, model: &Model, entry: usize) -> account::Group {
+    fn count_consumers(&mut self, model: &Model, nodes: &Nodes, entry: usize) -> account::Group {
         let consumers = &model.contract.consumers[entry];
         let mut positions = vec![None; model.partitions.len()];
         for stream in model.reads.streams() {
-            if *self
-                .entries
-                .entry(stream.node)
-                .or_insert_with(|| entry_of(model, stream.node))
-                == Some(entry)
-            {
+            if self.entry(model, stream.node) == Some(entry) {
                 positions[stream.partition] = stream.next().max(positions[stream.partition]);
             }
         }
@@ -236,8 +323,10 @@ impl Readers {
             sends: &self.sends,
             topics: SortedSet::from_iter([consumers.topic.as_str()]),
             isolation: consumers.config.isolation_level,
+            omissions: grown(&mut self.consumer_omissions, entry),
         };
-        grown(&mut self.consumers, entry).count(model, &inputs, &mut self.marks, &|_| None, &|_, log, offset| {
+        let skips = Skips::new(model, nodes, Reader::Consumers(&positions));
+        grown(&mut self.consumers, entry).count(model, &inputs, skips, &mut self.marks, &|_| None, &|_, log, offset| {
             Some(offset) < positions[log.index] || is_deleted(log, offset)
         })
     }
@@ -253,10 +342,11 @@ impl Work {
     }
 
     /// `forwarded` knows the fate of retries and dead letters. `is_over` says that the reader will not get a record.
-    fn count(
+    fn count<'a>(
         &self,
-        model: &Model,
+        model: &'a Model,
         inputs: &Inputs<'_>,
+        mut skips: Skips<'a>,
         marks: &mut Marks,
         forwarded: &dyn Fn(&Send) -> Option<Fate>,
         is_over: &dyn Fn(Uid, &Partition, Offset) -> bool,
@@ -265,10 +355,17 @@ impl Work {
         let mut counts = account::Group::default();
         counts.processed = Amount::exact(self.processed.len());
         counts.repeated = Amount::exact(self.repeated.len());
-        counts.skipped = Amount::exact(self.skipped_and_forgotten(model, &topics));
+        counts.skipped = Amount::exact(0);
         counts.dead_lettered = Amount::exact(0);
         counts.remaining = Amount::exact(0);
         counts.out_of_order = Amount::exact(0);
+        // Every forgotten record has been deleted, so those that were not processed never will be.
+        for (uid, cause) in inputs.omissions.forgotten.iter() {
+            if model.sends.has_forgotten(uid) && !self.processed.contains(uid) {
+                counts.skipped.records += 1;
+                counts.causes.add(Count::Skipped, cause, 1);
+            }
+        }
         let is_input = |record: &Committed| record.is_for_programs(inputs.isolation);
         let mut unprocessed = Vec::new();
         for topic in topics.iter().filter_map(|topic| model.sends.topic_index(topic)) {
@@ -296,6 +393,9 @@ impl Work {
                 Fate::Remaining => counts.remaining.records += 1,
                 Fate::Skipped => {
                     counts.skipped.records += 1;
+                    counts
+                        .causes
+                        .add(Count::Skipped, skips.cause(inputs.omissions, send), 1);
                     marks.add(Count::Skipped, send.invoked);
                 }
                 Fate::Copy => {}
@@ -303,28 +403,6 @@ impl Work {
         }
         counts
     }
-
-    /// Retention has deleted every forgotten record, so those that were not processed never will be.
-    fn skipped_and_forgotten(&self, model: &Model, topics: &[&str]) -> u64 {
-        let sends = &model.sends;
-        let indexes = topics.iter().filter_map(|topic| sends.topic_index(topic));
-        let forgotten: u64 = indexes.map(|topic| sends.forgotten_in(topic)).sum();
-        if forgotten == 0 {
-            return 0;
-        }
-        let kept = sends.sends.values().filter(|send| self.processed.contains(send.uid));
-        forgotten.saturating_sub(self.processed.len() - kept.count() as u64)
-    }
-}
-
-/// The index of the contract's consumers that a node is one of.
-fn entry_of(model: &Model, node: NodeId) -> Option<usize> {
-    let (name, _) = model.contract.names.get(&node)?.split_once('/')?;
-    model
-        .contract
-        .consumers
-        .iter()
-        .position(|consumers| consumers.name == name)
 }
 
 fn is_deleted(log: &Partition, offset: Offset) -> bool {

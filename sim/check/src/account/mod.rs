@@ -4,6 +4,8 @@
 //! the way, in a few bits for each record.
 
 mod groups;
+mod losses;
+mod skips;
 mod topics;
 mod undone;
 
@@ -11,8 +13,8 @@ use std::collections::BTreeMap;
 
 use reports::account::{Account, Count, Mark};
 
-use crate::history::{At, Uid};
-use crate::model::{Model, grown};
+use crate::history::At;
+use crate::model::{Model, Nodes};
 use crate::rules::Rules;
 
 #[derive(Default)]
@@ -23,10 +25,10 @@ pub(crate) struct Counter {
 
 impl Counter {
     /// The sends must have been placed. Unless `is_drained`, records may still have been on their way.
-    pub fn finish(self, model: &Model, rules: &Rules, is_drained: bool) -> Account {
+    pub fn finish(self, model: &Model, nodes: &Nodes, rules: &Rules, is_drained: bool) -> Account {
         let mut account = Account::default();
-        self.topics.finish(model, is_drained, &mut account);
-        self.readers.finish(model, rules, is_drained, &mut account);
+        self.topics.finish(model, nodes, is_drained, &mut account);
+        self.readers.finish(model, nodes, rules, is_drained, &mut account);
         account
     }
 }
@@ -43,36 +45,5 @@ impl Marks {
         let mark = self.0.entry((kind, millis / 1_000)).or_insert(first);
         mark.at = mark.at.min(first.at);
         mark.records += 1;
-    }
-}
-
-/// A set of records. Uids are consecutive, so it takes one bit for each.
-#[derive(Default)]
-struct UidSet(Vec<u64>);
-
-impl UidSet {
-    /// Returns whether the record is new to the set.
-    #[inline]
-    fn insert(&mut self, uid: Uid) -> bool {
-        let is_new = !self.contains(uid);
-        *grown(&mut self.0, (uid.0 / 64) as usize) |= 1 << (uid.0 % 64);
-        is_new
-    }
-
-    fn remove(&mut self, uid: Uid) {
-        if let Some(word) = self.0.get_mut((uid.0 / 64) as usize) {
-            *word &= !(1 << (uid.0 % 64));
-        }
-    }
-
-    #[inline]
-    fn contains(&self, uid: Uid) -> bool {
-        self.0
-            .get((uid.0 / 64) as usize)
-            .is_some_and(|word| (word >> (uid.0 % 64)) & 1 == 1)
-    }
-
-    fn len(&self) -> u64 {
-        self.0.iter().map(|word| u64::from(word.count_ones())).sum()
     }
 }

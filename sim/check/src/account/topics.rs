@@ -8,13 +8,15 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::ProducerId;
 use reports::account::{Account, Amount, Count, Topic};
 
-use super::{Marks, UidSet};
+use super::Marks;
+use super::losses::cause_of_loss;
 use crate::history::{Decision, Uid};
 use crate::model::placement::PlacedBatch;
 use crate::model::records::Committed;
 use crate::model::sends::{Ack, Outcome, Send};
 use crate::model::transactions::Status;
-use crate::model::{Model, grown};
+use crate::model::uid_set::UidSet;
+use crate::model::{Model, Nodes, grown};
 
 #[derive(Default)]
 pub(crate) struct Topics {
@@ -69,9 +71,9 @@ impl Topics {
         }
     }
 
-    pub(super) fn finish(mut self, model: &Model, is_drained: bool, account: &mut Account) {
+    pub(super) fn finish(mut self, model: &Model, nodes: &Nodes, is_drained: bool, account: &mut Account) {
         for send in model.sends.sends.values().filter(|send| !send.is_probe) {
-            self.count(model, send, is_drained);
+            self.count(model, nodes, send, is_drained);
         }
         if model.contract.is_from_wire {
             self.note_hidden_retries(model);
@@ -99,7 +101,7 @@ impl Topics {
         account.marks.extend(self.marks.0.into_values());
     }
 
-    fn count(&mut self, model: &Model, send: &Send, is_drained: bool) {
+    fn count(&mut self, model: &Model, nodes: &Nodes, send: &Send, is_drained: bool) {
         let is_stored = self.stored.contains(first_attempt(model, send.uid));
         let topic = self.topic(send.topic);
         match send.outcome {
@@ -111,6 +113,7 @@ impl Topics {
             match absence(model, send, ack, is_drained) {
                 Some(Absence::Lost) => {
                     topic.lost.records += 1;
+                    topic.causes.add(Count::Lost, cause_of_loss(model, nodes, send, ack), 1);
                     self.marks.add(Count::Lost, ack.at);
                 }
                 Some(Absence::Aborted) => topic.aborted.records += 1,

@@ -2,9 +2,9 @@
 
 use broker_core::types::{NodeId, Offset};
 
-use super::UidSet;
 use crate::history::{Decision, TransactionNumber, Uid};
 use crate::model::groups::Group;
+use crate::model::uid_set::UidSet;
 use crate::model::{Harm, Model, Partition};
 use crate::scenario::CommitMode;
 

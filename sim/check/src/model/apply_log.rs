@@ -5,14 +5,15 @@ use core::mem::{replace, take};
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::{
     Appended, Flushed, LogCleaned, LogRecovered, LogStartRaised, LogWentOffline, ReplicaRole, SegmentBegun,
-    SegmentCleaned, Truncated, TruncationCause,
+    SegmentCleaned, StartCause, Truncated, TruncationCause,
 };
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 
 use super::change::{Append, Restart, Truncation, Update};
 use super::format::segment_bases;
 use super::{
-    Batch, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery, uids_of,
+    Batch, Deletion, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery,
+    uids_of,
 };
 use crate::verdict::{Clause, Weakness};
 
@@ -239,10 +240,15 @@ impl<'a> Partition {
     }
 
     pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {
-        let &LogStartRaised { from, to, .. } = fact;
-        if !self.replica(slot).has_lost_records() {
-            let start = self.ledger.start.max(to.min(self.ledger.end()));
+        let &LogStartRaised { from, to, cause, .. } = fact;
+        let start = to.min(self.ledger.end());
+        if start > self.ledger.start && !self.replica(slot).has_lost_records() {
             self.ledger.set_start(scene.at.time, start);
+            self.deletions.push(Deletion {
+                at: scene.at,
+                start,
+                was_requested: cause == StartCause::Request,
+            });
         }
         let replica = &mut self.replicas[slot];
         if replica.leading.is_some() {

@@ -134,10 +134,14 @@ impl<'a> Partition {
         let first_lost = self.ledger.batches.get(held).map(|batch| batch.base);
         if let Some(from) = first_lost {
             let lost = self.ledger.batches[held..].iter().zip(&self.ledger.commits[held..]);
-            let rulings = lost.map(|(batch, commit)| blame::committed_loss(self, scene.nodes, slot, batch, commit));
-            let rulings = rulings.collect();
+            let blame = lost.map(|(batch, commit)| {
+                let ruling = blame::committed_loss(self, scene.nodes, slot, batch, commit);
+                let cause = blame::cause_of_committed_loss(self, scene.nodes, slot, (batch, commit), &ruling);
+                (ruling, cause)
+            });
+            let blame = blame.collect();
             let notes = self.notes.since(self.ledger.commits[held].at).cloned().collect();
-            self.ledger.lose(held, rulings, scene.at, notes, epoch);
+            self.ledger.lose(held, blame, scene.at, notes, epoch);
             for replica in &mut self.replicas {
                 let still_committed = replica.mirror.lost.take().map(|lost| lost.start..lost.end.min(from));
                 replica.mirror.lost = still_committed.filter(|lost| !lost.is_empty());

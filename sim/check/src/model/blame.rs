@@ -4,10 +4,11 @@
 
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
+use reports::account::Cause;
 
 use crate::history::Uid;
 use crate::model::Partition;
-use crate::model::ledger::Commit;
+use crate::model::ledger::{Commit, cause_of_election};
 use crate::model::mirror::Batch;
 use crate::model::nodes::{DiskLoss, Nodes};
 use crate::model::sends::Ack;
@@ -35,35 +36,47 @@ pub(crate) fn committed_loss(
         .or_else(|| partition.excuse_stale_epochs(leader, batch.next.plus(-1)))
 }
 
+/// What a loss with this ruling is due to. An unclean election is the cause only if a replica still had the batch.
+pub(crate) fn cause_of_committed_loss(
+    partition: &Partition,
+    nodes: &Nodes,
+    leader: usize,
+    (batch, commit): (&Batch, &Commit),
+    ruling: &Ruling,
+) -> Cause {
+    match ruling {
+        Ruling::Allowed(..) => {}
+        Ruling::Weakness(_) => return Cause::KafkaWeakness,
+        Ruling::Violation | Ruling::Unknown(_) => return Cause::Unexplained,
+    }
+    let keepers = partition.keepers(commit);
+    let is_gone = keepers
+        .isr
+        .iter()
+        .all(|slot| partition.has_lost(nodes, slot, batch, &keepers));
+    let is_due_to_disk = if is_gone {
+        keepers
+            .isr
+            .iter()
+            .any(|slot| partition.has_bad_disk(nodes, slot, batch))
+    } else if let Some(election) = cause_of_election(ruling) {
+        return election;
+    } else {
+        partition.has_bad_disk(nodes, leader, batch)
+    };
+    if is_due_to_disk {
+        Cause::LostDisk
+    } else {
+        Cause::PowerLoss
+    }
+}
+
 /// Whether power losses and damaged disks explain that `leader` lacks a committed batch.
 fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Batch, commit: &Commit) -> Ruling {
     let commit = &partition.keepers(commit);
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
-    let has_lost = |slot: usize| {
-        if is_in_new_folder(slot) || is_damaged(slot) {
-            return true;
-        }
-        // What was committed was durable everywhere.
-        if partition.promise.flushes_each || partition.was_due(nodes, slot, batch.base, commit) {
-            return false;
-        }
-        let replica = &partition.replicas[slot];
-        let mirror = &replica.mirror;
-        // A node that lost power and is not back yet has lost what its disk does not have.
-        let first = mirror.oldest_segment().first().map_or(mirror.start, |first| first.base);
-        let on_disk = nodes
-            .disks
-            .intact_end(replica.node, partition.id, first)
-            .filter(|_| !mirror.has_unsynced_cut());
-        let unknown_yet = nodes.crashes_since(replica.node, mirror.life).iter();
-        mirror.has_lost(batch.base)
-            || batch.next > mirror.flushed
-                && on_disk < Some(batch.next)
-                && unknown_yet
-                    .into_iter()
-                    .any(|crash| matches!(crash, DiskLoss::Unflushed(bytes) if *bytes > 0))
-    };
+    let has_lost = |slot: usize| partition.has_lost(nodes, slot, batch, commit);
     let is_gone = commit.isr.iter().all(has_lost);
     if is_gone && commit.isr.iter().any(|slot| is_in_new_folder(slot) || is_damaged(slot)) {
         return Clause::IsrDiskLoss.into();
@@ -109,6 +122,37 @@ fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Ba
 }
 
 impl Partition {
+    /// Whether a power loss or a bad disk has taken a committed batch from a replica.
+    fn has_lost(&self, nodes: &Nodes, slot: usize, batch: &Batch, commit: &Commit) -> bool {
+        if self.has_bad_disk(nodes, slot, batch) {
+            return true;
+        }
+        // What was committed was durable everywhere.
+        if self.promise.flushes_each || self.was_due(nodes, slot, batch.base, commit) {
+            return false;
+        }
+        let replica = &self.replicas[slot];
+        let mirror = &replica.mirror;
+        // A node that lost power and is not back yet has lost what its disk does not have.
+        let first = mirror.oldest_segment().first().map_or(mirror.start, |first| first.base);
+        let on_disk = nodes
+            .disks
+            .intact_end(replica.node, self.id, first)
+            .filter(|_| !mirror.has_unsynced_cut());
+        let unknown_yet = nodes.crashes_since(replica.node, mirror.life).iter();
+        mirror.has_lost(batch.base)
+            || batch.next > mirror.flushed
+                && on_disk < Some(batch.next)
+                && unknown_yet
+                    .into_iter()
+                    .any(|crash| matches!(crash, DiskLoss::Unflushed(bytes) if *bytes > 0))
+    }
+
+    /// Whether a replica has a new log directory, or has lost a batch to damage.
+    fn has_bad_disk(&self, nodes: &Nodes, slot: usize, batch: &Batch) -> bool {
+        self.has_new_folder(slot, nodes) || self.replicas[slot].mirror.has_lost_to_damage(batch.base)
+    }
+
     /// Whether a replica of the commit should have flushed a record long before the power loss that took it: `flush.ms`.
     fn was_due(&self, nodes: &Nodes, slot: usize, offset: Offset, commit: &Commit) -> bool {
         let Some(within) = self.promise.flushes_within.filter(|_| commit.isr.contains(slot)) else {

@@ -7,6 +7,7 @@
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use codecs::CODECS;
+use reports::account::Cause;
 use sim_history::steps::Steps;
 
 use crate::history::{At, SimTime};
@@ -16,7 +17,7 @@ use crate::model::records::{Committed, Records, Stage, Uids, decode};
 use crate::model::replica_set::ReplicaSet;
 use crate::model::transaction_index::{Marker, Status, TransactionIndex};
 use crate::model::witness::Note;
-use crate::verdict::Ruling;
+use crate::verdict::{Clause, Ruling};
 
 /// What is committed, and what was.
 #[derive(Default)]
@@ -79,6 +80,8 @@ pub(crate) struct Version {
     pub batches: Vec<Batch>,
     /// Whether each may be lost.
     pub rulings: Vec<Ruling>,
+    /// Why each was lost, up to those that a deposed leader committed.
+    causes: Vec<Cause>,
     pub records: Records,
     /// How the first of them were committed; later ones only by a leader that was deposed already.
     pub commits: Vec<Commit>,
@@ -232,7 +235,8 @@ impl Ledger {
     }
 
     /// Takes all batches from index `first` on out of what is committed.
-    pub fn lose(&mut self, first: usize, rulings: Vec<Ruling>, at: At, notes: Vec<Note>, epoch: LeaderEpoch) {
+    pub fn lose(&mut self, first: usize, blame: Vec<(Ruling, Cause)>, at: At, notes: Vec<Note>, epoch: LeaderEpoch) {
+        let (rulings, causes): (Vec<Ruling>, Vec<Cause>) = blame.into_iter().unzip();
         let base = self.batches[first].base;
         for (batch, ruling) in self.batches[first..].iter().zip(&rulings) {
             let cut = (base, at.time);
@@ -248,6 +252,7 @@ impl Ledger {
             start: self.start,
             batches: self.batches.split_off(first),
             rulings,
+            causes,
             records: self.records.split_off(base),
             commits: self.commits.split_off(first),
             at,
@@ -273,6 +278,7 @@ impl Ledger {
             start: self.start,
             batches: Vec::new(),
             rulings: Vec::new(),
+            causes: Vec::new(),
             records: Records::starting_at(self.end()),
             commits: Vec::new(),
             at,
@@ -381,9 +387,28 @@ impl Version {
         self.commits.get(count_below(&self.batches, offset))
     }
 
+    /// Why the record that it had at `offset` was lost.
+    pub fn cause(&self, offset: Offset) -> Cause {
+        let cause = self.causes.get(count_below(&self.batches, offset)).copied();
+        let election = || cause_of_election(self.ruling(offset));
+        cause
+            .or_else(election)
+            .or(self.causes.last().copied())
+            .unwrap_or(Cause::Unexplained)
+    }
+
     /// Whether the record that it had at `offset` may be lost.
     pub fn ruling(&self, offset: Offset) -> &Ruling {
         &self.rulings[count_below(&self.batches, offset).min(self.rulings.len() - 1)]
+    }
+}
+
+/// The unclean election that this ruling on a loss names, if it does.
+pub(super) fn cause_of_election(ruling: &Ruling) -> Option<Cause> {
+    match ruling {
+        Ruling::Allowed(Clause::UncleanElection, _) => Some(Cause::UncleanElection),
+        Ruling::Allowed(Clause::ForcedElection, _) => Some(Cause::ForcedElection),
+        _ => None,
     }
 }
 

@@ -52,6 +52,7 @@ pub(crate) mod sizes;
 mod stale_epochs;
 mod transaction_index;
 pub(crate) mod transactions;
+pub(crate) mod uid_set;
 pub(crate) mod versions;
 pub(crate) mod wire;
 pub(crate) mod witness;

@@ -79,6 +79,8 @@ pub(crate) struct Partition {
     pub listed: Vec<Listed>,
     /// The highest log start offset of any replica.
     pub deleted_below: Offset,
+    /// Each time that committed records were deleted, oldest first.
+    pub deletions: Vec<Deletion>,
     /// The resets of logs to their leader's log start offset: when, which slot, and to which offset.
     pub begun_anew: Vec<(At, usize, Offset)>,
     /// When a leader adopted an ISR below the minimum.
@@ -173,6 +175,14 @@ pub(crate) struct Loss {
     pub from: Offset,
 }
 
+/// A replica was the first to delete the committed records below `start`.
+pub(crate) struct Deletion {
+    pub at: At,
+    pub start: Offset,
+    /// A DeleteRecords request asked for it. Otherwise it was retention.
+    pub was_requested: bool,
+}
+
 /// A leader acknowledged the offsets `first..=last` under `acks=1`.
 #[derive(Clone, Copy)]
 pub(crate) struct LeaderAck {
@@ -230,6 +240,7 @@ impl Partition {
             uncommitted: SortedMap::new(),
             listed: Vec::new(),
             deleted_below: Offset::ZERO,
+            deletions: Vec::new(),
             begun_anew: Vec::new(),
             fell_below_min_isr: Vec::new(),
             is_cleaned: false,

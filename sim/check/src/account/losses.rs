@@ -1,0 +1,54 @@
+//! Why an acknowledged record is not in the log.
+//!
+//! A ruling says whether Kafka may lose the record. A cause says what would have saved it, so `acks` is the cause only
+//! if the send would not have succeeded under `acks=all`.
+
+use broker_core::protocol::Acks;
+use reports::account::Cause;
+
+use crate::model::sends::{Ack, Send};
+use crate::model::{Model, Nodes};
+use crate::verdict::{Clause, Ruling};
+
+pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: &Send, ack: Ack) -> Cause {
+    if send.location().is_some() {
+        return Cause::TornTransaction;
+    }
+    let weak_acks = match ack.acks {
+        Acks::None => Some(Cause::AcksZero),
+        Acks::Leader => Some(Cause::AcksOne),
+        Acks::All => None,
+    };
+    let Some(&(index, version, offset)) = model.sends.lost.get(&send.uid) else {
+        return weak_acks.unwrap_or_else(|| cause_of_false_ack(model, nodes, send, ack));
+    };
+    let partition = &model.partitions[index];
+    let version = &partition.ledger.versions[version];
+    let cause = version.cause(offset);
+    // The topic's present `min.insync.replicas` says nothing about a commit before its config was changed.
+    let commit = version.commit(offset);
+    let Some(commit) = commit.filter(|commit| partition.promise.since <= commit.at.time) else {
+        return cause;
+    };
+    let (in_sync, min_in_sync) = (commit.isr.len(), partition.effective_min_isr());
+    if let Some(weak_acks) = weak_acks {
+        return if in_sync < min_in_sync { weak_acks } else { cause };
+    }
+    let is_replicated = partition.state.as_ref().is_some_and(|state| state.replicas.len() > 1);
+    let had_one_copy = is_replicated && in_sync == 1 && min_in_sync == 1;
+    if had_one_copy && matches!(cause, Cause::PowerLoss | Cause::LostDisk) {
+        return Cause::MinInsyncReplicas;
+    }
+    cause
+}
+
+/// The record was acknowledged under `acks=all`, but never committed.
+fn cause_of_false_ack(model: &Model, nodes: &Nodes, send: &Send, ack: Ack) -> Cause {
+    match model.ruling_of_false_duplicate(send) {
+        Some(Ruling::Allowed(Clause::ReusedSequence, _)) => Cause::ReusedSequence,
+        Some(Ruling::Allowed(..)) => Cause::LostTransactionState,
+        Some(Ruling::Weakness(_)) => Cause::KafkaWeakness,
+        _ if model.reused_sequence(nodes, send, ack).is_some() => Cause::ReusedSequence,
+        _ => Cause::Unexplained,
+    }
+}

@@ -1,0 +1,252 @@
+//! Why a reader never processed a record.
+//!
+//! The cause is the first event that put the record out of the reader's reach. A record that was deleted and then
+//! jumped over was skipped because of the deletion. One that was jumped over and then deleted was skipped because of
+//! the jump.
+
+use core::ops::Range;
+use std::collections::BTreeMap;
+
+use broker_core::config::AutoOffsetReset;
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{PositionReset, ResetCause};
+use broker_core::types::{GroupId, Offset, TopicPartition};
+use reports::account::Cause;
+
+use super::losses::cause_of_loss;
+use super::topics::removed_before_loss;
+use crate::history::{At, Uid};
+use crate::model::groups::Group;
+use crate::model::groups::work::Flags;
+use crate::model::sends::Send;
+use crate::model::share::Ending;
+use crate::model::uid_set::{RecordsByCause, UidSet};
+use crate::model::{Model, Nodes, Partition};
+use crate::scenario::CommitMode;
+
+/// What the model does not keep about the records that one reader has left out.
+#[derive(Default)]
+pub(super) struct Omissions {
+    /// The originals of the records that it gave up.
+    pub given_up: UidSet,
+    /// The records that it had not processed when the model was about to forget them.
+    pub forgotten: RecordsByCause,
+    /// Oldest first.
+    jumps: SortedMap<TopicPartition, Vec<Jump>>,
+}
+
+/// A consumer moved its position past these offsets.
+struct Jump {
+    at: At,
+    offsets: Range<Offset>,
+    cause: Cause,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Reader<'a> {
+    Group(&'a Group),
+    ShareGroup(&'a GroupId),
+    /// Consumers without a group, with their positions by the index of the partition.
+    Consumers(&'a [Option<Offset>]),
+}
+
+/// Finds the causes of one reader's skipped records.
+pub(super) struct Skips<'a> {
+    model: &'a Model,
+    nodes: &'a Nodes,
+    reader: Reader<'a>,
+    /// The last copy that the group made of each record. They are listed for the first record that needs them.
+    last_copies: Option<BTreeMap<Uid, &'a Send>>,
+}
+
+/// A record and where it is, or was when it was deleted.
+#[derive(Clone, Copy)]
+struct Stored<'a> {
+    send: &'a Send,
+    log: &'a Partition,
+    offset: Offset,
+}
+
+impl Omissions {
+    /// A consumer with this reset policy has moved. `owed` is the first offset that its group has not dealt with.
+    pub fn position_reset(&mut self, at: At, fact: &PositionReset, policy: AutoOffsetReset, owed: Option<Offset>) {
+        let cause = match (fact.cause, policy) {
+            // A group's progress has its seeks.
+            (ResetCause::Seek, _) if owed.is_none() => Cause::Seek,
+            (ResetCause::NoPosition, AutoOffsetReset::Latest) => Cause::StartedAtLatest,
+            (ResetCause::OutOfRange, AutoOffsetReset::Latest) => Cause::ResetToLatest,
+            (ResetCause::NoPosition | ResetCause::OutOfRange, AutoOffsetReset::ByDuration(_)) => Cause::ResetByDuration,
+            // A reset to the earliest offset passes only records whose deletion came first.
+            (ResetCause::NoPosition | ResetCause::OutOfRange, _) => Cause::Unexplained,
+            _ => return,
+        };
+        // The fact has the position of the fetcher, which may be ahead of the application.
+        let from = match (fact.cause, fact.from) {
+            (ResetCause::OutOfRange, Some(from)) => owed.map_or(from, |owed| owed.min(from)),
+            _ => Offset::ZERO,
+        };
+        if from < fact.to {
+            let offsets = from..fact.to;
+            let jumps = self.jumps.entry(fact.partition).or_default();
+            jumps.push(Jump { at, offsets, cause });
+        }
+    }
+}
+
+impl<'a> Skips<'a> {
+    pub fn new(model: &'a Model, nodes: &'a Nodes, reader: Reader<'a>) -> Skips<'a> {
+        Skips {
+            model,
+            nodes,
+            reader,
+            last_copies: None,
+        }
+    }
+
+    pub fn cause(&mut self, omissions: &Omissions, original: &'a Send) -> Cause {
+        if omissions.given_up.contains(original.uid) {
+            return Cause::GaveUp;
+        }
+        let model = self.model;
+        // A record that was forwarded to a retry or dead-letter topic shares the fate of its copy.
+        let send = self.last_copy(original.uid).unwrap_or(original);
+        let deleted_location = || {
+            let &(index, _, offset) = model.sends.lost.get(&send.uid)?;
+            removed_before_loss(model, send.uid).map(|_| (index, offset))
+        };
+        let Some((index, offset)) = send.location().or_else(deleted_location) else {
+            let ack = model.sends.ack(send);
+            return ack.map_or(Cause::Unexplained, |ack| cause_of_loss(model, self.nodes, send, ack));
+        };
+        let log = &model.partitions[index];
+        let record = Stored { send, log, offset };
+        let cause = match self.reader {
+            Reader::Group(group) => self.cause_in_group(group, omissions, record),
+            Reader::ShareGroup(id) => self.cause_in_share_group(id, record),
+            Reader::Consumers(positions) => {
+                let has_passed = positions.get(index).is_some_and(|position| Some(offset) < *position);
+                let stale_position = || record.stale_position(model).filter(|_| has_passed);
+                let jump = record.first_jump(omissions);
+                jump.map(|jump| record.deletion_or(jump)).or_else(stale_position)
+            }
+        };
+        let deletion = || record.deletion().map(|(_, cause)| cause);
+        cause.or_else(deletion).unwrap_or(Cause::Unexplained)
+    }
+
+    /// `None` if the group did nothing to pass the record.
+    fn cause_in_group(&self, group: &Group, omissions: &Omissions, record: Stored<'_>) -> Option<Cause> {
+        let Stored { send, log, offset } = record;
+        let flags = group.work.flags(log.id, offset, send.uid);
+        let stale_position = record.stale_position(self.model);
+        if flags.has(Flags::COMMITTED_EARLY) {
+            // The commit of a stale position covers unprocessed records too.
+            let mut workers = self.model.groups.workers.of_group(&group.id);
+            let commits_early =
+                workers.any(|workers| matches!(workers.commit, CommitMode::Before | CommitMode::AsyncPool { .. }));
+            return Some(stale_position.filter(|_| !commits_early).unwrap_or(Cause::EarlyCommit));
+        }
+        let mut resets = group.offsets.resets_of(log.id);
+        let reset = resets.find(|reset| reset.at >= send.invoked && (reset.from..reset.to).contains(&offset));
+        let reset = reset.map(|reset| (reset.at, Cause::OperatorReset));
+        if let Some(jump) = reset.into_iter().chain(record.first_jump(omissions)).min() {
+            return Some(record.deletion_or(jump));
+        }
+        let progress = group.work.of(log.id).filter(|progress| offset < progress.frontier())?;
+        if flags.is_finished() {
+            // The work on the record, or its copy, was part of a transaction that was aborted.
+            return record.deletion().is_none().then_some(Cause::TornTransaction);
+        }
+        stale_position.or(progress.was_jumped(offset).then_some(Cause::Seek))
+    }
+
+    /// `None` if the group did nothing to pass the record.
+    fn cause_in_share_group(&self, id: &GroupId, record: Stored<'_>) -> Option<Cause> {
+        let model = self.model;
+        let share = model.shares.find(id, record.log.id)?;
+        let is_reused = share.is_reused(model, record.offset);
+        let Some((at, ending)) = share.ending(model, record.offset) else {
+            return (is_reused && record.offset < share.start()).then_some(Cause::ReusedOffset);
+        };
+        match ending {
+            _ if is_reused && at < record.send.invoked => Some(Cause::ReusedOffset),
+            Ending::Accepted if is_reused => Some(Cause::ReusedOffset),
+            Ending::Accepted => Some(Cause::EarlyCommit),
+            Ending::Rejected => Some(Cause::GaveUp),
+            Ending::Exhausted(_) => Some(Cause::DeliveryLimit),
+            Ending::Deleted => None,
+            Ending::BeforeStart(_) | Ending::ResetAgain(_) => {
+                let cause = match model.share_settings(id).reset {
+                    _ if model.shares.groups[id].altered.is_some() => Cause::OperatorReset,
+                    AutoOffsetReset::Latest => Cause::ShareStartedAtLatest,
+                    AutoOffsetReset::ByDuration(_) => Cause::ResetByDuration,
+                    AutoOffsetReset::Earliest | AutoOffsetReset::None => return None,
+                };
+                Some(record.deletion_or((at, cause)))
+            }
+        }
+    }
+
+    /// The last copy of a record that the group could rely on: it was acknowledged, and not aborted.
+    fn last_copy(&mut self, original: Uid) -> Option<&'a Send> {
+        let (model, Reader::Group(group)) = (self.model, self.reader) else {
+            return None;
+        };
+        let last_copies = self.last_copies.get_or_insert_with(|| {
+            let mut last_copies = BTreeMap::new();
+            for copy in model.groups.copies.all().filter(|copy| copy.group == Some(group.index)) {
+                if let Some(send) = model.sends.find(copy.uid)
+                    && (model.is_standing(copy.uid) || send.location().is_none() && model.sends.ack(send).is_some())
+                {
+                    last_copies.insert(copy.input, send);
+                }
+            }
+            last_copies
+        });
+        last_copies.get(&original).copied()
+    }
+}
+
+impl Stored<'_> {
+    /// An event before the send concerned another record at the same offset.
+    fn first_jump(&self, omissions: &Omissions) -> Option<(At, Cause)> {
+        let jumps = omissions.jumps.get(&self.log.id)?;
+        let later = &jumps[jumps.partition_point(|jump| jump.at < self.send.invoked)..];
+        let jump = later.iter().find(|jump| jump.offsets.contains(&self.offset))?;
+        Some((jump.at, jump.cause))
+    }
+
+    /// When and why it was deleted, alone or with its topic.
+    fn deletion(&self) -> Option<(At, Cause)> {
+        let deletions = &self.log.deletions;
+        let later = &deletions[deletions.partition_point(|deletion| deletion.at < self.send.invoked)..];
+        match later.iter().find(|deletion| self.offset < deletion.start) {
+            Some(deletion) if deletion.was_requested => Some((deletion.at, Cause::DeleteRecords)),
+            Some(deletion) => Some((deletion.at, Cause::Retention)),
+            None => self.log.deleted.map(|at| (at, Cause::TopicDeleted)),
+        }
+    }
+
+    /// The cause of a jump over it, unless it had been deleted by then.
+    fn deletion_or(&self, (jumped_at, cause): (At, Cause)) -> Cause {
+        match self.deletion() {
+            Some((deleted_at, deletion)) if deleted_at <= jumped_at => deletion,
+            _ => cause,
+        }
+    }
+
+    /// Why a reader may have been past its offset before it was written.
+    fn stale_position(&self, model: &Model) -> Option<Cause> {
+        let mut versions = self.log.ledger.versions.iter();
+        if versions.any(|lost| lost.at(self.offset).is_some()) {
+            return Some(Cause::ReusedOffset);
+        }
+        let is_inherited = |old: &Partition| {
+            old.id.partition == self.log.id.partition
+                && old.deleted <= Some(self.send.invoked)
+                && self.offset < old.ledger.ever_end
+        };
+        let mut predecessors = model.predecessors(self.log).filter(|old| old.id != self.log.id);
+        predecessors.any(is_inherited).then_some(Cause::RecreatedTopic)
+    }
+}

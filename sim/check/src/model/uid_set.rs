@@ -1,0 +1,67 @@
+//! Sets of records. Uids are consecutive, so a set takes one bit for each.
+
+use broker_core::sorted::SortedMap;
+use reports::account::Cause;
+
+use super::grown;
+use crate::history::Uid;
+
+#[derive(Default)]
+pub(crate) struct UidSet(Vec<u64>);
+
+/// Records, each with the first cause that was given for it.
+#[derive(Default)]
+pub(crate) struct RecordsByCause {
+    all: UidSet,
+    by_cause: SortedMap<Cause, UidSet>,
+}
+
+impl UidSet {
+    /// Returns whether the record is new to the set.
+    #[inline]
+    pub fn insert(&mut self, uid: Uid) -> bool {
+        let is_new = !self.contains(uid);
+        *grown(&mut self.0, (uid.0 / 64) as usize) |= 1 << (uid.0 % 64);
+        is_new
+    }
+
+    pub fn remove(&mut self, uid: Uid) {
+        if let Some(word) = self.0.get_mut((uid.0 / 64) as usize) {
+            *word &= !(1 << (uid.0 % 64));
+        }
+    }
+
+    #[inline]
+    pub fn contains(&self, uid: Uid) -> bool {
+        self.0
+            .get((uid.0 / 64) as usize)
+            .is_some_and(|word| (word >> (uid.0 % 64)) & 1 == 1)
+    }
+
+    pub fn len(&self) -> u64 {
+        self.0.iter().map(|word| u64::from(word.count_ones())).sum()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = Uid> {
+        let used_words = (0..).zip(&self.0).filter(|(_, word)| **word != 0);
+        let candidates = used_words.flat_map(|(index, _)| index * 64..(index + 1) * 64);
+        candidates.map(Uid).filter(|uid| self.contains(*uid))
+    }
+}
+
+impl RecordsByCause {
+    pub fn insert(&mut self, uid: Uid, cause: Cause) {
+        if self.all.insert(uid) {
+            self.by_cause.entry(cause).or_default().insert(uid);
+        }
+    }
+
+    pub fn contains(&self, uid: Uid) -> bool {
+        self.all.contains(uid)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (Uid, Cause)> {
+        let sets = self.by_cause.iter();
+        sets.flat_map(|(cause, uids)| uids.iter().map(|uid| (uid, *cause)))
+    }
+}
