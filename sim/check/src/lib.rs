@@ -209,7 +209,7 @@ impl Checks {
             model: Model::new(contract),
             nodes,
             rules,
-            counter: account::Counter::default(),
+            counter: account::Counter::new(contract),
             policy,
             periods: calm::Periods::default(),
             findings: Findings::default(),

@@ -6,21 +6,24 @@ use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::PositionReset;
 use broker_core::types::{GroupId, NodeId, Offset};
-use reports::account::{self, Account, Amount, Count};
+use reports::account::{self, Account, Amount, Cause, Count};
 
 use super::Marks;
+use super::salting::{Processed, SaltedOrder, salting_nodes};
 use super::skips::{Omissions, Reader, Skips};
 use super::topics::removed_before_loss;
 use super::undone::{Attempts, is_due_again};
+use crate::contract::Contract;
 use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::placement::PlacedBatch;
 use crate::model::records::Committed;
 use crate::model::sends::Send;
-use crate::model::uid_set::UidSet;
+use crate::model::uid_set::{RecordsByCause, UidSet};
 use crate::model::{Model, Nodes, Partition, grown};
 use crate::rules::Rules;
+use crate::scenario::CommitMode;
 
 #[derive(Default)]
 pub(crate) struct Readers {
@@ -35,6 +38,7 @@ pub(crate) struct Readers {
     /// That index for each node that has polled, if it is such a consumer.
     entries: SortedMap<NodeId, Option<usize>>,
     marks: Marks,
+    salting_nodes: SortedSet<NodeId>,
     /// The indexes of each topic's sends. They are listed at the end, so that no reader has to visit all sends.
     sends: Vec<Vec<usize>>,
 }
@@ -45,6 +49,7 @@ struct Work {
     processed: UidSet,
     repeated: UidSet,
     attempts: Attempts,
+    salted: SaltedOrder,
 }
 
 /// The records that are there for a reader.
@@ -66,16 +71,31 @@ enum Fate {
 }
 
 impl Readers {
+    pub fn new(contract: &Contract) -> Readers {
+        Readers {
+            salting_nodes: salting_nodes(contract),
+            ..Readers::default()
+        }
+    }
+
     #[inline]
     pub fn process_ended(&mut self, model: &Model, (at, node): (At, NodeId), group: usize, ended: &ProcessEnded) {
         let Some(uid) = ended.processing.uid else { return };
         let read_at = (ended.processing.partition, ended.processing.offset);
-        let (original, _) = model.groups.copies.input(group, uid, read_at);
+        let (original, location) = model.groups.copies.input(group, uid, read_at);
         match ended.outcome {
             ProcessOutcome::Processed => {
                 let work = grown(&mut self.groups, group);
                 work.attempts.processed(model, node, original);
-                work.add(model, at, original, &mut self.marks);
+                if work.add(model, at, original, &mut self.marks) && !self.salting_nodes.is_empty() {
+                    let record = Processed {
+                        uid: original,
+                        location,
+                        is_retry: original != uid,
+                        cause_within_partition: cause_of_overtaking(model, &model.groups.list()[group], node),
+                    };
+                    work.salted.processed(model, &self.salting_nodes, &record);
+                }
             }
             ProcessOutcome::Skipped => self.gave_up(model, &model.groups.list()[group].id, original),
             _ => {}
@@ -86,7 +106,18 @@ impl Readers {
         let work = self.share_groups.entry(group.clone()).or_default();
         let Some(uid) = ended.processing.uid else { return };
         match ended.outcome {
-            ProcessOutcome::Processed => work.add(model, at, uid, &mut self.marks),
+            ProcessOutcome::Processed => {
+                let is_new = work.add(model, at, uid, &mut self.marks);
+                if is_new && !self.salting_nodes.is_empty() {
+                    let record = Processed {
+                        uid,
+                        location: (ended.processing.partition, ended.processing.offset),
+                        is_retry: false,
+                        cause_within_partition: Cause::ShareGroup,
+                    };
+                    work.salted.processed(model, &self.salting_nodes, &record);
+                }
+            }
             ProcessOutcome::Skipped => self.gave_up(model, group, uid),
             _ => {}
         }
@@ -178,12 +209,17 @@ impl Readers {
             return;
         };
         let work = grown(&mut self.consumers, entry);
-        for uid in records
-            .iter()
-            .filter(|record| !record.is_probe)
-            .filter_map(|record| record.uid)
-        {
-            work.add(model, at, uid, &mut self.marks);
+        for polled in records.iter().filter(|record| !record.is_probe) {
+            let Some(uid) = polled.uid else { continue };
+            if work.add(model, at, uid, &mut self.marks) && !self.salting_nodes.is_empty() {
+                let record = Processed {
+                    uid,
+                    location: (polled.partition, polled.offset),
+                    is_retry: false,
+                    cause_within_partition: Cause::Rewind,
+                };
+                work.salted.processed(model, &self.salting_nodes, &record);
+            }
         }
     }
 
@@ -199,20 +235,19 @@ impl Readers {
         for (index, send) in model.sends.sends.iter() {
             self.sends[send.topic as usize].push(index);
         }
-        let late = |counts: Option<&SortedMap<GroupId, u64>>, id: &GroupId| {
-            counts.map_or(Amount::UNKNOWN, |counts| {
-                Amount::exact(counts.get(id).copied().unwrap_or(0))
-            })
-        };
         for group in model.groups.list().iter().filter(|group| group.work.is_reported) {
             let mut counts = self.count_group(model, nodes, group, is_drained);
-            counts.out_of_order = late(rules.key_order.as_ref().map(|rule| &rule.late), &group.id);
+            let late = rules.key_order.as_ref().and_then(|rule| rule.late.get(&group.id));
+            self.groups[group.index].count_out_of_order(late, &mut counts);
+            counts.out_of_order.is_exact = rules.key_order.is_some();
             account.groups.insert(group.id.0.to_string(), counts);
         }
         for id in model.shares.groups.keys() {
             if self.share_groups.contains_key(id) || model.groups.workers.of_group(id).next().is_some() {
                 let mut counts = self.count_share_group(model, nodes, id);
-                counts.out_of_order = late(rules.share_processing.as_ref().map(|rule| &rule.late), id);
+                let late = rules.share_processing.as_ref().and_then(|rule| rule.late.get(id));
+                self.share_groups[id].count_out_of_order(late, &mut counts);
+                counts.out_of_order.is_exact = rules.share_processing.is_some();
                 account.groups.insert(id.0.to_string(), counts);
             }
         }
@@ -221,7 +256,9 @@ impl Readers {
             if account.groups.contains_key(&name) {
                 name += " (no group)";
             }
-            account.groups.insert(name, self.count_consumers(model, nodes, entry));
+            let mut counts = self.count_consumers(model, nodes, entry);
+            self.consumers[entry].count_out_of_order(None, &mut counts);
+            account.groups.insert(name, counts);
         }
         account.marks.extend(self.marks.0.into_values());
     }
@@ -333,11 +370,30 @@ impl Readers {
 }
 
 impl Work {
+    /// Returns whether the record was processed for the first time.
     #[inline]
-    fn add(&mut self, model: &Model, at: At, uid: Uid, marks: &mut Marks) {
+    fn add(&mut self, model: &Model, at: At, uid: Uid, marks: &mut Marks) -> bool {
         // A corrupt value reads as an arbitrary uid.
-        if uid < model.sends.next_uid() && !self.processed.insert(uid) && self.repeated.insert(uid) {
+        if uid >= model.sends.next_uid() {
+            return false;
+        }
+        let is_new = self.processed.insert(uid);
+        if !is_new && self.repeated.insert(uid) {
             marks.add(Count::Repeated, at);
+        }
+        is_new
+    }
+
+    /// Counts the records that were late by the key that Kafka sees, and those that were only by the key before salting.
+    fn count_out_of_order(&self, by_key: Option<&RecordsByCause>, counts: &mut account::Group) {
+        let is_counted = |uid| by_key.is_some_and(|late| late.contains(uid));
+        let before_salting = self.salted.late.iter().filter(|(uid, _)| !is_counted(*uid));
+        for (uid, cause) in by_key.into_iter().flat_map(RecordsByCause::iter).chain(before_salting) {
+            // An aborted transaction may have undone the work.
+            if self.processed.contains(uid) {
+                counts.out_of_order.records += 1;
+                counts.causes.add(Count::OutOfOrder, cause, 1);
+            }
         }
     }
 
@@ -402,6 +458,15 @@ impl Work {
             }
         }
         counts
+    }
+}
+
+/// Why a member of a group may process a record after a later one of the same partition.
+fn cause_of_overtaking(model: &Model, group: &Group, member: NodeId) -> Cause {
+    match model.groups.workers.of(member).map(|workers| workers.commit) {
+        Some(CommitMode::AsyncPool { .. }) => Cause::WorkerPool,
+        _ if group.offsets.resets.is_empty() => Cause::Rebalance,
+        _ => Cause::Rewind,
     }
 }
 

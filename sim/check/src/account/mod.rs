@@ -5,6 +5,7 @@
 
 mod groups;
 mod losses;
+mod salting;
 mod skips;
 mod topics;
 mod undone;
@@ -13,17 +14,24 @@ use std::collections::BTreeMap;
 
 use reports::account::{Account, Count, Mark};
 
+use crate::contract::Contract;
 use crate::history::At;
 use crate::model::{Model, Nodes};
 use crate::rules::Rules;
 
-#[derive(Default)]
 pub(crate) struct Counter {
     pub topics: topics::Topics,
     pub readers: groups::Readers,
 }
 
 impl Counter {
+    pub fn new(contract: &Contract) -> Counter {
+        Counter {
+            topics: topics::Topics::default(),
+            readers: groups::Readers::new(contract),
+        }
+    }
+
     /// The sends must have been placed. Unless `is_drained`, records may still have been on their way.
     pub fn finish(self, model: &Model, nodes: &Nodes, rules: &Rules, is_drained: bool) -> Account {
         let mut account = Account::default();

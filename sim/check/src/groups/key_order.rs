@@ -2,25 +2,27 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
+use reports::account::Cause;
 
 use super::after_record_loss;
 use crate::history::{At, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::places::Places;
+use crate::model::uid_set::RecordsByCause;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::{CommitMode, WorkerProgram};
-use crate::verdict::{Check, Clause, Count};
+use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]
 pub(crate) struct KeyOrder {
     /// Gives each group, topic and key an index into `latest`.
     indexes: Places,
     latest: Vec<Latest>,
-    /// How many records each group processed out of order.
-    pub late: SortedMap<GroupId, u64>,
+    /// The records that each group processed out of order.
+    pub late: SortedMap<GroupId, RecordsByCause>,
 }
 
 /// The latest record of a key that a group has processed.
@@ -114,7 +116,8 @@ impl Rule for KeyOrder {
             }
             _ => after_record_loss(model, partition, latest.offset, Some(latest.uid)),
         };
-        *self.late.entry(group.id.clone()).or_default() += 1;
+        let late = self.late.entry(group.id.clone()).or_default();
+        late.insert(original, cause_of(&ruling));
         let (nodes, shape) = (scene.nodes, "records of one key were processed out of order");
         scene.rule_counting(
             Check::RetryKeyOrder,
@@ -140,5 +143,18 @@ impl Rule for KeyOrder {
                 .because(this.at, format!("{node} processed {this_record}"))
             },
         );
+    }
+}
+
+fn cause_of(ruling: &Ruling) -> Cause {
+    match ruling {
+        Ruling::Allowed(Clause::PartitionsAdded, _) => Cause::PartitionsAdded,
+        Ruling::Allowed(Clause::RetryTopic, _) => Cause::RetryTopic,
+        Ruling::Allowed(Clause::WorkerPool, _) => Cause::WorkerPool,
+        Ruling::Allowed(Clause::Rebalance, _) => Cause::Rebalance,
+        Ruling::Allowed(Clause::PositionReset, _) => Cause::Rewind,
+        Ruling::Allowed(Clause::AfterLoss, _) => Cause::ReusedOffset,
+        Ruling::Weakness(_) => Cause::KafkaWeakness,
+        _ => Cause::Unexplained,
     }
 }

@@ -2,11 +2,13 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, Offset};
+use reports::account::Cause;
 
 use crate::Finish;
 use crate::history::{ProcessOutcome, Processing, ShareEvent, ShareStep};
 use crate::model::places::Places;
 use crate::model::share::{Ending, SharePartition, offsets};
+use crate::model::uid_set::RecordsByCause;
 use crate::model::{Model, Scene, grown};
 use crate::rule::{Rule, Tier};
 use crate::scenario::CommitMode;
@@ -18,8 +20,8 @@ pub(crate) struct ShareProcessing {
     keys: Places,
     /// The highest offset of each key that has been processed, and the index of its send.
     latest: Vec<(Offset, usize)>,
-    /// How many records each group processed out of order.
-    pub late: SortedMap<GroupId, u64>,
+    /// The records that each group processed out of order.
+    pub late: SortedMap<GroupId, RecordsByCause>,
 }
 
 impl Rule for ShareProcessing {
@@ -107,7 +109,8 @@ impl ShareProcessing {
             *latest = offset;
             return;
         }
-        *self.late.entry(share.group.clone()).or_default() += 1;
+        let late = self.late.entry(share.group.clone()).or_default();
+        late.insert(sends.sends[send].uid, Cause::ShareGroup);
         let name = scene.name();
         let flaw = (Check::RetryKeyOrder, "records of one key were processed out of order");
         share.report(scene, model, offset, flaw, Clause::SharedPartition.into(), || {
