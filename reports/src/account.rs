@@ -121,7 +121,8 @@ pub enum Count {
 pub struct Mark {
     /// What happened to the records.
     pub kind: Count,
-    /// When it happened to the first, in seconds. A lost record is marked at its ack, and a skipped one at its send.
+    /// When it happened to the first, in seconds. A lost record is marked at its ack, a skipped one at its send,
+    /// and one that was not sent when it was due.
     pub at: f64,
     /// How many records.
     pub records: u64,

@@ -34,7 +34,8 @@ impl Account {
                 Some(topic) => {
                     // A record whose send failed may be stored, even twice, but cannot be lost.
                     let failed = if count == Count::Lost { 0 } else { topic.failed.records };
-                    let all = (topic.acknowledged.records + failed).max(amount.records);
+                    let not_sent = if count == Count::NotSent { amount.records } else { 0 };
+                    let all = (topic.acknowledged.records + failed + not_sent).max(amount.records);
                     format!("{amount} of {} in {name}", counted(all, "record"))
                 }
                 None => format!(

@@ -75,6 +75,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
+use sim_history::offered::OfferedLoad;
 use sim_history::{clocks, history, mark, units, words};
 use sim_scenario::scenario;
 
@@ -153,6 +154,9 @@ pub struct Judged {
     /// What happened to the records of each topic and group.
     #[doc(hidden)]
     pub account: reports::account::Account,
+    /// What the scenario's producers were offered.
+    #[doc(hidden)]
+    pub load: OfferedLoad,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
     /// The cluster did all that it could: what is still waited for is explained by findings about its clients,
@@ -324,6 +328,7 @@ impl Checks {
                 .or(programs.undecided)
                 .or(outputs.undecided)
                 .or(invariants.undecided),
+            load: self.counter.topics.load.clone(),
             account: self.counter.finish(&self.model, &self.nodes, &self.rules, is_drained),
             groups: self.model.groups.totals(),
             warnings: outputs.warnings,
@@ -424,6 +429,10 @@ impl Observer for Checks {
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
         self.rules.spins(&mut scene!(self, at, node), &self.model, wakes);
+    }
+
+    fn offered(&mut self, load: &OfferedLoad) {
+        self.counter.topics.load.clone_from(load);
     }
 
     fn congested(&mut self, at: At) {

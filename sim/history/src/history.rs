@@ -19,6 +19,7 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicP
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::offered::OfferedLoad;
 use crate::units::show_seconds;
 
 mod exchange;
@@ -819,6 +820,10 @@ pub trait Observer {
 
     /// A machine was woken so often within a second, and did nothing.
     fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}
+
+    /// The trial has ended, and this was its load.
+    #[doc(hidden)]
+    fn offered(&mut self, _load: &OfferedLoad) {}
 
     /// A node treated a request of a client in a way that clients do not expect.
     fn neglected(&mut self, _at: At, _node: NodeId, _client: NodeId, _how: Neglect) {}

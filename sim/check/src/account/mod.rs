@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use reports::account::{Account, Count, Mark};
 
 use crate::contract::Contract;
-use crate::history::At;
+use crate::history::{At, SimTime};
 use crate::model::{Model, Nodes};
 use crate::rules::Rules;
 
@@ -46,12 +46,16 @@ impl Counter {
 struct Marks(BTreeMap<(Count, u64), Mark>);
 
 impl Marks {
-    #[cold]
     fn add(&mut self, kind: Count, at: At) {
-        let millis = at.time.0 / 1_000_000;
+        self.add_many(kind, at.time, 1);
+    }
+
+    #[cold]
+    fn add_many(&mut self, kind: Count, time: SimTime, records: u64) {
+        let millis = time.0 / 1_000_000;
         let first = Mark::new(kind, millis as f64 / 1e3, 0);
         let mark = self.0.entry((kind, millis / 1_000)).or_insert(first);
         mark.at = mark.at.min(first.at);
-        mark.records += 1;
+        mark.records += records;
     }
 }

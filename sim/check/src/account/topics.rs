@@ -7,6 +7,7 @@ use broker_core::protocol::Acks;
 use broker_core::sorted::SortedMap;
 use broker_core::types::ProducerId;
 use reports::account::{Account, Amount, Count, Topic};
+use sim_history::offered::OfferedLoad;
 
 use super::Marks;
 use super::losses::cause_of_loss;
@@ -20,6 +21,7 @@ use crate::model::{Model, Nodes, grown};
 
 #[derive(Default)]
 pub(crate) struct Topics {
+    pub load: OfferedLoad,
     /// By [`Send::topic`].
     counts: Vec<Topic>,
     /// By partition and producer: the latest record that is in the log so far.
@@ -79,12 +81,24 @@ impl Topics {
             self.note_hidden_retries(model);
         }
         for index in 0..model.sends.topic_count() as u32 {
-            let name = &*model.sends.topic_at(index).0;
             let mut topic = self.topic(index).clone();
             topic.acknowledged.records += model.sends.forgotten_in(index);
-            if topic == without_records() {
-                continue;
+            if topic != without_records() {
+                account.topics.insert(model.sends.topic_at(index).to_string(), topic);
             }
+        }
+        for unsent in &self.load.unsent {
+            let topic = account
+                .topics
+                .entry(unsent.topic.clone())
+                .or_insert_with(without_records);
+            topic.not_sent.records += unsent.records;
+            topic.causes.add(Count::NotSent, unsent.cause, unsent.records);
+            self.marks.add_many(Count::NotSent, unsent.at, unsent.records);
+        }
+        for (name, topic) in &mut account.topics {
+            // Nothing shows what a real program would have liked to send.
+            topic.not_sent.is_exact = model.contract.real_clients.is_empty();
             if model.contract.is_from_wire {
                 // A send can expire without reaching the wire, and a failed request need not fail its sends.
                 topic.failed = Amount::UNKNOWN;
@@ -96,7 +110,6 @@ impl Topics {
             if partitions.any(|partition| partition.state.as_ref().is_some_and(|state| state.leader.is_none())) {
                 topic.lost.is_exact = false;
             }
-            account.topics.insert(name.to_owned(), topic);
         }
         account.marks.extend(self.marks.0.into_values());
     }
@@ -157,6 +170,7 @@ fn without_records() -> Topic {
     let mut topic = Topic::default();
     topic.acknowledged = Amount::exact(0);
     topic.failed = Amount::exact(0);
+    topic.not_sent = Amount::exact(0);
     topic.aborted = Amount::exact(0);
     topic.lost = Amount::exact(0);
     topic.duplicated = Amount::exact(0);

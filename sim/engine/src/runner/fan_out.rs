@@ -6,6 +6,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Checks;
+use sim_history::offered::OfferedLoad;
 
 use super::own_checks::OwnWatch;
 use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid};
@@ -160,6 +161,7 @@ impl Observer for FanOut {
         fn neglected(at: At, node: NodeId, client: NodeId, how: Neglect);
         fn overdue(uid: Uid, due: SimTime);
         fn congested(at: At);
+        fn offered(load: &OfferedLoad);
         fn wall_clock(node: NodeId, period: ClockPeriod);
         fn node_congested(at: At, node: NodeId, until: SimTime);
     }

@@ -7,6 +7,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Derived;
+use sim_history::offered::OfferedLoad;
 
 use super::fan_out::FanOut;
 use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid};
@@ -119,6 +120,10 @@ impl Observer for FromWire {
 
     /// The wire does not show when a record was due.
     fn overdue(&mut self, _uid: Uid, _due: SimTime) {}
+
+    fn offered(&mut self, load: &OfferedLoad) {
+        self.observers.offered(load);
+    }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
         if self.is_server(node) {

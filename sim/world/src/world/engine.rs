@@ -613,6 +613,8 @@ impl<'a> World<'a> {
         for server in 0..self.roles.len() {
             self.end_shutdown(server, false);
         }
+        let load = self.offered_load();
+        self.observer.caught_up().offered(&load);
         let absences = self.external.iter().flat_map(|external| {
             external
                 .absences

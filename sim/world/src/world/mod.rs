@@ -35,6 +35,7 @@ mod memory;
 mod muting;
 mod network;
 mod node;
+mod offered;
 mod operations;
 mod page_cache;
 mod piece;

@@ -29,6 +29,7 @@ impl World<'_> {
             self.cold_start = Some(ColdStart { awaited, cause });
         }
         self.station.is_load_held = false;
+        self.station.load_start = SimTime(self.now);
         self.drivers.news_for_all();
     }
 

@@ -15,7 +15,7 @@ use super::records::RecordShape;
 use super::transactions::Transactor;
 use super::{Pause, Step};
 use crate::history::{Decision, SimTime, Uid};
-use crate::program::station::Station;
+use crate::program::station::{Station, Wait};
 use crate::scaled::exponential;
 use crate::scenario::{ProducerGroup, RateCurve};
 
@@ -144,10 +144,11 @@ impl Load {
         let now = station.at.time;
         // Between its transactions it has no sends, and yet the trial must wait for it.
         station.clients[self.client].is_probing = true;
-        if station.is_load_over {
+        if station.load_end.is_some() {
             self.until = now;
         }
-        if now.0 >= self.stop || station.is_load_over {
+        if now.0 >= self.stop || station.load_end.is_some() {
+            station.clients[self.client].shortfall.end(now.0);
             self.state = State::Flushing;
         }
         if matches!(self.state, State::Flushing) || transactor.ends().is_some_and(|ends| ends <= now) {
@@ -156,9 +157,10 @@ impl Load {
         transactor.advance(station)
     }
 
-    fn after_record(&mut self, station: &Station, due: u64, turn: u64) -> State {
+    fn after_record(&mut self, station: &mut Station, sent: u64, turn: u64) -> State {
         let slowed = self.brake.as_ref().map_or(1.0, |brake| brake.factor(station));
-        let due = self.next_due(due, slowed);
+        let due = self.next_due(sent, slowed);
+        station.clients[self.client].shortfall.sent(sent, slowed, due);
         State::Sending { due, turn }
     }
 
@@ -176,14 +178,16 @@ impl Load {
 
 impl Step for Load {
     fn step(&mut self, station: &mut Station) -> Pause {
+        let now = station.at.time.0;
+        station.clients[self.client].shortfall.resume(now);
         loop {
             if let Err(pause) = self.mind_transaction(station) {
+                station.clients[self.client].shortfall.wait(now, Wait::Transaction);
                 return pause;
             }
-            let now = station.at.time.0;
             let (cost, busy_until) = (station.record_costs.sent, self.busy_until);
             match &mut self.state {
-                State::Beginning if station.is_load_over => return Pause::END,
+                State::Beginning if station.load_end.is_some() => return Pause::END,
                 State::Beginning if station.is_load_held => return Pause::for_news(),
                 State::Beginning => {
                     let Some(origin) = station.load_origin.filter(|_| station.has_topics()) else {
@@ -197,9 +201,14 @@ impl Step for Load {
                     self.origin = SimTime::after(origin).0;
                     // At a rate of 0 nothing is ever due.
                     let due = self.next_due(now, 1.0);
+                    let earliest = start.max(station.load_start).0;
+                    station.clients[self.client]
+                        .shortfall
+                        .begin(now, earliest, due, self.stop);
                     self.state = State::Sending { due, turn: 0 };
                 }
                 State::Sending { due, .. } if busy_until.max(*due) >= self.stop => {
+                    station.clients[self.client].shortfall.end(now);
                     station.flush(self.client);
                     self.state = State::Flushing;
                 }
@@ -211,6 +220,9 @@ impl Step for Load {
                     let tick = if cost.is_zero() { TICK } else { BUSY_TICK };
                     let next = busy_until.max(*due).max(turn.saturating_add(tick)).min(self.stop - 1);
                     if now < next {
+                        if now < *due {
+                            station.clients[self.client].shortfall.caught_up();
+                        }
                         let ends = self.transactor.as_ref().and_then(|transactor| transactor.ends());
                         return Pause::until(ends.map_or(SimTime(next), |ends| ends.min(SimTime(next))));
                     }
@@ -218,6 +230,7 @@ impl Step for Load {
                 }
                 State::Blocked { due, turn, record } => {
                     if let Err(pause) = record.try_again(station, self.client) {
+                        station.clients[self.client].shortfall.wait(now, Wait::Buffer);
                         return pause;
                     }
                     let (due, turn) = (*due, *turn);

@@ -8,6 +8,7 @@ mod records;
 mod running;
 mod sends;
 mod sharing;
+mod shortfall;
 mod timers;
 mod transactions;
 mod values;
@@ -31,6 +32,8 @@ use self::consuming::Consuming;
 pub(crate) use self::consuming::Wish;
 pub(crate) use self::running::{RESTART_PAUSE, RETRY_PAUSE, Running, ServiceState};
 use self::sends::Sends;
+use self::shortfall::Shortfall;
+pub(crate) use self::shortfall::Wait;
 use self::timers::Unwatched;
 use self::transactions::Transacting;
 pub(crate) use self::transactions::{Call, CallId};
@@ -125,8 +128,10 @@ pub(crate) struct Station {
     recreated: SortedMap<TopicId, TopicName>,
     /// How many partitions the latest of each name has. If a client caused its creation, that may be fewer than before.
     pub(crate) partition_counts: SortedMap<TopicName, usize>,
-    /// The trial ends before its duration: producers that restart send nothing more.
-    pub(crate) is_load_over: bool,
+    /// When the topics were created or the warm start ended, whichever was later.
+    pub(crate) load_start: SimTime,
+    /// When the trial began to end, perhaps before its duration. Producers that restart then send nothing more.
+    pub(crate) load_end: Option<SimTime>,
     /// Producers wait for the consumers, as `warm_start` asks.
     pub(crate) is_load_held: bool,
     /// Why a load cannot go on. The trial then ends undecided.
@@ -190,6 +195,8 @@ pub(crate) struct Client {
     pub(crate) consuming: Consuming,
     /// Its program wants a record in every partition before the trial ends ([`super::probe`]).
     pub(crate) is_probing: bool,
+    /// What it has not sent, if it is the producer of a load.
+    pub(crate) shortfall: Shortfall,
     /// Whether it is in [`Station::touched`].
     is_touched: bool,
     /// CPU time that its codecs have taken while its program used it, in nanoseconds.
@@ -223,6 +230,7 @@ impl Client {
             transacting: None,
             consuming: Consuming::default(),
             is_probing: false,
+            shortfall: Shortfall::default(),
             is_touched: false,
             coding: 0,
         }
@@ -284,7 +292,8 @@ impl Station {
             topics_ready: false,
             recreated: SortedMap::new(),
             partition_counts: SortedMap::new(),
-            is_load_over: false,
+            load_start: SimTime::default(),
+            load_end: None,
             is_load_held: false,
             cut_off: None,
             load_origin: None,
@@ -379,6 +388,7 @@ impl Station {
     pub(crate) fn die(&mut self, index: usize) {
         let client = &mut self.clients[index];
         client.machine = None;
+        client.shortfall.die(self.at.time.0);
         client.is_probing = false;
         client.transacting = None;
         client.consuming = Consuming::default();
@@ -393,6 +403,14 @@ impl Station {
                     error,
                 }),
             );
+        }
+    }
+
+    /// No load offers any more records.
+    pub(crate) fn end_load(&mut self, now: SimTime) {
+        self.load_end.get_or_insert(now);
+        for client in &mut self.clients {
+            client.shortfall.end(now.0);
         }
     }
 
@@ -419,6 +437,7 @@ impl Station {
     /// The topics exist: programs may begin.
     pub(crate) fn announce_topics(&mut self) {
         self.topics_ready = true;
+        self.load_start = self.at.time;
         for waker in mem::take(&mut self.awaiting_topics) {
             self.wake(waker);
         }

@@ -132,7 +132,7 @@ impl World<'_> {
             }
         }
         self.stop_requests();
-        self.station.is_load_over = true;
+        self.station.end_load(SimTime(self.now));
     }
 
     /// The scenario's duration is over.
