@@ -152,7 +152,8 @@ pub fn rate_axis(peak: f64, normal: f64) -> f64 {
 #[must_use]
 pub fn rate_axis_of<'a>(record: &RunRecord, series: impl IntoIterator<Item = &'a [f64]>) -> f64 {
     let mut peak: f64 = 0.0;
-    let mut normal: f64 = 0.0;
+    // A burst in the schedule is part of the scenario, even if the producers held it back.
+    let mut normal = record.operations.offered.iter().copied().fold(0.0, f64::max);
     for rates in series {
         peak = rates.iter().copied().fold(peak, f64::max);
         normal = normal.max(normal_rate(rates, &record.throughput.produced));

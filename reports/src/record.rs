@@ -509,6 +509,10 @@ impl RunRecord {
         for rate in self.useful_throughput() {
             proper("useful_throughput", *rate)?;
         }
+        for rate in &self.operations.offered {
+            same("offered".to_owned(), self.operations.offered.len())?;
+            proper("offered", *rate)?;
+        }
         for (lowest, highest) in &self.operations.useful_range {
             same("useful_range".to_owned(), self.operations.useful_range.len())?;
             proper("useful_range", *lowest)?;

@@ -53,6 +53,9 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
         ("committed".to_owned(), &throughput.committed),
         ("consumed".to_owned(), &throughput.consumed),
     ];
+    if !record.operations.offered.is_empty() {
+        rates.push(("offered".to_owned(), &record.operations.offered));
+    }
     for group in &record.groups {
         let work = [
             ("processed", &group.processed),

@@ -1,4 +1,4 @@
-//! Records a second: produced, committed, consumed and processed.
+//! Records a second: produced, committed, consumed and processed, and offered if that was more.
 
 use super::frame::{Frame, Values, title};
 use super::marks;
@@ -15,6 +15,7 @@ const PRODUCED: (Colour, f64) = (Colour::hex(0x8e_c9e8), 6.5);
 const COMMITTED: (Colour, f64) = (Colour::hex(0xe0_7b14), 3.5);
 const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.4);
 const PROCESSED: (Colour, f64) = (Colour::hex(0x00_9e73), 1.4);
+const OFFERED: (Colour, f64) = (Colour::hex(0xa0_3c9b), 2.0);
 const FAILED: (Colour, f64) = (Colour::hex(0xb0_0020), 1.4);
 /// Beside failures, useful work is the line to follow.
 const PROCESSED_BESIDE_FAILED: (Colour, f64) = (PROCESSED.0, 3.0);
@@ -34,7 +35,15 @@ pub(super) const CUT: &str = "peaks exceed the axis";
 /// The plot of a run's throughput.
 pub fn scene(record: &RunRecord) -> Scene {
     let failed = failed_rates(record);
-    let series = lines(record, &failed);
+    let mut series = lines(record, &failed);
+    if !record.operations.offered.is_empty() {
+        series.push(Line {
+            name: "offered",
+            meaning: "the producers' schedule",
+            rates: &record.operations.offered,
+            style: OFFERED,
+        });
+    }
     let range = &record.operations.useful_range;
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let drawn = series.iter().map(|line| line.rates).chain([&highest[..]]);

@@ -39,6 +39,9 @@ pub struct Operations {
     /// Its lowest and its highest rate within each bucket. Empty unless a bucket is longer than a second.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub useful_range: Vec<(f64, f64)>,
+    /// Records per second that the scenario's producers were to send, on average. Empty unless some were not sent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub offered: Vec<f64>,
     /// The extremes of each group's lag, which the values at the ends of buckets can miss.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lag_ranges: Vec<LagRange>,

@@ -216,6 +216,7 @@ fn line(record: &RunRecord, series: Series) -> Line {
     let is_shared = |name: &str| record.operations.share_groups.iter().any(|share| share.group == name);
     let (meaning, is_detail) = match (series.chart, &*series.name) {
         ("throughput", "produced") => (Some("sent, even if not yet acked"), false),
+        ("throughput", "offered") => (Some("the producers' schedule"), false),
         ("throughput", "committed") => (Some("below the high watermark"), false),
         ("throughput", "consumed") => (Some("returned by poll"), false),
         ("lag", name) => match name.strip_prefix("group ") {

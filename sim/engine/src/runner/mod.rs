@@ -352,7 +352,7 @@ fn conclude(
         figures::add_figures(&mut outcome, series, &scenario.measures);
     }
     if let Some(series) = series.filter(|_| wanted.record) {
-        let record = record::record_of(scenario, &outcome, judged.totals, &report, series);
+        let record = record::record_of(scenario, &outcome, judged.totals, &judged.load, &report, series);
         outcome.timeline = observers
             .timeline
             .map(|recorder| Box::new(recorder.finish(&record, &judged.sequences)));

@@ -1,8 +1,12 @@
 //! Builds the [`RunRecord`] of a trial.
 
+use core::time::Duration;
+
 use reports::record::{FaultBand, GroupSeries, NodeUsage, RunRecord, SCHEMA_VERSION, Totals};
+use sim_history::offered::OfferedLoad;
 
 use super::outcome::{Outcome, Signature};
+use crate::history::SimTime;
 use crate::observers::metrics::Series;
 use crate::scenario::Scenario;
 
@@ -13,11 +17,15 @@ pub(super) fn record_of(
     scenario: &Scenario,
     outcome: &Outcome,
     totals: Totals,
+    load: &OfferedLoad,
     report: &Report,
     mut series: Series,
 ) -> RunRecord {
     series.operations.misses = series.misses(scenario, &outcome.measures, report.sim_time);
     series.operations.other_faults = other_faults(outcome, report, &series.faults);
+    if !load.unsent.is_empty() {
+        series.operations.offered = offered_rates(scenario, load, &series);
+    }
     let judgement = &outcome.judgement;
     RunRecord {
         schema_version: SCHEMA_VERSION,
@@ -54,6 +62,25 @@ pub(super) fn record_of(
         disk_size: scenario.cluster.hardware.disk_size,
         latencies: series.latencies,
     }
+}
+
+/// The mean rate that the producers' schedules give in each bucket.
+fn offered_rates(scenario: &Scenario, load: &OfferedLoad, series: &Series) -> Vec<f64> {
+    let bucket_start = |bucket: usize| {
+        let time = SimTime::after(Duration::from_secs_f64(bucket as f64 * series.bucket_seconds));
+        let within_load = time.max(load.period.start).min(load.period.end);
+        Duration::from_nanos(within_load.0).saturating_sub(load.origin)
+    };
+    let mut rates = Vec::new();
+    for bucket in 0..series.throughput.produced.len() {
+        let (from, until) = (bucket_start(bucket), bucket_start(bucket + 1));
+        let mut records = 0.0;
+        for producers in &scenario.producers {
+            records += producers.records(from, until);
+        }
+        rates.push(records / series.bucket_seconds);
+    }
+    rates
 }
 
 /// The faults that took effect, but at whose beginning the history shows no band.
