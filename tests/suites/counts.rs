@@ -77,6 +77,7 @@ fn count(history: &History) -> BTreeMap<Count, usize> {
 /// The counts agree with the trial's totals, and every record that a topic kept has an outcome in each of its readers.
 pub fn assert_add_up(scenario: &Scenario, outcome: &Outcome) {
     let account = &outcome.details.account;
+    crate::causes::assert_add_up(account);
     let sum = |count| account.sum(count).records;
     assert_eq!(sum(Count::Acknowledged), outcome.records_acked);
     assert_eq!(sum(Count::Failed), outcome.records_failed + outcome.records_unknown);

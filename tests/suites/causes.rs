@@ -1,0 +1,331 @@
+//! The cause of a counted record is the one whose removal would have saved it. Each case is run again without it.
+
+use reports::account::{Account, Amount, Cause, Count};
+use sim::scenario::parse::parse;
+use sim::trial::{Wanted, run};
+
+use crate::seeded::for_seeds;
+
+const CLUSTER: &str = r#"duration = "30s"
+cluster.version = "4.4"
+cluster.brokers = 2
+cluster.dedicated_controllers = 1
+cluster.config.broker.session.timeout.ms = 2000
+cluster.config.broker.heartbeat.interval.ms = 500
+cluster.config.unclean.leader.election.interval.ms = 1000
+cluster.config.log.initial.task.delay.ms = 500
+cluster.config.log.retention.check.interval.ms = 1000
+cluster.config.offsets.topic.num.partitions = 1
+cluster.config.offsets.topic.replication.factor = 2
+cluster.config.transaction.state.log.num.partitions = 1
+cluster.config.transaction.state.log.replication.factor = 2
+cluster.config.share.coordinator.state.topic.num.partitions = 1
+cluster.config.share.coordinator.state.topic.replication.factor = 2
+"#;
+
+const UNCLEAN: &str = "config.unclean.leader.election.enable = true";
+const CUT_OFF: &str = r#"{ at = "8s", for = "10s", partition = [["leader of orders/0"]] }"#;
+/// The follower leaves the ISR, and is the only replica from 18 to 25 s.
+const FOLLOWER_DOWN: &str = r#"{ at = "5s", for = "13s", kill = "a follower of orders/0" }"#;
+const LEADER_DOWN: &str = r#"{ at = "15s", for = "10s", kill = "leader of orders/0" }"#;
+const LEADER_WIPED: &str = r#"{ at = "15s", for = "10s", wipe = "leader of orders/0" }"#;
+const WORKER_STOPS: &str = r#"{ at = "10s", for = "15s", stop = "client billing/1" }"#;
+const DELETE_RECORDS: &str = r#"{ at = "15s", delete_records = { topic = "orders" } }"#;
+const LATEST: &str = "consumer.auto.offset.reset = 'latest'";
+
+/// `topic` and `producer` are further keys for the orders, and `rest` has further tables.
+fn shop(topic: &str, producer: &str, faults: &[&str], rest: &str) -> String {
+    let faults = faults.join(", ");
+    format!(
+        "{CLUSTER}faults = [{faults}]\n\
+         [[topics]]\nname = 'orders'\nreplication_factor = 2\n{topic}\n\
+         [[producers]]\nname = 'shop'\ntopic = 'orders'\nrate = 20\n{producer}\n{rest}"
+    )
+}
+
+fn billing(keys: &str) -> String {
+    format!("[[workers]]\nname = 'billing'\ntopics = ['orders']\n{keys}\n")
+}
+
+fn account(text: &str, seed: u64) -> Account {
+    let scenario = parse("shop", "shop.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
+    let account = run(&scenario.scenario, seed, Wanted::default()).details.account;
+    assert_add_up(&account);
+    account
+}
+
+/// The causes of each topic and group add up to its counts, and none is unexplained.
+pub fn assert_add_up(account: &Account) {
+    let topics = account.topics.values();
+    let of_topics =
+        topics.flat_map(|topic| [Count::Lost, Count::NotSent].map(|count| (count, topic.get(count), &topic.causes)));
+    let groups = account.groups.values();
+    let of_groups = groups
+        .flat_map(|group| [Count::Skipped, Count::OutOfOrder].map(|count| (count, group.get(count), &group.causes)));
+    for (count, amount, causes) in of_topics.chain(of_groups) {
+        let explained = causes.of(count).filter(|(cause, _)| *cause != Cause::Unexplained);
+        let explained: u64 = explained.map(|(_, records)| records).sum();
+        assert_eq!(explained, amount.unwrap().records, "{count:?} in {account:#?}");
+    }
+}
+
+/// `text` has exactly these causes of `count`, and `cured` has no such records.
+#[track_caller]
+fn assert_causes(count: Count, expected: &[Cause], text: &str, cured: &str) {
+    let mut causes = Vec::from_iter(account(text, 0).causes(count).into_iter().map(|(cause, _)| cause));
+    causes.sort();
+    assert_eq!(causes, expected, "{text}");
+    assert_eq!(account(cured, 0).sum(count), Amount::exact(0), "{cured}");
+}
+
+#[test]
+fn acks_are_the_cause_of_a_loss_that_acks_all_prevents() {
+    let cut_off = |acks: &str| shop(UNCLEAN, &format!("config.acks = {acks}"), &[CUT_OFF], "");
+    assert_causes(Count::Lost, &[Cause::AcksOne], &cut_off("1"), &cut_off("'all'"));
+    assert_causes(Count::Lost, &[Cause::AcksZero], &cut_off("0"), &cut_off("'all'"));
+}
+
+#[test]
+fn acks_are_the_cause_of_an_unclean_loss_below_min_insync_replicas() {
+    let topic = format!("{UNCLEAN}\nconfig.min.insync.replicas = 2");
+    for version in ["4.4", "3.9"] {
+        let text = |acks| {
+            let text = shop(&topic, acks, &[FOLLOWER_DOWN, LEADER_DOWN], "").replace("4.4", version);
+            Vec::from_iter(text.lines().filter(|line| !line.contains("share."))).join("\n")
+        };
+        assert_causes(Count::Lost, &[Cause::AcksOne], &text("config.acks = 1"), &text(""));
+    }
+}
+
+#[test]
+fn an_unclean_election_is_the_cause_of_a_loss_that_acks_all_does_not_prevent() {
+    for acks in ["config.acks = 1", "config.acks = 'all'"] {
+        let text = |topic| shop(topic, acks, &[FOLLOWER_DOWN, LEADER_DOWN], "");
+        assert_causes(Count::Lost, &[Cause::UncleanElection], &text(UNCLEAN), &text(""));
+    }
+    let unacknowledged = shop(UNCLEAN, "config.acks = 0", &[FOLLOWER_DOWN, LEADER_DOWN], "");
+    assert_eq!(
+        account(&unacknowledged, 0).causes(Count::Lost)[0].0,
+        Cause::UncleanElection
+    );
+}
+
+#[test]
+fn an_unclean_election_is_not_the_cause_if_no_replica_has_the_record() {
+    let faults = [FOLLOWER_DOWN, LEADER_WIPED];
+    let two_in_sync = format!("{UNCLEAN}\nconfig.min.insync.replicas = 2");
+    let (text, cured) = (shop(UNCLEAN, "", &faults, ""), shop(&two_in_sync, "", &faults, ""));
+    assert_causes(Count::Lost, &[Cause::MinInsyncReplicas], &text, &cured);
+    assert!(account(&shop("", "", &faults, ""), 0).sum(Count::Lost).records > 0);
+}
+
+#[test]
+fn a_loss_on_every_replica_is_due_to_the_power_or_the_disks() {
+    let fault = |kind: &str| format!(r#"{{ at = "15s", for = "3s", {kind} = "broker 1 and broker 2" }}"#);
+    let text = |topic, kind| shop(topic, "", &[&fault(kind)], "");
+    let flushed = text("config.flush.messages = 1", "power_loss");
+    assert_causes(Count::Lost, &[Cause::PowerLoss], &text("", "power_loss"), &flushed);
+    assert_causes(Count::Lost, &[Cause::LostDisk], &text("", "wipe"), &text("", "kill"));
+}
+
+#[test]
+fn a_jump_to_the_end_of_the_log_is_not_blamed_on_the_deletion_before_it() {
+    let text = |faults: &[&str], keys| shop("", "start = '8s'", faults, &billing(keys));
+    let (deleted, cured) = ([WORKER_STOPS, DELETE_RECORDS], text(&[WORKER_STOPS], LATEST));
+    let causes = [Cause::ResetToLatest, Cause::DeleteRecords];
+    assert_causes(Count::Skipped, &causes, &text(&deleted, LATEST), &cured);
+    let from_earliest = account(&text(&deleted, ""), 0).causes(Count::Skipped);
+    assert_eq!(
+        from_earliest,
+        account(&text(&deleted, LATEST), 0).causes(Count::Skipped)[1..]
+    );
+}
+
+#[test]
+fn a_deletion_is_not_blamed_for_records_that_were_skipped_before() {
+    let text = |keys| shop("", "", &[DELETE_RECORDS], &billing(keys));
+    assert_causes(Count::Skipped, &[Cause::StartedAtLatest], &text(LATEST), &text(""));
+}
+
+#[test]
+fn each_way_to_skip_a_record_has_its_cause() {
+    let delete_topic = r#"{ at = "15s", for = "3s", delete_topic = "orders" }"#;
+    let reset = r#"{ at = "20s", reset_offsets = { group = "billing", to = "latest" } }"#;
+    let dies = r#"{ at = "8s", for = "10s", stuck_poll = "client billing/1" }, { at = "19s", for = "1s", kill = "client billing/1" }"#;
+    let retention = "config = { retention.ms = 5000, segment.ms = 1000 }";
+    let stopped = shop("", "", &[WORKER_STOPS], &billing(""));
+    let slow = "processing = '30ms'";
+    let audit = "[[consumers]]\nname = 'audit'\ntopic = 'orders'\n";
+    for (cause, text, cured) in [
+        (
+            Cause::Retention,
+            shop(retention, "start = '8s'", &[WORKER_STOPS], &billing("")),
+            stopped.clone(),
+        ),
+        (
+            Cause::OperatorReset,
+            shop("", "", &[WORKER_STOPS, reset], &billing("")),
+            stopped.clone(),
+        ),
+        (
+            Cause::TopicDeleted,
+            shop("", "stop = '14s'", &[WORKER_STOPS, delete_topic], &billing("")),
+            stopped,
+        ),
+        (
+            Cause::EarlyCommit,
+            shop("", "", &[dies], &billing(&format!("{slow}\ncommit = 'before'"))),
+            shop("", "", &[dies], &billing(slow)),
+        ),
+        (
+            Cause::GaveUp,
+            shop("", "", &[], &billing("failure = 0.1")),
+            shop("", "", &[], &billing("")),
+        ),
+        (
+            Cause::Seek,
+            shop(
+                "",
+                "",
+                &[],
+                &format!("{audit}processing = '80ms'\nschedule = [{{ at = '20s', seek = 'end' }}]"),
+            ),
+            shop("", "", &[], audit),
+        ),
+    ] {
+        assert_causes(Count::Skipped, &[cause], &text, &cured);
+    }
+}
+
+#[test]
+fn a_record_whose_retry_is_lost_has_the_cause_of_that_loss() {
+    let text = |acks: &str| {
+        let workers = billing(&format!(
+            "program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.5\nproducer.acks = {acks}"
+        ));
+        let topics =
+            "[[topics]]\nname = 'retry'\nreplication_factor = 2\n[[topics]]\nname = 'dlq'\nreplication_factor = 2";
+        shop("", "", &[&CUT_OFF.replace("orders", "retry")], &(workers + topics))
+    };
+    assert_causes(Count::Skipped, &[Cause::AcksOne], &text("1"), &text("'all'"));
+}
+
+#[test]
+fn salting_is_the_cause_of_disorder_only_between_partitions() {
+    let keys = |more: &str| format!("keys = {{ distribution = 'uniform', count = 1{more} }}");
+    let workers = billing("count = 4\nprocessing = '40ms'");
+    let salted = shop("partitions = 4", &keys(", salted = 10"), &[], &workers);
+    for cured in [
+        shop("partitions = 4", &keys(""), &[], &workers),
+        shop("partitions = 4", &keys(", compound = 10"), &[], &workers),
+        shop("partitions = 1", &keys(", salted = 10"), &[], &workers),
+    ] {
+        assert_causes(Count::OutOfOrder, &[Cause::Salting], &salted, &cured);
+    }
+    let retries = billing("program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.2")
+        + "[[topics]]\nname = 'retry'\n[[topics]]\nname = 'dlq'";
+    let text = |workers: &str| shop("partitions = 1", &keys(", salted = 100"), &[], workers);
+    assert_causes(
+        Count::OutOfOrder,
+        &[Cause::RetryTopic],
+        &text(&retries),
+        &text(&billing("")),
+    );
+}
+
+#[test]
+fn each_way_not_to_send_has_its_cause() {
+    let slow = billing("processing = '100ms'\nconsumer.max.poll.records = 10");
+    let killed = r#"{ at = "10s", for = "5s", kill = "client shop/1" }"#;
+    let brokers_paused = r#"{ at = "20s", for = "10s", pause = "broker 1 and broker 2" }"#;
+    let transactions = "config.transactional.id = 'shop'";
+    let cost = |time: &str| format!("cluster.hardware.cpu_per_sent_record = '{time}'\n");
+    let small_buffer = "record_size = 1000\nconfig = { buffer.memory = 20000, batch.size = 2000 }";
+    for (cause, text, cured) in [
+        (
+            Cause::Backpressure,
+            shop("", "backpressure = { group = 'billing', lag = 20 }", &[], &slow),
+            shop("", "backpressure = { group = 'billing', lag = 100000 }", &[], &slow),
+        ),
+        (
+            Cause::ProducerDown,
+            shop("", "", &[killed], ""),
+            shop("", "", &[&killed.replace("kill", "pause")], ""),
+        ),
+        (
+            Cause::TransactionWait,
+            shop("", transactions, &[brokers_paused], ""),
+            shop("", transactions, &[], ""),
+        ),
+        (
+            Cause::BufferFull,
+            cost("1us") + &shop("", small_buffer, &[brokers_paused], ""),
+            cost("1us") + &shop("", "record_size = 1000", &[brokers_paused], ""),
+        ),
+        (
+            Cause::SlowProducer,
+            cost("100ms") + &shop("", "", &[], ""),
+            cost("1ms") + &shop("", "", &[], ""),
+        ),
+    ] {
+        assert_causes(Count::NotSent, &[cause], &text, &cured);
+    }
+}
+
+/// Arrivals are random, so only the records that were sent can differ from the schedule's mean, by about their root.
+#[test]
+fn offered_records_add_up_to_the_schedule_whatever_is_held_back() {
+    for_seeds(8, |seed| {
+        let (count, burst, lag) = (1 + seed % 3, 100 + seed / 3 % 300, 5 + seed / 900 % 100);
+        let producer = format!(
+            "count = {count}\nstart = '5s'\nschedule = [{{ at = '10s', rate = {burst}, for = '10s' }}]\n\
+             backpressure = {{ group = 'billing', lag = {lag} }}"
+        );
+        let kill = format!(
+            r#"{{ at = "{}s", for = "4s", kill = "client shop/1" }}"#,
+            3 + seed / 7 % 20
+        );
+        let workers = billing("processing = '30ms'\nconsumer.max.poll.records = 10");
+        let account = account(&shop("", &producer, &[&kill], &workers), seed);
+        let orders = &account.topics["orders"];
+        assert!(orders.failed.is_exact, "no send is pending");
+        assert_eq!(account.causes(Count::NotSent).len(), 2, "{orders:?}");
+        let marks = account.marks().filter(|mark| mark.kind == Count::NotSent);
+        assert_eq!(Amount::exact(marks.map(|mark| mark.records).sum()), orders.not_sent);
+        let sent = orders.acknowledged.records + orders.failed.records;
+        let scheduled = count * (15 * 20 + 10 * burst);
+        let error = scheduled.abs_diff(sent + orders.not_sent.records);
+        assert!(error <= 4 * sent.isqrt(), "{scheduled} were scheduled: {orders:?}");
+    });
+}
+
+#[test]
+fn causes_are_merged_over_seeds_and_named_with_their_records() {
+    let text = shop("", "start = '8s'", &[WORKER_STOPS, DELETE_RECORDS], &billing(LATEST));
+    let [mut merged, other] = [0, 1].map(|seed| account(&text, seed));
+    let sums = [0, 1].map(|index| merged.causes(Count::Skipped)[index].1 + other.causes(Count::Skipped)[index].1);
+    merged.merge(other);
+    let causes = format!(
+        "(auto.offset.reset=latest after an offset out of range: {}; deleted by delete_records: {}",
+        sums[0], sums[1]
+    );
+    assert!(
+        merged
+            .sentence(Count::Skipped)
+            .unwrap()
+            .ends_with(&format!("{causes})"))
+    );
+    let json = serde_json::to_value(&merged).unwrap();
+    assert_eq!(
+        json["groups"]["billing"]["causes"]["skipped"]["delete_records"],
+        sums[1]
+    );
+
+    let older: Account = serde_json::from_str(r#"{"groups": {"billing": {"skipped": 7}}}"#).unwrap();
+    merged.merge(older);
+    let sentence = merged.sentence(Count::Skipped).unwrap();
+    assert!(
+        sentence.ends_with(&format!("{causes}; cause not recorded: 7)")),
+        "{sentence}"
+    );
+}
