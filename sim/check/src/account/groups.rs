@@ -277,8 +277,9 @@ impl Readers {
                 return is_deleted(log, offset);
             }
             let flags = group.work.flags(log.id, offset, uid);
-            // A group that stopped beyond the end of a truncated log has yet to be reset.
-            let awaits_reset = group.position(log.id) > Some(log.ledger.end()) && !progress.was_jumped(offset);
+            // A group that had read beyond a truncation has yet to read the records that took those offsets.
+            let was_sought_past = progress.was_jumped(offset) && log.ledger.versions.is_empty();
+            let awaits_reset = model.positions.of(&group.id, log.id) <= offset && !was_sought_past;
             let is_behind = offset < progress.frontier() && !awaits_reset;
             // A worker that commits first may still be busy with the record.
             let may_be_in_hand = !is_drained && flags.has(Flags::COMMITTED_EARLY);

@@ -39,6 +39,12 @@ impl Positions {
         self.groups.iter()
     }
 
+    /// Where a group stands now.
+    pub fn of(&self, group: &GroupId, partition: TopicPartition) -> Offset {
+        let position = self.groups.get(group).and_then(|partitions| partitions.get(&partition));
+        Offset(position.map_or(0, Steps::last))
+    }
+
     /// A member reads a partition. If it is the first to do so, the group has been at this offset from the start.
     pub(super) fn begin(&mut self, group: &GroupId, partition: TopicPartition, offset: Offset) -> &mut Steps {
         let partitions = self.groups.entry(group.clone()).or_default();
