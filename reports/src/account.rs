@@ -144,6 +144,9 @@ impl Count {
         Count::OutOfOrder,
     ];
 
+    /// The counts that need not be zero, but should not grow.
+    pub const UNPROCESSED: &[Count] = &[Count::Remaining, Count::DeadLettered, Count::Aborted];
+
     /// Its name in tables.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -321,8 +324,14 @@ impl Account {
     /// The counts that should be zero and are not.
     #[must_use]
     pub fn anomalies(&self) -> Anomalies {
+        self.nonzero(Count::ANOMALIES)
+    }
+
+    /// Those of these counts that are not zero.
+    #[must_use]
+    pub fn nonzero(&self, counts: &[Count]) -> Anomalies {
         let mut anomalies = Anomalies::new();
-        for &count in Count::ANOMALIES {
+        for &count in counts {
             for (name, amount) in self.amounts(count).filter(|(_, amount)| amount.records > 0) {
                 anomalies
                     .entry(count)

@@ -40,6 +40,9 @@ pub struct Figures {
     /// The records that were lost, duplicated and so on.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub anomalies: Anomalies,
+    /// The records that were dead-lettered, aborted or remaining, in the same form. Absent before 0.11.0.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub other_counts: Anomalies,
     /// The longest time without writes in any topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub longest_outage: Option<f64>,
@@ -51,11 +54,11 @@ pub struct Figures {
     /// The measures that have a value, by their names in the summary.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub measures: BTreeMap<String, MeasureValue>,
-    /// The figures of each group by its id, and of plain consumers by their name.
-    #[serde(skip)]
+    /// The figures of each group by its id, and of plain consumers by their name. Absent before 0.11.0.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, GroupFigures>,
-    /// The figures of each topic that records were sent to.
-    #[serde(skip)]
+    /// The figures of each topic that records were sent to. Absent before 0.11.0.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub topics: BTreeMap<String, TopicFigures>,
 }
 
@@ -92,6 +95,9 @@ pub struct MeasureValue {
     pub value: f64,
     /// Whether a higher value is the better one; absent if neither is.
     pub is_higher_better: Option<bool>,
+    /// Whether it measures a lag, in records or in time.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_lag: bool,
 }
 
 /// How long clients took to recover from a fault.

@@ -1,8 +1,6 @@
 //! Adds to an outcome what is compared between seeds and between runs.
 
-use core::mem::take;
-
-use reports::account::Account;
+use reports::account::{Account, Count};
 use reports::figures::{Figures, MeasureValue};
 use reports::summary::MeasuredRange;
 
@@ -23,28 +21,33 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, measures: &[Me
         let mut compared = MeasureValue::default();
         compared.value = value;
         compared.is_higher_better = is_higher_better(measure);
+        compared.is_lag = matches!(
+            measure.quantity,
+            Quantity::Lag | Quantity::TimeLag | Quantity::OffsetLag
+        );
         figures.measures.insert(MeasuredRange::of(measured).0, compared);
     }
     join(&mut figures, &mut outcome.details.account);
     outcome.details.figures = figures.into();
 }
 
-/// Moves the figures of topics and groups to the account. That is summed over seeds, so the figures keep what a baseline
+/// Copies the figures of topics and groups to the account. That is summed over seeds, so the figures keep what a baseline
 /// needs of each seed.
 fn join(figures: &mut Figures, account: &mut Account) {
-    for (name, measured) in take(&mut figures.topics) {
-        if let Some(topic) = account.topics.get_mut(&name) {
+    for (name, measured) in &figures.topics {
+        if let Some(topic) = account.topics.get_mut(name) {
             topic.longest_outage = measured.longest_outage;
         }
     }
-    for (name, measured) in take(&mut figures.groups) {
-        let group = account.groups.entry(name).or_default();
+    for (name, measured) in &figures.groups {
+        let group = account.groups.entry(name.clone()).or_default();
         group.peak_lag = measured.peak_lag;
         group.recovery = measured.recovery;
         group.unrecovered_trials = u64::from(measured.recovery.is_some() && !measured.is_recovered);
         group.overloaded_trials = u64::from(measured.is_overloaded);
     }
     figures.anomalies = account.anomalies();
+    figures.other_counts = account.nonzero(Count::UNPROCESSED);
     figures.longest_outage = account
         .topics
         .values()
