@@ -203,6 +203,10 @@ pub struct SummaryRow {
     /// The settings that `--vary` gave it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cell: Option<Cell>,
+    /// A hash of all that decides its trials, except the seeds and the build. Absent with real programs, whose code is
+    /// not part of the scenario, and before 0.11.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<String>,
     /// How it compares with the run that `--baseline` named. `verdict` describes the trials alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<BaselineVerdict>,
@@ -237,6 +241,7 @@ impl SummaryRow {
             derived: None,
             findings: Vec::new(),
             cell: None,
+            fingerprint: None,
             baseline: None,
             details: Details::default(),
         }

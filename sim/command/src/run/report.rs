@@ -238,6 +238,9 @@ impl Run<'_> {
                 seeds: vec![(seeds.start, seeds.start + tally.trials)],
                 ..summarize(&loaded.scenario, &self.notes[index], tally, is_complete, replay)
             };
+            if !self.executor.runs_programs() {
+                summary.row.fingerprint = Some(identity::scenario_fingerprint(loaded));
+            }
             if let Some((cell, _)) = plan.cells.get(&loaded.scenario.name) {
                 summary.row.cell.insert(cell.clone()).replay = replay(seeds.start);
             }

@@ -5,6 +5,7 @@ use std::io::{self, Read as _, Seek as _};
 use std::sync::OnceLock;
 
 use crate::load::files::Loaded;
+use sim_scenario::scenario::write::to_toml;
 use sim_scenario::toml_file::sources::Sources;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -70,6 +71,17 @@ pub fn scenario_key(loaded: &Loaded) -> String {
             .chain(attachments.iter().map(String::as_str))
             .chain(overrides),
     )
+}
+
+/// A hash of a scenario as it was understood. Unlike its key, this ignores the build, the seeds and the wording.
+#[must_use]
+pub fn scenario_fingerprint(loaded: &Loaded) -> String {
+    let mut scenario = loaded.scenario.clone();
+    scenario.seeds = 0..1;
+    scenario.teaches.clear();
+    let text = to_toml(&scenario);
+    let attachments = attachments(&loaded.sources);
+    hash([&text].into_iter().chain(&attachments).map(String::as_str))
 }
 
 /// A hash of all files of a scenario.
