@@ -10,7 +10,7 @@ use crate::table::{Cell, Table};
 #[serde(default)]
 #[non_exhaustive]
 pub struct BaselineVerdict {
-    /// How many figures had enough seeds in both runs.
+    /// How many figures were judged. If it is 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
     /// A sentence for each figure that is worse.
     pub worse: Vec<String>,
@@ -32,7 +32,7 @@ pub struct Change {
     pub before: String,
     /// Its value in this run.
     pub after: String,
-    /// The difference between the means.
+    /// The difference between the means, or in the one seed that is worse.
     pub change: String,
     /// The confidence interval of that.
     pub interval: String,

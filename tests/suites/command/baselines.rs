@@ -8,7 +8,14 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     a_longer_session_timeout_is_worse_than_the_baseline,
     latencies_and_measures_are_compared_with_the_baseline,
+    a_large_loss_in_one_of_three_seeds_is_worse,
+    seeds_and_comments_are_no_edit_of_a_scenario,
+    a_known_outage_hides_none_in_another_topic,
+    new_dead_letters_are_worse,
+    a_renamed_topic_keeps_its_known_loss,
+    a_baseline_of_0_10_fails_nothing_that_it_lacks,
     what_a_baseline_cannot_judge_is_stated,
+    a_comparison_that_judged_nothing_is_inconclusive,
     a_damaged_baseline_is_refused_before_any_trial,
     bands_of_merged_shards_equal_those_of_one_run,
 ];
@@ -133,19 +140,181 @@ fn latencies_and_measures_are_compared_with_the_baseline(place: &Place) {
     assert!(place.text("trial-runs/latest/a/seeds.svg").contains("over 2 seeds"));
 }
 
+/// Every seed loses a few records.
+const SMALL_LOSS: &str = r#"duration = "30s"
+warm_start = true
+cluster = { config = { "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 30, config = { acks = "1" } }]
+faults = [
+  { at = "3s", for = "300ms", partition = [["leader of orders/0"]] },
+  { at = "3280ms", for = "5s", kill = "leader of orders/0" },
+]
+"#;
+
+/// `clicks` has one replica, and so an outage.
+const TWO_TOPICS: &str = r#"duration = "20s"
+warm_start = true
+cluster = { config = { "offsets.topic.num.partitions" = 1 } }
+topics = [{ name = "clicks", replicas = [[1]] }, { name = "payments", replicas = [[1, 2, 3]] }]
+producers = [{ name = "web", topic = "clicks", rate = 20 }, { name = "shop", topic = "payments", rate = 5 }]
+workers = [{ name = "stats", topics = ["clicks"] }, { name = "billing", topics = ["payments"] }]
+faults = [{ at = "3s", for = "12s", stop = "broker 1" }]
+"#;
+
+const RETRIES: &str = r#"duration = "15s"
+warm_start = true
+cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders" }, { name = "retry" }, { name = "dlq" }]
+producers = [{ name = "shop", topic = "orders", rate = 20 }]
+measures = [{ that = "lag(billing)" }]
+[[workers]]
+name = "billing"
+topics = ["orders"]
+program = "retry-topic"
+retry_topic = "retry"
+dead_letter_topic = "dlq"
+poison = 0.1
+"#;
+
+/// What `--baseline` found for the scenario with this index.
+fn verdict(place: &Place, folder: &str, index: usize) -> Value {
+    let mut summary: Value = serde_json::from_str(&place.text(&format!("{folder}/summary.json"))).unwrap();
+    summary["scenarios"][index]["row"]["baseline"].take()
+}
+
+fn a_large_loss_in_one_of_three_seeds_is_worse(place: &Place) {
+    place.write("a.toml", SMALL_LOSS);
+    place.real("run a.toml --out main").ended(0);
+    // Which broker leads depends on the seed.
+    let cut = r#"{ at = "16s", for = "12s", partition = [["broker 2"]] },"#;
+    place.write("a.toml", &SMALL_LOSS.replace("\n]", &format!("{cut}]")));
+    let said = place.real("run a.toml --baseline main --out new --json").ended(1);
+    let lost = |trial: &Value| trial["record_counts"]["topics"]["orders"]["lost"].as_u64().unwrap();
+    let trials = said.json();
+    let large = Vec::from_iter(trials.iter().filter(|trial| lost(trial) > 100));
+    assert_eq!(large.len(), 1, "one seed must cut off the leader");
+    let worse = verdict(place, "new", 0)["worse"].take();
+    let sentence = worse[0].as_str().unwrap();
+    assert!(sentence.starts_with("lost in orders is"), "{sentence}");
+    assert!(
+        sentence.ends_with(&format!("in seed {})", large[0]["seed"])),
+        "{sentence}"
+    );
+}
+
+fn seeds_and_comments_are_no_edit_of_a_scenario(place: &Place) {
+    let fingerprint = |seeds: &str, text: &str| {
+        place.write("a.toml", &format!("seeds = '{seeds}'\n{text}"));
+        place.real("run a.toml --out out").ended(0);
+        let summary: Value = serde_json::from_str(&place.text("out/summary.json")).unwrap();
+        summary["scenarios"][0]["row"]["fingerprint"].clone()
+    };
+    let original = fingerprint("0..1", SMALL_LOSS);
+    assert_eq!(fingerprint("1..2", &format!("{SMALL_LOSS}# A comment.")), original);
+    assert_ne!(fingerprint("0..1", &SMALL_LOSS.replace("5s", "6s")), original);
+}
+
+fn a_known_outage_hides_none_in_another_topic(place: &Place) {
+    place.write("a.toml", TWO_TOPICS);
+    place.real("run a.toml --out main").ended(0);
+    place
+        .real("run a.toml --baseline main --set cluster.network.latency_mean=510us")
+        .ended(0);
+    place
+        .real("run a.toml --baseline main --set topics.payments.config.min.insync.replicas=3 --out new")
+        .ended(1);
+    let worse = verdict(place, "new", 0)["worse"].to_string();
+    assert!(worse.contains("longest outage in payments is"), "{worse}");
+    assert!(worse.contains("peak lag in billing is"), "{worse}");
+    assert!(!worse.contains("clicks") && !worse.contains("stats"), "{worse}");
+}
+
+fn new_dead_letters_are_worse(place: &Place) {
+    place.write("a.toml", RETRIES);
+    place
+        .real("run a.toml --set workers.billing.poison=0 --out main")
+        .ended(0);
+    place
+        .real("run a.toml --baseline main --annotations")
+        .ended(1)
+        .prints("::error title=a::dead-lettered in billing is");
+}
+
+fn a_renamed_topic_keeps_its_known_loss(place: &Place) {
+    place.write("a.toml", SMALL_LOSS);
+    place.real("run a.toml --out main").ended(0);
+    place.write("a.toml", &SMALL_LOSS.replace("orders", "purchases"));
+    place
+        .real("run a.toml --baseline main")
+        .ended(0)
+        .prints("lost in purchases (was orders)");
+    place
+        .real("run a.toml --baseline main --set producers.shop.rate=300")
+        .ended(1);
+}
+
+fn a_baseline_of_0_10_fails_nothing_that_it_lacks(place: &Place) {
+    place.write("a.toml", RETRIES);
+    place.real("run a.toml --out new").ended(0);
+    place.write("old/summary.json", &place.text("new/summary.json"));
+    edit_summary(place, "old", |summary| {
+        for trial in figures(summary) {
+            trial["peak_lag"] = json!(0);
+            trial["p99_ms"]["processed"] = json!(0.1);
+            for measure in trial["measures"].as_object_mut().unwrap().values_mut() {
+                *measure = json!({ "value": 0, "is_higher_better": false });
+            }
+            for field in ["topics", "groups", "other_counts"] {
+                trial.as_object_mut().unwrap().remove(field).unwrap();
+            }
+        }
+    });
+    let said = place.real("report new --baseline old").ended(0);
+    for note in [
+        "peak lag is not compared",
+        "processed p99 is not compared",
+        "lag(billing) is not compared",
+        "dead-lettered in billing is not compared",
+        "not compared for each topic and group",
+    ] {
+        said.prints(note);
+    }
+    place
+        .real("run a.toml --baseline old --set producers.shop.config.linger.ms=500 --annotations")
+        .ended(1)
+        .prints("::error title=a::publish p99 is");
+}
+
+fn a_comparison_that_judged_nothing_is_inconclusive(place: &Place) {
+    place.write("a.toml", RETRIES);
+    place.write("b.toml", RETRIES);
+    place.real("run a.toml --seeds 0..1 --out main").ended(0);
+    place
+        .real("run b.toml --seeds 0..1 --baseline main")
+        .ended(2)
+        .prints("no figure could be judged")
+        .prints("b: added: the baseline has no scenario of this name");
+
+    place.write("idle.toml", "duration = '2s'");
+    place.real("run idle.toml --seeds 0..1 --out idle");
+    place
+        .real("report idle --baseline idle")
+        .ended(2)
+        .prints("neither run has a figure");
+}
+
 fn what_a_baseline_cannot_judge_is_stated(place: &Place) {
     for name in ["both", "gone", "fresh"] {
         dead_worker(place, name, 6_000);
     }
     place.real("run scenarios -E !fresh --seeds 0..2 --out main").ended(0);
     edit_summary(place, "main", |summary| summary["build"] = json!("0.1.0"));
-    dead_worker(place, "both", 12_000);
     let said = place
         .real("run scenarios -E !gone --seeds 0..2 --baseline main --out new")
         .ended(0);
     for note in [
-        "no figure could be judged",
-        "both: too few seeds",
+        "both: with 2 seeds, only large changes show",
         "fresh: added",
         "gone: removed",
         "another version",
@@ -153,10 +322,15 @@ fn what_a_baseline_cannot_judge_is_stated(place: &Place) {
         said.prints(note);
         assert!(place.text("new/baseline.md").contains(note), "{note}");
     }
+    let (both, fresh) = (verdict(place, "new", 0), verdict(place, "new", 1));
+    assert!(both["judged"].as_u64() > Some(0) && fresh["judged"] == 0);
+    assert!(both["notes"].to_string().contains("gone: removed"));
+    assert!(fresh["notes"].to_string().contains("not compared"));
+
     edit_summary(place, "main", |summary| figures(summary).clear());
     place
         .real("report new --baseline main")
-        .ended(0)
+        .ended(2)
         .prints("the baseline has no figures");
 }
 

@@ -1,13 +1,13 @@
 //! Matches the scenarios of two runs by name, and judges each figure.
 
 use reports::account::Amount;
-use reports::figures::Figure;
 use reports::numbers::counted;
 use reports::run::{RunSummary, ScenarioSummary};
 
-use super::difference::{Difference, MIN_SEEDS, Verdict};
-use super::quantity::Quantity;
-use super::records::{anomalies, has_run, total};
+use super::common::{self, Common};
+use super::difference::Difference;
+use super::quantity::{Kind, Quantity};
+use super::samples::{Edit, MANY_SEEDS, Verdict};
 use crate::exit::Exit;
 
 /// A run against its baseline.
@@ -17,8 +17,6 @@ pub struct Comparison {
     pub(super) notes: Vec<(Option<String>, String)>,
     /// As a share of the baseline's mean.
     pub(super) tolerance: f64,
-    /// Of each interval.
-    pub(super) confidence: f64,
 }
 
 pub(super) struct Row {
@@ -32,29 +30,39 @@ pub(super) struct Row {
 
 impl Comparison {
     pub(super) fn of(baseline: &RunSummary, run: &RunSummary, tolerance: f64) -> Comparison {
-        // Bonferroni's correction, so that a large suite does not fail by chance.
-        let intervals: usize = run
-            .scenarios
-            .iter()
-            .map(|one| Quantity::of(&one.row).len() + anomalies(&one.row).len())
-            .sum();
         let mut comparison = Comparison {
             rows: Vec::new(),
             notes: run_notes(baseline, run).into_iter().map(|note| (None, note)).collect(),
             tolerance,
-            confidence: 1.0 - (0.04 / intervals as f64).min(0.01),
         };
+        let mut matched = Vec::new();
         for scenario in &run.scenarios {
             let name = &scenario.row.scenario;
-            match find(baseline, name) {
-                Some(stored) => comparison.add(stored, scenario),
-                None => comparison.note(name, "added: the baseline has no scenario of this name"),
+            let Some(stored) = find(baseline, name) else {
+                comparison.note(
+                    name,
+                    "added: the baseline has no scenario of this name, so it is not compared",
+                );
+                continue;
+            };
+            let mut notes = Vec::new();
+            let figures = common::figures(&stored.row, &scenario.row, tolerance, &mut notes);
+            if figures.is_empty() && notes.is_empty() {
+                notes.push("not compared: neither run has a figure, since no records were written".to_owned());
             }
+            for note in notes {
+                comparison.note(name, &note);
+            }
+            let samples = figures.iter().map(|figure| &figure.samples);
+            let edit = Edit::of(samples, is_same_scenario(stored, scenario), baseline.build == run.build);
+            matched.push((name, figures, edit));
         }
-        for ScenarioSummary { row, .. } in &baseline.scenarios {
-            if find(run, &row.scenario).is_none() {
-                comparison.note(&row.scenario, "removed: only the baseline has it");
-            }
+
+        // Bonferroni's correction, so that a large suite does not fail by chance.
+        let intervals: usize = matched.iter().map(|(_, figures, _)| figures.len()).sum();
+        let confidence = 1.0 - (0.04 / intervals as f64).min(0.01);
+        for (name, figures, edit) in matched {
+            comparison.judge(name, figures, &edit, confidence);
         }
         comparison.rows.sort_by_key(|row| !row.verdict.is_worse());
         comparison
@@ -63,8 +71,10 @@ impl Comparison {
     pub fn exit(&self) -> Exit {
         if self.rows.iter().any(|row| row.verdict.is_worse()) {
             Exit::Violation
-        } else {
+        } else if self.rows.iter().any(Row::is_judged) {
             Exit::AsExpected
+        } else {
+            Exit::Inconclusive
         }
     }
 
@@ -72,129 +82,57 @@ impl Comparison {
         self.notes.push((Some(scenario.to_owned()), text.to_owned()));
     }
 
-    fn add(&mut self, baseline: &ScenarioSummary, run: &ScenarioSummary) {
-        let row = &run.row;
-        let scenario = &row.scenario;
-        let stored = baseline.row.details.figures.trials();
-        let current = row.details.figures.trials();
-        if stored.is_empty() || current.is_empty() {
-            let side = if stored.is_empty() { "the baseline" } else { "this run" };
+    fn judge(&mut self, scenario: &str, figures: Vec<Common>, edit: &Edit, confidence: f64) {
+        let seeds = figures.iter().map(|figure| figure.samples.fewest_seeds()).min();
+        if let Some(seeds) = seeds.filter(|seeds| *seeds < MANY_SEEDS) {
+            let seeds = counted(seeds as u64, "seed");
             self.note(
                 scenario,
-                &format!("not compared: {side} has no figures; run it again with this version"),
-            );
-            return;
-        }
-        let mut fewest = MIN_SEEDS;
-        self.add_records(baseline, run);
-        let mut quantities = &Quantity::of(&baseline.row) | &Quantity::of(row);
-        if baseline.row.details.account.is_empty() || row.details.account.is_empty() {
-            quantities.remove(&Quantity::Figure(Figure::Throughput));
-            quantities.remove(&Quantity::Outage);
-            quantities.insert(Quantity::Writes);
-        }
-        if baseline.row.details.account.is_empty() != row.details.account.is_empty()
-            && quantities.remove(&Quantity::Figure(Figure::PeakLag))
-        {
-            self.note(
-                scenario,
-                "peak lag is not compared: runs before 0.10.0 sampled it, and missed short peaks",
+                &format!("with {seeds}, only large changes show; use `--seeds 0..20` for both runs"),
             );
         }
-        let is_recovered = !quantities.contains(&Quantity::NotRecovered);
-        for quantity in quantities {
-            let before = quantity.values(stored);
-            let after = quantity.values(current);
-            if before.is_empty() || after.is_empty() {
-                let side = if after.is_empty() { "the baseline" } else { "this run" };
-                self.note(
-                    scenario,
-                    &format!("{} is not compared: only {side} has it", quantity.name()),
-                );
-                continue;
+        for figure in figures {
+            let name = figure.quantity.name();
+            let mut is_new = false;
+            if let Some((before, after)) = figure.totals {
+                is_new = before.records == 0;
+                if !before.is_exact || !after.is_exact {
+                    self.note(scenario, &format!("{name} is only a lower bound in some seeds"));
+                }
             }
-            let Some(is_higher_better) = quantity.is_higher_better(current) else {
+            if figure.quantity.kind == Kind::NotRecovered && figure.quantity.part.is_none() {
                 self.note(
                     scenario,
-                    &format!("{} is not compared: neither direction is better", quantity.name()),
+                    "some seeds did not recover, so the recovery time is a lower bound",
                 );
-                continue;
-            };
-            fewest = fewest.min(before.len()).min(after.len());
-            let difference = Difference::of(&before, &after, self.confidence);
-            let tolerated = (self.tolerance * difference.before).max(quantity.resolution());
+            }
+            let (difference, verdict) = figure.samples.judge(edit, is_new, confidence);
+            if let Verdict::Unclear(seed) = verdict {
+                let advice = "which may be chance; run more seeds, and the same in both runs";
+                self.note(
+                    scenario,
+                    &format!("{name} is far beyond the baseline in seed {seed}, {advice}"),
+                );
+            }
             self.rows.push(Row {
                 scenario: scenario.to_owned(),
-                quantity,
-                difference,
-                verdict: difference.verdict(tolerated, is_higher_better),
-                totals: None,
-            });
-        }
-        if fewest < MIN_SEEDS {
-            let seeds = counted(fewest as u64, "seed");
-            self.note(
-                scenario,
-                &format!("too few seeds: one run has {seeds}, and both need {MIN_SEEDS}; use `--seeds 0..20`"),
-            );
-        }
-        if !is_recovered {
-            self.note(
-                scenario,
-                "some seeds did not recover, so the recovery time is a lower bound",
-            );
-        }
-    }
-
-    /// No tolerance applies to records that were lost, duplicated or reordered.
-    fn add_records(&mut self, baseline: &ScenarioSummary, run: &ScenarioSummary) {
-        let scenario = &run.row.scenario;
-        let stored = baseline.row.details.figures.trials();
-        let current = run.row.details.figures.trials();
-        for (count, name) in &anomalies(&baseline.row) | &anomalies(&run.row) {
-            let before = total(&baseline.row, count, &name);
-            let after = total(&run.row, count, &name);
-            let quantity = Quantity::Records(count, name);
-            if baseline.row.details.account.is_empty() && !before.is_exact {
-                let why = "the baseline is from before 0.10.0, and has no count for each seed";
-                self.note(
-                    scenario,
-                    &format!("{} ({after} in all) is not compared: {why}", quantity.name()),
-                );
-                continue;
-            }
-            if after == Amount::UNKNOWN {
-                self.note(
-                    scenario,
-                    &format!("{} is not compared: it is unknown in this run", quantity.name()),
-                );
-                continue;
-            }
-            if !before.is_exact || !after.is_exact {
-                self.note(
-                    scenario,
-                    &format!("{} is only a lower bound in some seeds", quantity.name()),
-                );
-            }
-            let values = quantity.values(current);
-            let difference = Difference::of(&quantity.values(stored), &values, self.confidence);
-            // Other seeds of the very same scenario may show a rare anomaly that the baseline's seeds have missed.
-            let mut affected = current.iter().zip(&values).filter(|(_, records)| **records > 0.0);
-            let may_be_chance = baseline.key == run.key && !affected.any(|(trial, _)| has_run(baseline, trial.seed));
-            let verdict = if before.records == 0 && !may_be_chance {
-                Verdict::New
-            } else {
-                difference.verdict(0.0, false)
-            };
-            self.rows.push(Row {
-                scenario: scenario.clone(),
-                quantity,
+                quantity: figure.quantity,
                 difference,
                 verdict,
-                totals: Some((before, after)),
+                totals: figure.totals,
             });
         }
     }
+}
+
+impl Row {
+    pub fn is_judged(&self) -> bool {
+        !matches!(self.verdict, Verdict::TooFewSeeds | Verdict::Unclear(_))
+    }
+}
+
+fn is_same_scenario(baseline: &ScenarioSummary, run: &ScenarioSummary) -> bool {
+    baseline.key == run.key || (run.row.fingerprint.is_some() && run.row.fingerprint == baseline.row.fingerprint)
 }
 
 pub(super) fn find<'a>(summary: &'a RunSummary, name: &str) -> Option<&'a ScenarioSummary> {
@@ -209,6 +147,12 @@ fn run_notes(baseline: &RunSummary, run: &RunSummary) -> Vec<String> {
             "the baseline is from another version of Trial ({}, now {}), which may itself cause differences",
             baseline.build, run.build
         ));
+    }
+    // A removed scenario has no row in this run, so the rows of the others carry the note.
+    let names = baseline.scenarios.iter().map(|scenario| scenario.row.scenario.as_str());
+    let removed = Vec::from_iter(names.filter(|name| find(run, name).is_none()));
+    if !removed.is_empty() {
+        notes.push(format!("{}: removed: only in the baseline", removed.join(", ")));
     }
     for (side, summary) in [("the baseline", baseline), ("this run", run)] {
         if summary

@@ -1,9 +1,9 @@
-//! The difference between the means of two samples, with Welch's confidence interval.
+//! The difference between the means of two samples, with confidence intervals from Student's t.
 
 use distrs::StudentsT;
 
 /// With fewer seeds on either side, their spread says too little about the noise.
-pub const MIN_SEEDS: usize = 5;
+pub const MIN_SEEDS: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Difference {
@@ -15,62 +15,53 @@ pub struct Difference {
     pub noise: Option<f64>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Verdict {
-    TooFewSeeds,
-    WithinNoise,
-    WithinTolerance,
-    Better,
-    Worse,
-    /// An anomaly that the baseline does not have at all.
-    New,
-}
-
-impl Verdict {
-    pub fn is_worse(self) -> bool {
-        matches!(self, Verdict::Worse | Verdict::New)
-    }
-}
-
 impl Difference {
     /// Neither sample may be empty.
-    pub fn of(before: &[f64], after: &[f64], confidence: f64) -> Difference {
+    pub fn independent(before: &[f64], after: &[f64], confidence: f64) -> Difference {
         let has_enough = before.len().min(after.len()) >= MIN_SEEDS;
         Difference {
             before: mean(before),
             after: mean(after),
-            noise: has_enough.then(|| noise(before, after, confidence)),
+            noise: has_enough.then(|| welch_noise(before, after, confidence)),
+        }
+    }
+
+    /// Values with the same index are of the same seed.
+    pub fn paired(before: &[f64], after: &[f64], confidence: f64) -> Difference {
+        let changes = Vec::from_iter(before.iter().zip(after).map(|(before, after)| after - before));
+        Difference {
+            before: mean(before),
+            after: mean(after),
+            noise: paired_noise(&changes, confidence),
         }
     }
 
     pub fn change(self) -> f64 {
         self.after - self.before
     }
-
-    /// `tolerated` is in the unit of the figure.
-    pub fn verdict(self, tolerated: f64, is_higher_better: bool) -> Verdict {
-        let change = self.change();
-        match self.noise {
-            None => Verdict::TooFewSeeds,
-            Some(noise) if change.abs() <= noise => Verdict::WithinNoise,
-            Some(_) if change.abs() <= tolerated => Verdict::WithinTolerance,
-            Some(_) if (change > 0.0) == is_higher_better => Verdict::Better,
-            Some(_) => Verdict::Worse,
-        }
-    }
 }
 
-fn mean(values: &[f64]) -> f64 {
+pub fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
-fn variance_of_mean(values: &[f64]) -> f64 {
-    let mean = mean(values);
-    let squares: f64 = values.iter().map(|value| (value - mean) * (value - mean)).sum();
-    squares / (values.len() * (values.len() - 1)) as f64
+/// The noise in the mean of the changes in single seeds.
+pub fn paired_noise(changes: &[f64], confidence: f64) -> Option<f64> {
+    (changes.len() >= MIN_SEEDS).then(|| half_width(variance_of_mean(changes), (changes.len() - 1) as f64, confidence))
 }
 
-fn noise(before: &[f64], after: &[f64], confidence: f64) -> f64 {
+/// The noise in the difference between two samples of equal spread. With few seeds, it is well below Welch's.
+pub fn pooled_noise(before: &[f64], after: &[f64], confidence: f64) -> Option<f64> {
+    let degrees_of_freedom = (before.len() + after.len() - 2) as f64;
+    if degrees_of_freedom < 2.0 {
+        return None;
+    }
+    let pooled = (squares(before) + squares(after)) / degrees_of_freedom;
+    let variance = pooled / before.len() as f64 + pooled / after.len() as f64;
+    Some(half_width(variance, degrees_of_freedom, confidence))
+}
+
+fn welch_noise(before: &[f64], after: &[f64], confidence: f64) -> f64 {
     let variance = variance_of_mean(before) + variance_of_mean(after);
     if variance == 0.0 {
         return 0.0;
@@ -79,8 +70,21 @@ fn noise(before: &[f64], after: &[f64], confidence: f64) -> f64 {
         let share = variance_of_mean(values) / variance;
         share * share / (values.len() - 1) as f64
     };
-    let degrees_of_freedom = 1.0 / (weight(before) + weight(after));
+    half_width(variance, 1.0 / (weight(before) + weight(after)), confidence)
+}
+
+fn half_width(variance: f64, degrees_of_freedom: f64, confidence: f64) -> f64 {
     StudentsT::ppf(confidence.midpoint(1.0), degrees_of_freedom) * variance.sqrt()
+}
+
+fn variance_of_mean(values: &[f64]) -> f64 {
+    squares(values) / (values.len() * (values.len() - 1)) as f64
+}
+
+/// The sum of the squared distances from the mean.
+fn squares(values: &[f64]) -> f64 {
+    let mean = mean(values);
+    values.iter().map(|value| (value - mean) * (value - mean)).sum()
 }
 
 #[cfg(test)]
@@ -90,33 +94,12 @@ mod tests {
     const SAMPLE: [f64; 5] = [8.0, 9.0, 10.0, 11.0, 12.0];
 
     #[test]
-    fn the_interval_agrees_with_the_table_of_t() {
+    fn the_intervals_agree_with_the_table_of_t() {
         // The standard error is 1, with 8 degrees of freedom.
-        assert!((noise(&SAMPLE, &SAMPLE, 0.99) - 3.355).abs() < 1e-3);
-        // A constant sample leaves the other's 4 degrees.
-        assert!((noise(&SAMPLE, &[1.0; 20], 0.99) / 0.5_f64.sqrt() - 4.604).abs() < 1e-3);
-    }
-
-    #[test]
-    fn a_change_must_exceed_both_noise_and_tolerance() {
-        for (shift, tolerated, is_higher_better, expected) in [
-            (3.3, 1.0, false, Verdict::WithinNoise),
-            (3.4, 1.0, false, Verdict::Worse),
-            (3.4, 3.5, false, Verdict::WithinTolerance),
-            (3.4, 1.0, true, Verdict::Better),
-            (-3.4, 1.0, true, Verdict::Worse),
-            (-3.4, 1.0, false, Verdict::Better),
-        ] {
-            let difference = Difference::of(&SAMPLE, &SAMPLE.map(|value| value + shift), 0.99);
-            assert_eq!(difference.verdict(tolerated, is_higher_better), expected, "{shift}");
-        }
-    }
-
-    #[test]
-    fn constant_samples_are_judged_from_five_seeds_on() {
-        let verdict = |after: &[f64]| Difference::of(&[0.0; 5], after, 0.99).verdict(1.0, false);
-        assert_eq!(verdict(&[0.0; 5]), Verdict::WithinNoise);
-        assert_eq!(verdict(&[9.0; 5]), Verdict::Worse);
-        assert_eq!(verdict(&[9.0; 4]), Verdict::TooFewSeeds);
+        assert!((welch_noise(&SAMPLE, &SAMPLE, 0.99) - 3.355).abs() < 1e-3);
+        assert!((pooled_noise(&SAMPLE, &SAMPLE, 0.99).unwrap() - 3.355).abs() < 1e-3);
+        // A constant sample leaves the other's 4 degrees, which is what five pairs have.
+        assert!((welch_noise(&SAMPLE, &[1.0; 20], 0.99) / 0.5_f64.sqrt() - 4.604).abs() < 1e-3);
+        assert!((paired_noise(&SAMPLE, 0.99).unwrap() / 0.5_f64.sqrt() - 4.604).abs() < 1e-3);
     }
 }

@@ -1,9 +1,12 @@
 //! `--baseline`: compares the figures of a run with those of a stored one.
 
+mod common;
 mod comparison;
 mod difference;
+mod parts;
 mod quantity;
 mod records;
+mod samples;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -17,13 +20,14 @@ use reports::{plot, whole};
 use crate::bands::{Bands, BandsError};
 use crate::folder::stored_baseline;
 pub use comparison::Comparison;
+use parts::Side;
 use quantity::Quantity;
 
 /// The flags of a comparison. Parsing loads the baseline, so a damaged one is refused before anything runs.
 #[derive(Args, Debug, Default)]
 pub struct BaselineArgs {
     /// Compare losses, duplicates, ordering, throughput, lag, latencies and measures with the run in this folder, and exit
-    /// with 1 if one is worse
+    /// with 1 if one is worse, or with 2 if none could be judged
     #[arg(long, value_name = "DIR", value_parser = PathBufValueParser::new().map(stored_baseline).try_map(Baseline::load))]
     baseline: Option<Box<Baseline>>,
     /// How much worse than the baseline a figure may be, beyond the seeds' noise. Counts of records get no tolerance
@@ -106,12 +110,13 @@ impl Baseline {
 }
 
 fn has_valid_figures(scenario: &ScenarioSummary) -> bool {
-    let figures = &scenario.row.details.figures;
-    let mut values = Quantity::of(&scenario.row)
-        .into_iter()
-        .chain([Quantity::Writes])
-        .flat_map(|quantity| quantity.values(figures.trials()));
-    figures.trials().is_sorted_by(|one, next| one.seed < next.seed) && values.all(|value| (0.0..1e20).contains(&value))
+    let row = &scenario.row;
+    let quantities = Quantity::all(row, row);
+    let mut values = quantities
+        .iter()
+        .flat_map(|quantity| quantity.values(row, Side::Baseline).into_values());
+    let trials = row.details.figures.trials();
+    trials.is_sorted_by(|one, next| one.seed < next.seed) && values.all(|value| (0.0..1e20).contains(&value))
 }
 
 /// `10%` as 0.1. The sign is required, because a bare `0.1` could mean either.

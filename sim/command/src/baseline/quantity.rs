@@ -1,6 +1,6 @@
 //! What is compared with a baseline.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Count;
 use reports::figures::{Figure, Figures};
@@ -8,14 +8,25 @@ use reports::latency::Span;
 use reports::numbers::{decimal, time};
 use reports::summary::SummaryRow;
 
+use super::parts::{Part, Side};
+use super::records;
+use super::samples::{Outlier, Scale};
+
+/// A figure of a scenario, or of one of its topics or groups.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Quantity {
-    /// An anomaly of the records of this topic or group.
-    Records(Count, String),
+pub(super) struct Quantity {
+    pub kind: Kind,
+    pub part: Option<Part>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    /// A count of records that should not grow.
+    Records(Count),
     /// The records committed per second in all topics, which was the throughput before 0.10.0.
     Writes,
     Figure(Figure),
-    /// The longest time without writes in any topic.
+    /// The longest time without writes.
     Outage,
     /// The share of seeds that never recovered. Their recovery times end with the trial, and so can look harmless.
     NotRecovered,
@@ -28,90 +39,172 @@ pub(super) enum Quantity {
 }
 
 impl Quantity {
-    /// The figures that a scenario has a value for.
-    pub fn of(row: &SummaryRow) -> BTreeSet<Quantity> {
-        let trials = row.details.figures.trials();
-        let mut all = BTreeSet::from(Figure::ALL.map(Quantity::Figure));
-        if trials.iter().any(|trial| trial.longest_outage >= Some(1.0)) {
-            all.insert(Quantity::Outage);
+    /// The figures that either run has, except counts that are zero and outages below a second.
+    pub fn all(baseline: &SummaryRow, run: &SummaryRow) -> BTreeSet<Quantity> {
+        let mut kinds = BTreeSet::from(Figure::ALL.map(Kind::Figure));
+        kinds.extend([Kind::Writes, Kind::Outage, Kind::NotRecovered]);
+        for row in [baseline, run] {
+            for trial in row.details.figures.trials() {
+                kinds.extend(trial.p99_ms.keys().copied().map(Kind::Latency));
+            }
+            kinds.extend(row.measures.iter().map(|(name, range)| Kind::Measure {
+                name: name.clone(),
+                is_time: range.is_time,
+            }));
         }
-        all.extend((!trials.iter().all(Figures::is_recovered)).then_some(Quantity::NotRecovered));
-        all.extend(
-            trials
-                .iter()
-                .flat_map(|trial| trial.p99_ms.keys().copied().map(Quantity::Latency)),
-        );
-        all.extend(row.measures.iter().map(|(name, range)| Quantity::Measure {
-            name: name.clone(),
-            is_time: range.is_time,
-        }));
-        all.retain(|quantity| !quantity.values(trials).is_empty());
+        let mut all = BTreeSet::from_iter(kinds.into_iter().map(|kind| Quantity { kind, part: None }));
+
+        let topics = Part::all(&baseline.details.account.topics, &run.details.account.topics);
+        let groups = Part::all(&baseline.details.account.groups, &run.details.account.groups);
+        let of_each = |kind: Kind, parts: &[Part]| {
+            Vec::from_iter(parts.iter().map(|part| Quantity {
+                kind: kind.clone(),
+                part: Some(part.clone()),
+            }))
+        };
+        // The figures of a single topic and group are those of the scenario.
+        if topics.len() > 1 || groups.len() > 1 {
+            all.extend(of_each(Kind::Outage, &topics));
+            all.extend(of_each(Kind::Figure(Figure::PeakLag), &groups));
+            all.extend(of_each(Kind::Figure(Figure::Recovery), &groups));
+            all.extend(of_each(Kind::NotRecovered, &groups));
+        }
+        for &count in Count::ANOMALIES.iter().chain(Count::UNPROCESSED) {
+            let parts = if records::is_of_topics(count) { &topics } else { &groups };
+            all.extend(of_each(Kind::Records(count), parts));
+        }
+        all.retain(|quantity| quantity.is_shown_by(baseline, Side::Baseline) || quantity.is_shown_by(run, Side::Run));
         all
     }
 
-    pub fn name(&self) -> String {
-        match self {
-            Quantity::Figure(figure) => figure.name().to_owned(),
-            Quantity::Records(count, name) => format!("{} in {name}", count.name()),
-            Quantity::Writes => "throughput (all writes)".to_owned(),
-            Quantity::Outage => "longest outage".to_owned(),
-            Quantity::NotRecovered => "not recovered".to_owned(),
-            Quantity::Latency(span) => format!("{} p99", span.name()),
-            Quantity::Measure { name, .. } => name.clone(),
+    fn is_shown_by(&self, row: &SummaryRow, side: Side) -> bool {
+        let highest = || self.values(row, side).into_values().reduce(f64::max);
+        match (&self.kind, &self.part) {
+            (Kind::Records(count), Some(part)) => records::total(row, *count, part.names(side)).records > 0,
+            (Kind::Outage | Kind::NotRecovered, _) => highest() >= Some(1.0),
+            (Kind::Writes | Kind::Figure(Figure::Throughput), _) => {
+                let trials = row.details.figures.trials();
+                trials.iter().any(|trial| trial.throughput.is_some())
+            }
+            _ => highest().is_some(),
         }
     }
 
-    pub fn values(&self, trials: &[Figures]) -> Vec<f64> {
-        let value = |trial: &Figures| match self {
-            // A trial that committed nothing must lower the mean.
-            Quantity::Figure(Figure::Throughput) => Some(trial.get(Figure::Throughput).unwrap_or(0.0)),
-            Quantity::Writes => Some(trial.throughput.unwrap_or(0.0)),
-            Quantity::Outage => trial.longest_outage,
-            Quantity::Records(count, name) => {
-                let records = trial.anomalies.get(count).and_then(|names| names.get(name));
-                Some(records.map_or(0.0, |records| *records as f64))
-            }
-            Quantity::Figure(figure) => trial.get(*figure),
-            Quantity::NotRecovered => Some(f64::from(!trial.is_recovered())),
-            Quantity::Latency(span) => trial.p99_ms.get(span).copied(),
-            Quantity::Measure { name, .. } => trial.measures.get(name).map(|measure| measure.value),
+    pub fn name(&self) -> String {
+        let kind = match &self.kind {
+            Kind::Figure(figure) => figure.name(),
+            Kind::Records(count) => count.name(),
+            Kind::Writes => "throughput (all writes)",
+            Kind::Outage => "longest outage",
+            Kind::NotRecovered => "not recovered",
+            Kind::Latency(span) => &format!("{} p99", span.name()),
+            Kind::Measure { name, .. } => name,
         };
-        trials.iter().filter_map(value).collect()
+        match &self.part {
+            Some(part) => format!("{kind} in {part}"),
+            None => kind.to_owned(),
+        }
+    }
+
+    /// Its value in each seed that has one.
+    pub fn values(&self, row: &SummaryRow, side: Side) -> BTreeMap<u64, f64> {
+        let mut values = BTreeMap::new();
+        for trial in row.details.figures.trials() {
+            let value = match &self.part {
+                None => self.kind.of_trial(trial),
+                Some(part) => {
+                    let each = part
+                        .names(side)
+                        .iter()
+                        .filter_map(|name| self.kind.of_part(trial, name));
+                    match self.kind {
+                        Kind::Records(_) => Some(each.fold(0.0, |sum, records| sum + records)),
+                        _ => each.reduce(f64::max),
+                    }
+                }
+            };
+            values.extend(value.map(|value| (trial.seed, value)));
+        }
+        values
+    }
+}
+
+impl Kind {
+    fn of_trial(&self, trial: &Figures) -> Option<f64> {
+        match self {
+            // A trial that committed nothing must lower the mean.
+            Kind::Figure(Figure::Throughput) => Some(trial.get(Figure::Throughput).unwrap_or(0.0)),
+            Kind::Writes => Some(trial.throughput.unwrap_or(0.0)),
+            Kind::Outage => trial.longest_outage,
+            Kind::Figure(figure) => trial.get(*figure),
+            Kind::NotRecovered => Some(f64::from(!trial.is_recovered())),
+            Kind::Latency(span) => trial.p99_ms.get(span).copied(),
+            Kind::Measure { name, .. } => trial.measures.get(name).map(|measure| measure.value),
+            Kind::Records(_) => None,
+        }
+    }
+
+    /// `name` is that of a topic or of a group.
+    fn of_part(&self, trial: &Figures, name: &str) -> Option<f64> {
+        match self {
+            Kind::Records(count) => {
+                let names = trial.anomalies.get(count).or(trial.other_counts.get(count))?;
+                names.get(name).map(|records| *records as f64)
+            }
+            Kind::Outage => trial.topics.get(name)?.longest_outage,
+            Kind::Figure(Figure::PeakLag) => trial.groups.get(name)?.peak_lag.map(|records| records as f64),
+            Kind::Figure(Figure::Recovery) => trial.groups.get(name)?.recovery,
+            Kind::NotRecovered => Some(f64::from(!trial.groups.get(name)?.is_recovered)),
+            _ => None,
+        }
     }
 
     /// None if neither direction is better.
-    pub fn is_higher_better(&self, trials: &[Figures]) -> Option<bool> {
-        match self {
-            Quantity::Figure(figure) => Some(figure.is_higher_better()),
-            Quantity::Writes => Some(true),
-            Quantity::Records(..) | Quantity::Outage | Quantity::NotRecovered | Quantity::Latency(_) => Some(false),
-            Quantity::Measure { name, .. } => {
-                trials
-                    .iter()
-                    .find_map(|trial| trial.measures.get(name))?
-                    .is_higher_better
+    pub fn scale(&self, trials: &[Figures], tolerance: f64) -> Option<Scale> {
+        let is_higher_better = match self {
+            Kind::Figure(figure) => figure.is_higher_better(),
+            Kind::Writes => true,
+            Kind::Measure { name, .. } => {
+                let measure = trials.iter().find_map(|trial| trial.measures.get(name))?;
+                measure.is_higher_better?
             }
-        }
-    }
-
-    /// A change this small is always tolerated, because any change is a large share of a baseline near zero.
-    pub fn resolution(&self) -> f64 {
-        match self {
-            Quantity::Figure(Figure::PeakLag) | Quantity::Latency(_) | Quantity::Measure { is_time: true, .. } => 1.0,
-            Quantity::Figure(Figure::Recovery) | Quantity::Outage => 0.25,
-            _ => 1e-6,
-        }
+            _ => false,
+        };
+        let (resolution, slack, outlier) = match self {
+            // Whether a few records are in flight when a process dies, or when the trial ends, is a matter of timing.
+            Kind::Records(Count::Failed | Count::Repeated | Count::Remaining | Count::Aborted) => {
+                (1e-6, 5.0, Outlier::IfPaired)
+            }
+            Kind::Records(_) => (1e-6, 5.0, Outlier::Fails),
+            Kind::Figure(Figure::PeakLag) => (1.0, 10.0, Outlier::IfPaired),
+            Kind::Figure(Figure::Recovery) => (0.25, 2.0, Outlier::IfPaired),
+            Kind::Outage => (0.25, 1.0, Outlier::IfPaired),
+            Kind::Latency(_) | Kind::Measure { is_time: true, .. } => (1.0, 5.0, Outlier::Ignored),
+            Kind::Measure { .. } => (1e-6, 5.0, Outlier::Ignored),
+            Kind::NotRecovered | Kind::Writes | Kind::Figure(_) => (1e-6, 0.5, Outlier::Ignored),
+        };
+        Some(Scale {
+            is_higher_better,
+            tolerance: if matches!(self, Kind::Records(_)) {
+                0.0
+            } else {
+                tolerance
+            },
+            resolution,
+            slack,
+            outlier,
+        })
     }
 
     pub fn show(&self, value: f64) -> String {
         match self {
-            Quantity::Figure(figure) => figure.show(value),
-            Quantity::Writes => Figure::Throughput.show(value),
-            Quantity::Outage => Figure::Recovery.show(value),
-            Quantity::Records(..) => Figure::PeakLag.show(value),
-            Quantity::NotRecovered => format!("{:.0} %", value * 100.0),
-            Quantity::Latency(_) | Quantity::Measure { is_time: true, .. } => time(value),
-            Quantity::Measure { .. } => decimal(value),
+            Kind::Figure(figure) => figure.show(value),
+            Kind::Writes => Figure::Throughput.show(value),
+            Kind::Outage => Figure::Recovery.show(value),
+            Kind::Records(_) => Figure::PeakLag.show(value),
+            Kind::NotRecovered => format!("{:.0} %", value * 100.0),
+            Kind::Latency(_) | Kind::Measure { is_time: true, .. } => time(value),
+            Kind::Measure { .. } => decimal(value),
         }
     }
 }

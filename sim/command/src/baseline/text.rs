@@ -8,8 +8,8 @@ use reports::summary::{BaselineVerdict, Change};
 use reports::table::{Cell, Table};
 
 use super::comparison::{Comparison, Row};
-use super::difference::Verdict;
-use super::quantity::Quantity;
+use super::quantity::Kind;
+use super::samples::Verdict;
 
 impl Comparison {
     pub fn text(&self) -> String {
@@ -49,7 +49,7 @@ impl Comparison {
     pub(super) fn verdict(&self, is_meant: impl Fn(&str) -> bool) -> BaselineVerdict {
         let mut verdict = BaselineVerdict::default();
         for row in self.rows.iter().filter(|row| is_meant(&row.scenario)) {
-            verdict.judged += u64::from(row.verdict != Verdict::TooFewSeeds);
+            verdict.judged += u64::from(row.is_judged());
             verdict.worse.extend(row.verdict.is_worse().then(|| row.sentence()));
             verdict.changes.push(row.change());
         }
@@ -103,19 +103,23 @@ impl Row {
         let shift = difference.change();
         let mut change = Change::default();
         change.figure = quantity.name();
-        change.before = quantity.show(difference.before);
-        change.after = quantity.show(difference.after);
+        change.before = quantity.kind.show(difference.before);
+        change.after = quantity.kind.show(difference.after);
         change.change = self.signed(shift);
         if let Some((before, after)) = self.totals {
             change.before = before.to_string();
             change.after = after.to_string();
             change.change += " a seed";
-        } else if shift.abs() < 10.0 * difference.before && *quantity != Quantity::NotRecovered {
+        } else if shift.abs() < 10.0 * difference.before && quantity.kind != Kind::NotRecovered {
             // A share of a baseline near zero would say nothing.
             change.change = format!("{:+.1} %", shift / difference.before * 100.0);
         }
+        if let Verdict::WorseIn(pair) = self.verdict {
+            change.change = format!("{} in seed {}", self.signed(pair.change()), pair.seed);
+        }
+        let rests_on_interval = !matches!(self.verdict, Verdict::MuchWorse | Verdict::WorseIn(_));
         change.interval = match difference.noise {
-            Some(noise) if self.verdict != Verdict::New => {
+            Some(noise) if rests_on_interval => {
                 // No figure falls below zero.
                 let lowest = (shift - noise).max(-difference.before);
                 format!("{} to {}", self.signed(lowest), self.signed(shift + noise))
@@ -123,11 +127,11 @@ impl Row {
             _ => "-".to_owned(),
         };
         let verdict = match self.verdict {
-            Verdict::TooFewSeeds => "too few seeds",
+            Verdict::TooFewSeeds | Verdict::Unclear(_) => "too few seeds",
             Verdict::WithinNoise => "within noise",
             Verdict::WithinTolerance => "within tolerance",
             Verdict::Better => "better",
-            Verdict::Worse | Verdict::New => "worse",
+            Verdict::Worse | Verdict::MuchWorse | Verdict::WorseIn(_) => "worse",
         };
         change.verdict = verdict.to_owned();
         change.is_worse = self.verdict.is_worse();
@@ -147,6 +151,6 @@ impl Row {
 
     fn signed(&self, shift: f64) -> String {
         let sign = if shift < 0.0 { '-' } else { '+' };
-        format!("{sign}{}", self.quantity.show(shift.abs()))
+        format!("{sign}{}", self.quantity.kind.show(shift.abs()))
     }
 }

@@ -1,0 +1,158 @@
+//! Selects the figures that two runs of a scenario have in common, and says which it leaves out.
+
+use reports::account::{Amount, Count};
+use reports::figures::Figure;
+use reports::latency::Span;
+use reports::summary::SummaryRow;
+
+use super::parts::Side;
+use super::quantity::{Kind, Quantity};
+use super::records::{self, Format};
+use super::samples::Samples;
+
+/// A figure that can be compared.
+pub(super) struct Common {
+    pub quantity: Quantity,
+    pub samples: Samples,
+    /// For a count of records: its sum over the seeds of the baseline, and of this run.
+    pub totals: Option<(Amount, Amount)>,
+}
+
+/// The same scenario in both runs.
+struct Rows<'a> {
+    baseline: &'a SummaryRow,
+    run: &'a SummaryRow,
+    /// The older of their formats, and the side that has it.
+    oldest: (Format, Side),
+    is_same_format: bool,
+}
+
+/// Adds a note for each figure that is left out.
+pub(super) fn figures(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64, notes: &mut Vec<String>) -> Vec<Common> {
+    let rows = Rows::new(baseline, run);
+    for (row, side) in rows.sides() {
+        if row.details.figures.is_empty() {
+            let side = side.name();
+            notes.push(format!(
+                "not compared: {side} has no figures; run it again with this version"
+            ));
+            return Vec::new();
+        }
+    }
+    let (oldest, old_side) = rows.oldest;
+    let mut figures = Vec::new();
+    let mut lacks_parts = false;
+    for quantity in Quantity::all(baseline, run) {
+        match quantity.kind {
+            Kind::Records(_) => {}
+            _ if quantity.part.is_some() && oldest < Format::V0_11 => {
+                lacks_parts = true;
+                continue;
+            }
+            Kind::Figure(Figure::Throughput) if oldest == Format::V0_9 => continue,
+            Kind::Writes if oldest > Format::V0_9 => continue,
+            _ => {}
+        }
+        match rows.common(&quantity, tolerance) {
+            Ok(common) => figures.push(common),
+            Err(why) => notes.push(format!("{} is not compared: {why}", quantity.name())),
+        }
+    }
+    if lacks_parts {
+        notes.push(format!(
+            "outage, peak lag and recovery are not compared for each topic and group: {} is from before 0.11.0",
+            old_side.name()
+        ));
+    }
+    figures
+}
+
+impl<'a> Rows<'a> {
+    fn new(baseline: &'a SummaryRow, run: &'a SummaryRow) -> Rows<'a> {
+        let (before, after) = (Format::of(baseline), Format::of(run));
+        Rows {
+            baseline,
+            run,
+            oldest: if after < before {
+                (after, Side::Run)
+            } else {
+                (before, Side::Baseline)
+            },
+            is_same_format: before == after,
+        }
+    }
+
+    fn sides(&self) -> [(&'a SummaryRow, Side); 2] {
+        [(self.baseline, Side::Baseline), (self.run, Side::Run)]
+    }
+
+    /// The error says why the figure cannot be compared.
+    fn common(&self, quantity: &Quantity, tolerance: f64) -> Result<Common, String> {
+        let mut totals = None;
+        if let (Kind::Records(count), Some(part)) = (&quantity.kind, &quantity.part) {
+            let [before, after] = self
+                .sides()
+                .map(|(row, side)| records::total(row, *count, part.names(side)));
+            self.check_totals(*count, [before, after])?;
+            totals = Some((before, after));
+        }
+        let [before, after] = self.sides().map(|(row, side)| quantity.values(row, side));
+        if before.is_empty() || after.is_empty() {
+            let side = if after.is_empty() { Side::Baseline } else { Side::Run };
+            return Err(format!("only {} has it", side.name()));
+        }
+        if !self.is_same_format && self.was_corrected(&quantity.kind) {
+            let (format, side) = self.oldest;
+            return Err(format!(
+                "{} is from {}, which measured it differently",
+                side.name(),
+                format.version()
+            ));
+        }
+        let scale = quantity.kind.scale(self.run.details.figures.trials(), tolerance);
+        let scale = scale.ok_or("neither direction is better")?;
+        Ok(Common {
+            quantity: quantity.clone(),
+            samples: Samples { before, after, scale },
+            totals,
+        })
+    }
+
+    fn check_totals(&self, count: Count, totals: [Amount; 2]) -> Result<(), String> {
+        let [_, after] = totals;
+        let needed = Format::first_with(count);
+        for ((row, side), total) in self.sides().into_iter().zip(totals) {
+            // A total of zero gives the count of every seed.
+            if Format::of(row) < needed && total != Amount::exact(0) {
+                return Err(format!(
+                    "{} is from before {}, and has no count for each seed; this run has {after} in all",
+                    side.name(),
+                    needed.version()
+                ));
+            }
+        }
+        if after == Amount::UNKNOWN {
+            return Err("it is unknown in this run".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether the same trial can have another value in an older format. Lag was corrected in 0.10.0 and 0.11.0, and
+    /// latency runs across retry topics since 0.11.0.
+    fn was_corrected(&self, kind: &Kind) -> bool {
+        let has_retries = self.baseline.groups.retried + self.run.groups.retried > 0;
+        match kind {
+            Kind::Figure(Figure::PeakLag) => true,
+            Kind::Latency(span) => has_retries && !matches!(span, Span::Publish | Span::RequestToAck),
+            Kind::Measure { name, is_time } => {
+                let mut trials = self
+                    .sides()
+                    .into_iter()
+                    .flat_map(|(row, _)| row.details.figures.trials());
+                let is_lag = trials.any(|trial| trial.measures.get(name).is_some_and(|measure| measure.is_lag));
+                is_lag || (has_retries && *is_time)
+            }
+            _ => false,
+        }
+    }
+}

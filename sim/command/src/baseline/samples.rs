@@ -1,0 +1,279 @@
+//! Decides whether one figure is worse, from its value in each seed of both runs. `docs/baselines.md` states the rules.
+//!
+//! Means find small shifts in many seeds. They miss a large change in one seed, because that seed also widens the
+//! interval, so single seeds are judged too. That is safe only where chance is a poor explanation: an edit that changes
+//! the timing draws every seed's luck anew, and can move a rare event from one seed to another.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::difference::{Difference, MIN_SEEDS, mean, paired_noise, pooled_noise};
+
+/// With fewer seeds than this, small whole numbers often all differ by the same amount, which looks like certainty.
+pub const MANY_SEEDS: usize = 5;
+/// A large change is more than this factor.
+const LARGE: f64 = 1.5;
+/// Few figures are noisy enough to change that much by chance, so this needs no correction for their number.
+const CONFIDENCE_IF_LARGE: f64 = 0.99;
+/// One seed stands out if it changed this many times more than the seeds that did not rise.
+const STANDS_OUT: f64 = 5.0;
+/// Just above the chance that the three highest of six values are all in one run.
+const UNLIKELY: f64 = 1.0 / 16.0;
+
+/// A figure in both runs, by seed. Neither side is empty.
+pub struct Samples {
+    pub before: BTreeMap<u64, f64>,
+    pub after: BTreeMap<u64, f64>,
+    pub scale: Scale,
+}
+
+/// How to read the values of a figure.
+#[derive(Clone, Copy)]
+pub struct Scale {
+    pub is_higher_better: bool,
+    /// The accepted change, as a share of the baseline.
+    pub tolerance: f64,
+    /// A change this small is always tolerated, because any change is a large share of a baseline near zero.
+    pub resolution: f64,
+    /// The least change that can be large. One seed alone must change by twice as much.
+    pub slack: f64,
+    pub outlier: Outlier,
+}
+
+/// What it means if one seed is far beyond all seeds of the baseline.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Outlier {
+    /// Nothing. A percentile, for example, leaps when a few more records are late.
+    Ignored,
+    /// It may depend on which broker a fault hit, so it counts if the same seed did not have it before.
+    IfPaired,
+    /// Records came to a harm that the baseline never showed.
+    Fails,
+}
+
+/// A figure in a seed that both runs have.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Pair {
+    pub seed: u64,
+    pub before: f64,
+    pub after: f64,
+}
+
+/// What all figures of a scenario together say about the edit between the runs.
+pub struct Edit {
+    /// The scenario is the same, and only the seeds or the build differ.
+    is_absent: bool,
+    /// Equal seeds took different courses, so they are no better than independent samples.
+    is_reshuffling: bool,
+    /// The seeds in which every figure is the same.
+    identical: BTreeSet<u64>,
+    /// Whether those are most of the seeds that both runs have.
+    is_local: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Verdict {
+    TooFewSeeds,
+    WithinNoise,
+    WithinTolerance,
+    Better,
+    /// The interval shows it.
+    Worse,
+    /// The interval does not show it, but it is new or large.
+    MuchWorse,
+    WorseIn(Pair),
+    /// This seed is far beyond the baseline, which may be chance.
+    Unclear(u64),
+}
+
+impl Verdict {
+    pub fn is_worse(self) -> bool {
+        matches!(self, Verdict::Worse | Verdict::MuchWorse | Verdict::WorseIn(_))
+    }
+}
+
+impl Pair {
+    pub fn change(self) -> f64 {
+        self.after - self.before
+    }
+}
+
+impl Edit {
+    pub fn of<'a>(figures: impl Iterator<Item = &'a Samples>, is_same_scenario: bool, is_same_build: bool) -> Edit {
+        let mut paired = BTreeSet::new();
+        let mut changed = BTreeSet::new();
+        let mut has_moved_event = false;
+        for samples in figures {
+            has_moved_event |= samples.has_moved_event();
+            for pair in samples.pairs() {
+                paired.insert(pair.seed);
+                if pair.change() != 0.0 {
+                    changed.insert(pair.seed);
+                }
+            }
+        }
+        Edit {
+            // With one build, a seed can only change if something else did, such as the code of a real program.
+            is_absent: is_same_scenario && (changed.is_empty() || !is_same_build),
+            is_reshuffling: has_moved_event || !is_same_build,
+            is_local: 2 * changed.len() < paired.len(),
+            identical: &paired - &changed,
+        }
+    }
+}
+
+impl Samples {
+    pub fn fewest_seeds(&self) -> usize {
+        self.before.len().min(self.after.len())
+    }
+
+    /// `is_new` says that this run has a count of records that is zero in the whole baseline.
+    pub fn judge(&self, edit: &Edit, is_new: bool, confidence: f64) -> (Difference, Verdict) {
+        let (difference, by_means) = self.compare_means(confidence);
+        if by_means.is_worse() || edit.is_absent {
+            return (difference, by_means);
+        }
+        let outliers = self.outliers();
+        let fails_at_once = self.scale.outlier == Outlier::Fails;
+        let affected = self.after.values().filter(|value| **value > 0.0).count();
+        if self.is_large_change() || (is_new && (fails_at_once || self.is_unlikely(affected))) {
+            return (difference, Verdict::MuchWorse);
+        }
+        let outliers_fail = (fails_at_once && !outliers.is_empty()) || self.is_unlikely(outliers.len());
+        let mut suspects = Vec::from_iter(self.rise_among_steady_pairs(edit));
+        if outliers_fail || !edit.is_reshuffling {
+            suspects.extend(self.pairs().filter(|pair| outliers.contains(&pair.seed)));
+        }
+        let verdict = match (largest_change(suspects), outliers.first()) {
+            (Some(pair), _) => Verdict::WorseIn(pair),
+            (None, Some(_)) if outliers_fail => Verdict::MuchWorse,
+            (None, Some(seed)) => Verdict::Unclear(*seed),
+            (None, None) => by_means,
+        };
+        (difference, verdict)
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = Pair> {
+        self.after.iter().filter_map(|(&seed, &after)| {
+            let before = *self.before.get(&seed)?;
+            Some(Pair { seed, before, after })
+        })
+    }
+
+    /// Compares all seeds as independent samples, and equal seeds in pairs, which cancels the noise that they share.
+    fn compare_means(&self, confidence: f64) -> (Difference, Verdict) {
+        let [before, after] = [&self.before, &self.after].map(|side| Vec::from_iter(side.values().copied()));
+        let independent = Difference::independent(&before, &after, confidence);
+        let verdict = self.verdict(independent, self.fewest_seeds());
+
+        let (paired_before, paired_after): (Vec<f64>, Vec<f64>) =
+            self.pairs().map(|pair| (pair.before, pair.after)).unzip();
+        if paired_before.len() >= MIN_SEEDS {
+            let paired = Difference::paired(&paired_before, &paired_after, confidence);
+            let paired_verdict = self.verdict(paired, paired_before.len());
+            let has_all_seeds = paired_before.len() == before.len().max(after.len());
+            let is_sharper = has_all_seeds && paired.noise <= independent.noise;
+            if is_sharper || (paired_verdict.is_worse() && !verdict.is_worse()) {
+                return (paired, paired_verdict);
+            }
+        }
+        (independent, verdict)
+    }
+
+    fn verdict(&self, difference: Difference, seeds: usize) -> Verdict {
+        let scale = self.scale;
+        let size = difference.change().abs();
+        let is_tolerated = size <= (scale.tolerance * difference.before).max(scale.resolution);
+        match difference.noise {
+            Some(noise) if size <= noise => Verdict::WithinNoise,
+            _ if is_tolerated => Verdict::WithinTolerance,
+            None => Verdict::TooFewSeeds,
+            Some(_) if seeds < MANY_SEEDS && size <= scale.slack => Verdict::TooFewSeeds,
+            Some(_) if (difference.change() > 0.0) == scale.is_higher_better => Verdict::Better,
+            Some(_) => Verdict::Worse,
+        }
+    }
+
+    /// Whether the figure is much worse throughout. Logarithms are compared, since its spread grows with its size.
+    fn is_large_change(&self) -> bool {
+        let scale = self.scale;
+        let logarithm = |value: &f64| libm::log(value + scale.slack);
+        let (good, bad) = if scale.is_higher_better {
+            (&self.after, &self.before)
+        } else {
+            (&self.before, &self.after)
+        };
+        let [low, high, before] = [good, bad, &self.before].map(|side| mean(&Vec::from_iter(side.values().copied())));
+        let tolerated = (scale.tolerance * before).max(scale.slack);
+        if high <= LARGE * low || high - low <= tolerated {
+            return false;
+        }
+        let mut rises = Vec::new();
+        for (seed, value) in bad {
+            rises.extend(good.get(seed).map(|other| logarithm(value) - logarithm(other)));
+        }
+        let [good, bad] = [good, bad].map(|side| Vec::from_iter(side.values().map(logarithm)));
+        paired_noise(&rises, CONFIDENCE_IF_LARGE).is_some_and(|noise| mean(&rises) > noise)
+            || pooled_noise(&good, &bad, CONFIDENCE_IF_LARGE).is_some_and(|noise| mean(&bad) - mean(&good) > noise)
+    }
+
+    /// The seeds of this run that are far beyond all seeds of the baseline.
+    fn outliers(&self) -> Vec<u64> {
+        if self.scale.outlier == Outlier::Ignored {
+            return Vec::new();
+        }
+        let highest = self.before.values().copied().fold(0.0, f64::max);
+        let lowest = self.before.values().copied().fold(highest, f64::min);
+        let margin = (highest + 2.0 * (highest - lowest)).max(self.scale.tolerance * highest);
+        let limit = highest + margin + 2.0 * self.scale.slack;
+        let beyond = self.after.iter().filter(|(_, value)| **value > limit);
+        beyond.map(|(seed, _)| *seed).collect()
+    }
+
+    /// Whether chance would rarely put this many of the highest values of both runs all into this run.
+    fn is_unlikely(&self, highest: usize) -> bool {
+        let mut chance = 1.0;
+        for drawn in 0..highest {
+            chance *= (self.after.len() - drawn) as f64 / (self.before.len() + self.after.len() - drawn) as f64;
+        }
+        chance <= UNLIKELY
+    }
+
+    /// A seed with a large rise, if the other seeds stayed where they were. Its value may be ordinary for another seed.
+    fn rise_among_steady_pairs(&self, edit: &Edit) -> Option<Pair> {
+        let scale = self.scale;
+        if scale.is_higher_better || (scale.outlier == Outlier::Ignored && !edit.is_local) {
+            return None;
+        }
+        let slack = if edit.is_local && scale.outlier == Outlier::Fails {
+            0.0
+        } else {
+            2.0 * scale.slack
+        };
+        let factor = LARGE.max(1.0 + scale.tolerance);
+        let (risen, steady): (Vec<Pair>, Vec<Pair>) =
+            self.pairs().partition(|pair| pair.after > factor * pair.before + slack);
+        // This includes the fall in a seed that a rare event has left.
+        let noise = steady.iter().map(|pair| pair.change().abs()).fold(0.0, f64::max);
+        // Two zeros are equal under any timing, so they do not show that the seeds kept their course.
+        let is_telling = |pair: &Pair| pair.before > scale.resolution || edit.identical.contains(&pair.seed);
+        let are_equal = noise == 0.0 && steady.iter().any(is_telling);
+        let are_many = steady.len() >= MANY_SEEDS && steady.len() > risen.len() && !edit.is_reshuffling;
+        let worst = largest_change(risen)?;
+        ((edit.is_local || are_equal || are_many) && worst.change() > STANDS_OUT * noise).then_some(worst)
+    }
+
+    /// Whether the figure leapt up in one seed and down in another.
+    fn has_moved_event(&self) -> bool {
+        let is_leap = |from: f64, to: f64| to > 2.0 * (LARGE * from + self.scale.slack);
+        self.scale.outlier != Outlier::Ignored
+            && self.pairs().any(|pair| is_leap(pair.before, pair.after))
+            && self.pairs().any(|pair| is_leap(pair.after, pair.before))
+    }
+}
+
+fn largest_change(pairs: Vec<Pair>) -> Option<Pair> {
+    pairs.into_iter().max_by(|a, b| a.change().total_cmp(&b.change()))
+}
+
+#[cfg(test)]
+mod tests;
