@@ -4,15 +4,16 @@
 //! if the send would not have succeeded under `acks=all`.
 
 use broker_core::protocol::Acks;
+use broker_core::types::Offset;
 use reports::account::Cause;
 
 use crate::model::sends::{Ack, Send};
-use crate::model::{Model, Nodes};
+use crate::model::{Ledger, Model, Nodes};
 use crate::verdict::{Clause, Ruling};
 
 pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: &Send, ack: Ack) -> Cause {
-    if send.location().is_some() {
-        return Cause::TornTransaction;
+    if let Some((index, offset)) = send.location() {
+        return cause_of_abort(&model.partitions[index].ledger, send, offset);
     }
     let weak_acks = match ack.acks {
         Acks::None => Some(Cause::AcksZero),
@@ -40,6 +41,21 @@ pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: &Send, ack: Ack)
         return Cause::MinInsyncReplicas;
     }
     cause
+}
+
+/// The record is in the log, but was aborted although its transaction counts as committed. That happens when the log
+/// loses the commit marker, and the producer's next marker is an abort.
+fn cause_of_abort(ledger: &Ledger, send: &Send, offset: Offset) -> Cause {
+    let producer = ledger.producer_at(offset);
+    for version in &ledger.versions {
+        if version.at >= send.invoked
+            && version.base > offset
+            && let Some(batch) = version.batches.iter().find(|batch| batch.producer() == producer)
+        {
+            return version.cause(batch.base);
+        }
+    }
+    Cause::TornTransaction
 }
 
 /// The record was acknowledged under `acks=all`, but never committed.
