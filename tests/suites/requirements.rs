@@ -141,6 +141,30 @@ fn a_limit_is_met_only_if_it_could_have_been_missed() {
 }
 
 #[test]
+fn a_bound_without_samples_is_not_met() {
+    let pause = "faults = [{ at = '10s', for = '1s', pause = 'client billing/1' }]";
+    let reads_nothing = shop("", "", "").replace("topics = ['orders']", "topics = ['dlq']");
+    for (that, below, text, expected) in [
+        ("recovery(billing)", "'60s'", shop(pause, "", ""), Status::Met),
+        ("recovery(billing)", "'60s'", shop("", "", ""), Status::NotChecked),
+        ("lag(billing)", "500", shop("", "", ""), Status::Met),
+        ("lag(billing)", "500", reads_nothing, Status::NotChecked),
+    ] {
+        let outcome = run(
+            &format!("measures = [{{ that = '{that}', below = {below} }}]"),
+            &text,
+            0,
+        );
+        let measure = outcome.details.requirements.iter().next().unwrap();
+        assert_eq!(
+            (measure.kind, measure.status),
+            (Kind::Measure, expected),
+            "{that} in {text}"
+        );
+    }
+}
+
+#[test]
 fn records_that_remain_when_a_limit_ends_the_trial_are_no_violation() {
     let text = shop("limits.sim_time = '30s'", "", "processing = '1s'");
     let outcome = run("forbid = ['remaining']", &text, 0);

@@ -11,7 +11,8 @@ use super::unenforced::{Guests, has_keys, why_unenforced};
 use super::{Judgement, Outcome};
 use crate::nemesis;
 use crate::runner::checked::input_name;
-use crate::scenario::Scenario;
+use crate::scenario::measures::Quantity;
+use crate::scenario::{Measure, Scenario};
 use crate::verdict::{Check, Finding, Ruling, Unit};
 
 /// The checks whose findings break a pipeline's guarantee.
@@ -53,10 +54,15 @@ pub fn idle_limits(scenario: &Scenario, reason: &str) -> Requirements {
         counts.keys().for_each(|count| add(kind, count.key().to_owned()));
     }
     for measure in scenario.measures.iter().filter(|measure| measure.is_bounded()) {
-        let name = format!("{measure} {} {}", measure.bounds(), measure.window());
-        add(Kind::Measure, name.trim_end().to_owned());
+        add(Kind::Measure, measure_name(measure));
     }
     limits
+}
+
+/// The name under which summaries list a measure that has a bound.
+fn measure_name(measure: &Measure) -> String {
+    let name = format!("{measure} {} {}", measure.bounds(), measure.window());
+    name.trim_end().to_owned()
 }
 
 /// A name from `forbid` or `expect`, for a reader.
@@ -92,7 +98,10 @@ impl Trial<'_> {
                     Some(reason) => requirement.idle(reason),
                     None => self.if_decided(requirement),
                 },
-                super::Signature::Measure(_) => requirement,
+                super::Signature::Measure(_) => match self.why_unmeasured(&requirement.name) {
+                    Some(reason) => requirement.idle(reason),
+                    None => requirement,
+                },
                 _ => self.if_decided(requirement),
             });
         }
@@ -150,6 +159,27 @@ impl Trial<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Why a lag or a recovery time could not have been above zero, if it could not.
+    fn why_unmeasured(&self, name: &str) -> Option<&'static str> {
+        let mut measures = self.scenario.measures.iter();
+        let measure = measures.find(|measure| measure_name(measure) == name)?;
+        if measure.quantity == Quantity::Recovery {
+            let until = measure.end(self.scenario.duration);
+            let mut faults = self.outcome.plan.iter().zip(&self.outcome.fired);
+            // A fault with a trigger begins at some time after its `at`.
+            let has_fault = faults.any(|(planned, fired)| {
+                *fired && planned.at <= until && (planned.at >= measure.from || planned.occasions.when.is_some())
+            });
+            if !has_fault {
+                return Some("no fault took effect in its period");
+            }
+        }
+        let group = self.outcome.details.account.groups.get(measure.of.as_ref()?)?;
+        let is_of_lag = matches!(measure.quantity, Quantity::Lag | Quantity::TimeLag | Quantity::Recovery);
+        let had_nothing = group.remaining.is_exact && group.records() == 0;
+        (is_of_lag && had_nothing).then_some("the group had no record to read")
     }
 
     fn if_decided(&self, requirement: Requirement) -> Requirement {
