@@ -257,3 +257,20 @@ fn a_transaction_keeps_the_partitions_that_its_recreated_topic_lacks() {
     });
     assert_violates(scenario, other_partitions, Check::X1);
 }
+
+#[test]
+fn a_transaction_has_not_read_its_own_retries_that_were_deleted() {
+    let scenario = r#"duration = "12s"
+        cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+        topics = [{ name = "orders" }, { name = "retry" }, { name = "dead" }]
+        producers = [{ name = "shop", topic = "orders", rate = 10 }]
+        workers = [{ name = "billing", topics = ["orders"], program = "retry-topic", retry_topic = "retry", dead_letter_topic = "dead", failure = 0.5, attempts = 2, backoff = "10ms", commit = "transaction", transactions = { duration = "4s" } }]
+        faults = [{ at = "9s", delete_records = { topic = "retry" } }]"#;
+    assert!(assert_passes(scenario).allowed(Check::DeletedUnread) > 0);
+    let without_a_jump = Altered::Facts(|event| {
+        if let Event::PositionReset(fact) = event {
+            fact.from = fact.from.map(|_| fact.to);
+        }
+    });
+    assert_violates(scenario, without_a_jump, Check::WriteReadCycle);
+}

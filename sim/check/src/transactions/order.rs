@@ -126,7 +126,15 @@ impl DependencyCycles {
         };
         for reader in model.transactions.begun.values() {
             for sent in &reader.offsets {
-                add(reader, sent.group, sent.partition, sent.offset.plus(-1));
+                // The position may be where a reset has put it, past records that nobody has read.
+                let last = sent.offset.plus(-1);
+                let passed = Harm::PassedOver
+                    .during(reader.begun.time, sent.at.time)
+                    .at(last)
+                    .group(sent.group);
+                if !model.find(sent.partition).is_some_and(|log| log.is_damaged(passed)) {
+                    add(reader, sent.group, sent.partition, last);
+                }
             }
         }
         for (_, step) in &model.transactions.outputs {
