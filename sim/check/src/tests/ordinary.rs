@@ -274,3 +274,31 @@ fn a_transaction_has_not_read_its_own_retries_that_were_deleted() {
     });
     assert_violates(scenario, without_a_jump, Check::WriteReadCycle);
 }
+
+#[test]
+fn a_transaction_that_changes_while_its_topic_is_deleted_keeps_that_topics_partitions() {
+    // The late producer has the topic created again, with one partition.
+    let scenario = r#"duration = "16s"
+        cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+        topics = [{ name = "orders" }, { name = "out", partitions = 2 }]
+        producers = [
+            { name = "shop", topic = "orders", rate = 10, stop = "4s", keys = { distribution = "uniform", count = 50 } },
+            { name = "late", topic = "out", rate = 1, start = "11s" },
+        ]
+        workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "out", commit = "transaction", transactions = { duration = "5s" } }]
+        faults = [
+            { at = "6s", delete_topic = "out" },
+            { at = "6s", for = "8s", hold = { from = "client billing/1", to = "all", api = "EndTxn" } },
+        ]"#;
+    assert_passes(scenario);
+    let other_partitions = Altered::Facts(|event| {
+        if let Event::TransactionChanged(fact) = event
+            && fact.entry.phase == TransactionPhase::PrepareCommit
+        {
+            for id in &mut fact.entry.partitions {
+                id.partition.0 *= 5;
+            }
+        }
+    });
+    assert_violates(scenario, other_partitions, Check::X1);
+}

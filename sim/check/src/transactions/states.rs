@@ -141,6 +141,18 @@ impl Step<'_> {
         }
     }
 
+    /// Whether only a deleted topic had this partition, and its successor may have been unknown at the write `before`. A
+    /// fact lists no partition of an unknown topic.
+    fn is_left_of_deleted_topic(&self, id: TopicPartition, before: &Write) -> bool {
+        self.model.find(TopicPartition::new(id.topic, 0)).is_some_and(|first| {
+            self.model.may_be_confused(first.id, before.at.time)
+                && self
+                    .model
+                    .predecessors(first)
+                    .any(|old| old.id.partition == id.partition)
+        })
+    }
+
     fn are_partitions_right(&self, old: &TransactionEntry, new: &TransactionEntry, before: &Write) -> bool {
         // The log names partitions by their topics' names.
         let topic_of = |id: &TopicPartition| self.model.find(TopicPartition::new(id.topic, 0))?.topic;
@@ -151,7 +163,9 @@ impl Step<'_> {
                 let has_same_name = |other: &TopicPartition| {
                     other.partition == id.partition && topic_of(id).is_some() && topic_of(other) == topic_of(id)
                 };
-                self.model.may_be_confused(*id, before.at.time) || all.partitions.iter().any(has_same_name)
+                self.model.may_be_confused(*id, before.at.time)
+                    || all.partitions.iter().any(has_same_name)
+                    || self.is_left_of_deleted_topic(*id, before)
             })
         };
         match new.phase {
