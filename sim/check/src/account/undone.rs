@@ -2,7 +2,7 @@
 
 use broker_core::types::{NodeId, Offset};
 
-use crate::history::{Decision, TransactionNumber, Uid};
+use crate::history::{TransactionNumber, Uid};
 use crate::model::groups::Group;
 use crate::model::uid_set::UidSet;
 use crate::model::{Harm, Model, Partition};
@@ -37,7 +37,7 @@ impl Attempts {
         let mut done = self.without_transaction;
         for attempts in self.in_transactions.chunk_by(|one, next| one.0 == next.0) {
             let transaction = &model.transactions.begun[&attempts[0].0];
-            if matches!(transaction.ended, Some((_, Decision::Commit))) || transaction.has_effect(model) {
+            if transaction.is_committed(model) {
                 for (_, input) in attempts {
                     done.insert(*input);
                 }

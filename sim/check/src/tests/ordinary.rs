@@ -302,3 +302,20 @@ fn a_transaction_that_changes_while_its_topic_is_deleted_keeps_that_topics_parti
     });
     assert_violates(scenario, other_partitions, Check::X1);
 }
+
+#[test]
+fn a_dead_letter_counts_if_its_topic_is_deleted_before_the_commit_marker() {
+    let scenario = r#"duration = "12s"
+        cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+        topics = [{ name = "orders" }, { name = "dead" }]
+        producers = [{ name = "shop", topic = "orders", rate = 5, stop = "4s" }]
+        workers = [{ name = "billing", topics = ["orders"], program = "blocking-retry", poison = 1.0, attempts = 1, dead_letter_topic = "dead", commit = "transaction", transactions = { duration = "5s" } }]
+        faults = [{ at = "6s", delete_topic = "dead" }]"#;
+    assert_eq!(assert_passes(scenario).found(Check::TerminalOutcome), 0);
+    let another_topic = Altered::Facts(|event| {
+        if let Event::TopicDeleted(fact) = event {
+            fact.topic.0 += 1_000;
+        }
+    });
+    assert_violates(scenario, another_topic, Check::TerminalOutcome);
+}

@@ -106,6 +106,11 @@ impl Transaction {
         self.parts(model).any(|part| part.status() == Some(Status::COMMITTED))
     }
 
+    /// Whether its commit has succeeded, or has taken effect without a response.
+    pub fn is_committed(&self, model: &Model) -> bool {
+        matches!(self.ended, Some((_, Decision::Commit))) || self.has_effect(model)
+    }
+
     /// `transaction 7 of checkout/1`.
     pub fn name(&self, nodes: &Nodes) -> String {
         format!("transaction {} of {}", self.number.0, nodes.named(self.node))

@@ -109,9 +109,18 @@ impl Model {
 
     /// Whether the send of this name is in a committed log, and has taken effect.
     pub fn is_standing(&self, uid: Uid) -> bool {
-        let stored = self.sends.find(uid).and_then(|send| send.location());
-        let record = stored.and_then(|(log, offset)| self.partitions[log].ledger.at(offset));
-        record.is_some_and(|record| record.status.is_effective())
+        let Some((index, offset)) = self.sends.find(uid).and_then(|send| send.location()) else {
+            return false;
+        };
+        let log = &self.partitions[index];
+        match log.ledger.at(offset).map(|record| record.status) {
+            // A transaction commits without the markers of a deleted topic.
+            Some(Status::Open) if log.deleted.is_some() => {
+                let transaction = self.transaction_of(uid);
+                transaction.is_some_and(|of| of.is_committed(self))
+            }
+            status => status.is_some_and(|status| status.is_effective()),
+        }
     }
 
     /// The transaction of the send of this name.
