@@ -3,7 +3,7 @@
 use broker_core::trace::{Event, TransactionPhase};
 
 use super::altered::{Altered, findings};
-use crate::history::What;
+use crate::history::{TransactionStep, What};
 use crate::verdict::{Check, Findings, Worded};
 
 /// A worker with these keys reads a light load.
@@ -318,4 +318,24 @@ fn a_dead_letter_counts_if_its_topic_is_deleted_before_the_commit_marker() {
         }
     });
     assert_violates(scenario, another_topic, Check::TerminalOutcome);
+}
+
+#[test]
+fn a_producer_sends_nothing_while_it_commits_an_offset_of_a_deleted_partition() {
+    // The topic is created again with one partition.
+    let scenario = r#"duration = "25s"
+        cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+        topics = [{ name = "orders", partitions = 2 }, { name = "out" }]
+        producers = [{ name = "shop", topic = "orders", rate = 10, keys = { distribution = "uniform", count = 50 } }]
+        workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "out", processing = "200ms", commit = "transaction", transactions = { duration = "100ms" }, producer = { "linger.ms" = 100 } }]
+        faults = [{ at = "6s", delete_topic = "orders" }]"#;
+    assert_passes(scenario);
+    let only_the_first_partition = Altered::Entries(|what| {
+        if let What::Transaction(call) = what
+            && let TransactionStep::OffsetsSent(_, _, offsets) = &mut call.step
+        {
+            offsets.retain(|(id, _)| id.partition.0 == 0);
+        }
+    });
+    assert_violates(scenario, only_the_first_partition, Check::StalledProducer);
 }

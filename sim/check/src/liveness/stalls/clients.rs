@@ -159,6 +159,15 @@ impl Survey<'_, '_, Owed> {
         if model.has_lost_partition(topic, node, send.invoked.time) {
             return;
         }
+        // A producer sends no batches while it retries TxnOffsetCommit, which it does as long as a partition is unknown.
+        let exists = |id| model.find(id).is_some_and(|partition| model.exists(partition));
+        let mut offsets = model
+            .transaction_of(send.uid)
+            .into_iter()
+            .flat_map(|transaction| &transaction.offsets);
+        if offsets.any(|sent| !model.namesakes(sent.partition).any(exists)) {
+            return;
+        }
         let mut partitions = model.partitions_of(topic).filter(|of| model.exists(of)).peekable();
         // A batch that is too large, or whose sequence numbers are refused, may be retried until it expires.
         let is_refused = |partition: &Partition| {
