@@ -1,7 +1,7 @@
 //! Generates scenario files as users write them: Kafka's default timers, common settings, and one to four faults.
 //! In half of the files, a loss or a duplicate that Kafka allows meets retries, dead letters or transactions.
 //!
-//! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. About one file in 750 has
+//! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. About one file in 110 has
 //! a true violation, such as a poll that outlasts its transaction. Rates are low to keep trials cheap.
 
 mod clients;
