@@ -138,7 +138,9 @@ impl Samples {
         if self.is_large_change() || (is_new && (fails_at_once || self.is_unlikely(affected))) {
             return (difference, Verdict::MuchWorse);
         }
-        let outliers_fail = (fails_at_once && !outliers.is_empty()) || self.is_unlikely(outliers.len());
+        // A few seeds say little about how large a known count gets in the seeds that they do not include.
+        let is_covered = |seed: &u64| self.before.contains_key(seed) || self.before.len() >= MANY_SEEDS;
+        let outliers_fail = (fails_at_once && outliers.iter().any(is_covered)) || self.is_unlikely(outliers.len());
         let mut suspects = Vec::from_iter(self.rise_among_steady_pairs(edit));
         if outliers_fail || !edit.is_reshuffling {
             suspects.extend(self.pairs().filter(|pair| outliers.contains(&pair.seed)));

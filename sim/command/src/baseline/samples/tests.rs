@@ -60,7 +60,8 @@ fn what_chance_explains_poorly_is_worse() {
     for (kind, setup, before, after) in [
         // A rare loss that the baseline never had.
         (LOST, Retimed, "3 2 3", "2 474 4"),
-        (LOST, EditedWithOtherSeeds, "3 2 3", "2 474 4"),
+        (LOST, EditedWithOtherSeeds, "3 2 3 1 2", "2 474 4 1 3"),
+        (LOST, EditedWithOtherSeeds, "0 0 0", "0 474 0"),
         (LOST, Retimed, "0 0 0", "0 1 0"),
         // A known loss in one seed hides no other.
         (LOST, Retimed, "3 2 480", "3 474 480"),
@@ -105,9 +106,11 @@ fn what_chance_explains_is_not_worse() {
 }
 
 #[test]
-fn an_outage_in_a_seed_that_the_baseline_lacks_is_unclear() {
-    let verdict = verdict(&Kind::Outage, EditedWithOtherSeeds, "0.4 0.5 0.4", "0.5 31 0.4");
-    assert_eq!(verdict, Verdict::Unclear(101));
+fn an_outlier_in_a_seed_that_a_small_baseline_lacks_is_unclear() {
+    for kind in [Kind::Outage, LOST] {
+        let verdict = verdict(&kind, EditedWithOtherSeeds, "3 2 3", "2 474 4");
+        assert_eq!(verdict, Verdict::Unclear(101));
+    }
 }
 
 #[test]
