@@ -31,8 +31,6 @@ pub struct Conditions {
     pub(super) loaded_topics: SortedSet<String>,
     /// For topics whose records mostly have no key, how many in a row go to one partition.
     pub(super) sticky_runs: SortedMap<String, i64>,
-    /// The `count` of each `[[consumers]]` entry.
-    pub(super) consumer_counts: SortedMap<String, u32>,
     /// The `start` of each `[[consumers]]` entry, with its name.
     pub(super) consumer_starts: Vec<(String, f64)>,
 }
@@ -53,9 +51,6 @@ impl Conditions {
             }
         }
         for consumers in &scenario.consumers {
-            conditions
-                .consumer_counts
-                .insert(consumers.name.clone(), consumers.count);
             conditions
                 .consumer_starts
                 .push((consumers.name.clone(), consumers.start.as_secs_f64()));

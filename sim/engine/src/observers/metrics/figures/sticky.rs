@@ -5,8 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use reports::record::GroupSeries;
-
 use super::overload::Balance;
 use super::{Lag, Trial};
 use crate::history::SimTime;
@@ -15,12 +13,6 @@ use crate::history::SimTime;
 const DEVIATIONS: f64 = 1.5;
 /// At how many times of a period its members are sampled.
 const SAMPLES: u64 = 200;
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Member<'a> {
-    OfGroup(&'a str),
-    Consumer(u32),
-}
 
 impl Trial<'_> {
     /// Whether the runs can account for what was left, and the members would have done all work had it been spread evenly.
@@ -37,20 +29,19 @@ impl Trial<'_> {
     }
 
     /// The share of their time in which the members that had partitions had lag in any of them.
+    ///
+    /// It is unknown for consumers without a group, whose lag ends with the poll and not with the work.
     fn busy_share(&self, name: &str, from: SimTime, until: SimTime) -> Option<f64> {
         let lags = self.exact.partition_lags.get(name)?;
-        let group = self.series.groups.iter().find(|group| group.group == name);
+        let group = self.series.groups.iter().find(|group| group.group == name)?;
         let step = ((until.0 - from.0) / SAMPLES).max(1);
         let (mut busy, mut present) = (0, 0);
         for time in (from.0..until.0).step_by(step as usize).map(SimTime) {
-            let mut is_busy: BTreeMap<Member<'_>, bool> = BTreeMap::new();
-            for (partition, lag) in lags {
-                let member = match group {
-                    Some(group) => owner(group, partition, time),
-                    None => self.consumer(name, partition),
-                };
-                if let Some(member) = member {
-                    *is_busy.entry(member).or_default() |= lag.at(time) > 0;
+            let mut is_busy: BTreeMap<&str, bool> = BTreeMap::new();
+            for band in &group.owners {
+                if (band.from..band.to).contains(&time.seconds()) {
+                    let mut owned = lags.iter().filter(|(partition, _)| *partition == band.partition);
+                    *is_busy.entry(&band.owner).or_default() |= owned.any(|(_, lag)| lag.at(time) > 0);
                 }
             }
             busy += is_busy.values().filter(|is_busy| **is_busy).count();
@@ -58,17 +49,4 @@ impl Trial<'_> {
         }
         (busy > 0).then(|| busy as f64 / present as f64)
     }
-
-    /// Consumers without a group take the partitions in turn.
-    fn consumer(&self, name: &str, partition: &str) -> Option<Member<'static>> {
-        let count = self.series.conditions.consumer_counts.get(name)?;
-        let index: u32 = partition.rsplit_once('/')?.1.parse().ok()?;
-        Some(Member::Consumer(index % count))
-    }
-}
-
-fn owner<'a>(group: &'a GroupSeries, partition: &str, time: SimTime) -> Option<Member<'a>> {
-    let mut bands = group.owners.iter();
-    let band = bands.find(|band| (band.from..band.to).contains(&time.seconds()) && band.partition == partition)?;
-    Some(Member::OfGroup(&band.owner))
 }
