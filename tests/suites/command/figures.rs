@@ -24,6 +24,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_of_latency_and_rebalances_leave_out_start_up,
     figures_of_recovery_follow_each_outage,
     figures_from_the_wire_show_the_outage_of_one_partition,
+    figures_of_waits_include_those_that_outlast_their_period,
+    figures_of_a_gap_include_sends_that_failed_for_good,
     figures_of_producers_leave_out_probes,
     figures_of_an_unfinished_recovery_meet_no_bound,
     figures_of_a_recovery_after_the_producers_stop_meet_no_bound,
@@ -172,6 +174,35 @@ fn figures_from_the_wire_show_the_outage_of_one_partition(place: &Place) {
     run(place, &scenario.replace("factor = 1", "factor = 3"), 0);
     // On the wire, a producer that has finished looks like one that cannot send.
     run(place, &scenario.replace("rate = 20", "rate = 20, stop = '10s'"), 2);
+}
+
+fn figures_of_waits_include_those_that_outlast_their_period(place: &Place) {
+    for quantity in ["pause", "processed_latency", "end_to_end_latency"] {
+        let measures =
+            format!("measures = [{{ that = '{quantity}(billing)', below = '2s', from = '10s', until = '19s' }}]");
+        let scenario = format!("{SHOP}{PAUSE}\n{measures}");
+        let line = run(place, &scenario, 1);
+        assert!((3_500.0..4_100.0).contains(&measure(&line, 0)), "{line}");
+        run(place, &scenario.replace("19s", "16s"), 0);
+    }
+}
+
+fn figures_of_a_gap_include_sends_that_failed_for_good(place: &Place) {
+    let scenario = r#"
+        duration = "30s"
+        cluster.dedicated_controllers = 1
+        topics = [{ name = "orders", replication_factor = 1 }]
+        faults = [{ at = "8s", stop = "leader of orders/0" }]
+        measures = [{ that = "gap(orders)", below = "2s", from = "7s" }]
+        [[producers]]
+        name = "shop"
+        topic = "orders"
+        rate = 20
+        stop = "15s"
+        keys = { distribution = "uniform", count = 5 }
+        config = { "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000 }"#;
+    let line = run(place, scenario, 1);
+    assert!((7_000.0..10_000.0).contains(&measure(&line, 0)), "{line}");
 }
 
 fn figures_of_producers_leave_out_probes(place: &Place) {

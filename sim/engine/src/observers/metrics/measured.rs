@@ -156,7 +156,7 @@ impl Series {
     /// A measure's values up to `until`, in a trial that ended at `end`; none if what it names never appeared.
     fn values<'a>(&self, exact: &'a Exact, measure: &Measure, until: Duration, end: Duration) -> Option<Values<'a>> {
         let name = measure.of.as_deref();
-        let mut times = match measure.quantity {
+        let times = match measure.quantity {
             Quantity::Unowned => self.unowned(name)?,
             Quantity::Recovery => {
                 let time = |recovery: &Recovery| Time {
@@ -179,9 +179,8 @@ impl Series {
                 return Values::of(exact, measure, from, SimTime::after(until.min(end)));
             }
         };
-        let period = SimTime::after(measure.from)..=SimTime::after(until);
-        times.retain(|time| period.contains(&time.at));
-        Some(Values::Times(times))
+        let (from, until) = (SimTime::after(measure.from), SimTime::after(until));
+        Some(Values::Times(times_in(&times, from, until)))
     }
 
     /// The recoveries from the faults that began in a measure's period.
@@ -211,6 +210,24 @@ impl Series {
         times.sort_by_key(|time| time.at);
         is_there.then_some(times)
     }
+}
+
+/// The times that ended in a period. Those that were still running at its end count with their length so far.
+fn times_in(times: &[Time], from: SimTime, until: SimTime) -> Vec<Time> {
+    let mut inside = Vec::from_iter(times.iter().filter(|time| (from..=until).contains(&time.at)).copied());
+    // A time that was cut short must not pass for the minimum.
+    let shortest = inside.iter().map(|time| time.nanos).min().unwrap_or(0);
+    for time in times.iter().filter(|time| time.at > until) {
+        let nanos = time.nanos.saturating_sub(time.at.0 - until.0);
+        if nanos > shortest {
+            inside.push(Time {
+                at: until,
+                nanos,
+                ..*time
+            });
+        }
+    }
+    inside
 }
 
 #[cfg(test)]
