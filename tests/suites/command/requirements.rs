@@ -13,6 +13,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     hints_lead_to_a_requirement_that_works,
     merged_shards_check_what_one_of_them_could_not,
     a_resumed_sweep_remembers_what_was_not_checked,
+    a_latency_is_not_checked_while_records_wait,
     a_skipped_scenario_is_not_checked,
     a_trigger_that_never_fired_is_not_checked,
     a_drill_judges_counts_and_names_what_it_did_not_try,
@@ -172,6 +173,20 @@ fn a_resumed_sweep_remembers_what_was_not_checked(place: &Place) {
         (&skipped["status"], &skipped["trials"]),
         (&json!("not_checked"), &json!(3))
     );
+}
+
+fn a_latency_is_not_checked_while_records_wait(place: &Place) {
+    let scenario = r#"duration = "20s"
+        warm_start = true
+        topics = [{ name = "orders" }]
+        producers = [{ name = "shop", topic = "orders", rate = 5, stop = "14s" }]
+        workers = [{ name = "billing", topics = ["orders"], stop = "16s" }]
+        measures = [{ that = "processed_latency(orders)", below = "2s" }]"#;
+    place.write("a.toml", scenario);
+    place.real("run a.toml --seed 0 --strict").ended(0);
+    place.write("a.toml", &scenario.replace("14s", "20s"));
+    let said = place.real("run a.toml --seed 0 --strict").ended(2);
+    said.prints("records were still waiting for billing");
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {

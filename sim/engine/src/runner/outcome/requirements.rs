@@ -11,7 +11,7 @@ use super::unenforced::{Guests, has_keys, why_unenforced};
 use super::{Judgement, Outcome};
 use crate::nemesis;
 use crate::runner::checked::input_name;
-use crate::scenario::measures::Quantity;
+use crate::scenario::measures::Quantity::{self, EndToEndLatency, Pause, ProcessedLatency, Unowned};
 use crate::scenario::{Measure, Scenario};
 use crate::verdict::{Check, Finding, Ruling, Unit};
 
@@ -100,7 +100,10 @@ impl Trial<'_> {
                 },
                 super::Signature::Measure(_) => match self.why_unmeasured(&requirement.name) {
                     Some(reason) => requirement.idle(reason),
-                    None => requirement,
+                    None => match self.why_too_low(&requirement.name) {
+                        Some(reason) => requirement.unknown(reason),
+                        None => requirement,
+                    },
                 },
                 _ => self.if_decided(requirement),
             });
@@ -180,6 +183,35 @@ impl Trial<'_> {
         let is_of_lag = matches!(measure.quantity, Quantity::Lag | Quantity::TimeLag | Quantity::Recovery);
         let had_nothing = group.remaining.is_exact && group.records() == 0;
         (is_of_lag && had_nothing).then_some("the group had no record to read")
+    }
+
+    /// Why a latency or a wait of consumers lacks its longest values, if it does.
+    fn why_too_low(&self, name: &str) -> Option<String> {
+        let mut measures = self.scenario.measures.iter();
+        let measure = measures.find(|measure| measure_name(measure) == name && measure.below.is_some())?;
+        let (EndToEndLatency | ProcessedLatency | Pause | Unowned) = measure.quantity else {
+            return None;
+        };
+        let is_measured = |name: &String| measure.of.as_ref().is_none_or(|of| of == name);
+        let mut readers = Vec::new();
+        for workers in &self.scenario.workers {
+            if [&workers.name, &workers.group]
+                .into_iter()
+                .chain(&workers.topics)
+                .any(is_measured)
+            {
+                readers.push(&workers.group);
+            }
+        }
+        for consumers in &self.scenario.consumers {
+            if measure.quantity == EndToEndLatency && (is_measured(&consumers.name) || is_measured(&consumers.topic)) {
+                readers.push(&consumers.name);
+            }
+        }
+        let groups = &self.outcome.details.account.groups;
+        let has_backlog = |name: &&String| groups.get(*name).is_some_and(|group| group.remaining.records > 0);
+        let reader = readers.into_iter().find(has_backlog)?;
+        Some(format!("records were still waiting for {reader} when the trial ended"))
     }
 
     fn if_decided(&self, requirement: Requirement) -> Requirement {
