@@ -26,6 +26,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_from_the_wire_show_the_outage_of_one_partition,
     figures_of_waits_include_those_that_outlast_their_period,
     figures_of_a_gap_include_sends_that_failed_for_good,
+    figures_of_recovery_do_not_end_with_a_deletion,
     figures_of_producers_leave_out_probes,
     figures_of_an_unfinished_recovery_meet_no_bound,
     figures_of_a_recovery_after_the_producers_stop_meet_no_bound,
@@ -203,6 +204,16 @@ fn figures_of_a_gap_include_sends_that_failed_for_good(place: &Place) {
         config = { "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000 }"#;
     let line = run(place, scenario, 1);
     assert!((7_000.0..10_000.0).contains(&measure(&line, 0)), "{line}");
+}
+
+fn figures_of_recovery_do_not_end_with_a_deletion(place: &Place) {
+    let more = r#"
+        faults = [
+          { at = "12s", for = "16s", pause = "client billing/1" },
+          { at = "20s", delete_records = { topic = "orders" } },
+        ]"#;
+    let recoveries = figures(&run(place, &format!("{SHOP}{more}"), 0)).recoveries;
+    assert!((16.0..19.0).contains(&recoveries[0].seconds), "{recoveries:?}");
 }
 
 fn figures_of_producers_leave_out_probes(place: &Place) {

@@ -125,10 +125,16 @@ impl Readers<'_> {
             .iter()
             .map(|partition| self.names.topic(partition.topic))
             .collect();
+        let mut progress = Vec::new();
+        for position in positions {
+            progress.push(position.offsets.clone());
+            progress.extend(position.finished.cloned());
+        }
         self.exact.readers.entry(name.to_owned()).or_insert(Consumption {
             topics,
             finished,
             reads_committed,
+            progress,
         });
         self.work.push((partitions, Vec::from_iter(useful)));
     }

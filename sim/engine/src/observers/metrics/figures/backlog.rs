@@ -29,6 +29,8 @@ pub(super) struct Backlog<'a> {
     pub stopped: Option<SimTime>,
     /// Whether it grows without any fault.
     pub is_overloaded: bool,
+    /// For a lag, see [`Consumption::progress`](crate::observers::metrics::exact::Consumption::progress).
+    progress: &'a [Steps],
 }
 
 impl<'a> Backlog<'a> {
@@ -40,6 +42,7 @@ impl<'a> Backlog<'a> {
             topic: None,
             stopped: None,
             is_overloaded: false,
+            progress: &[],
         }
     }
 
@@ -62,6 +65,9 @@ impl<'a> Backlog<'a> {
                     fell = later;
                 }
             }
+            while let Some(later) = self.relapse(fell, end) {
+                fell = later;
+            }
             let is_fleeting = self.shape == Shape::Level && fell < end && fell.since(rose) < FLEETING;
             // A ripple long after the outage would otherwise multiply the figure in some seeds.
             if !is_fleeting && excess >= (largest + 3) / 4 {
@@ -70,6 +76,24 @@ impl<'a> Backlog<'a> {
             }
         }
         drained
+    }
+
+    /// Lag also falls when records are deleted. If it rises again before the readers make any progress, they had not
+    /// recovered. Returns when that next rise ended.
+    fn relapse(&self, fell: SimTime, end: SimTime) -> Option<SimTime> {
+        if self.progress.is_empty() || fell >= end {
+            return None;
+        }
+        let before = SimTime(fell.0.saturating_sub(1));
+        let changes = self.progress.iter().filter_map(|steps| steps.cursor(before).next());
+        let resumed = changes.map(|(time, _)| time).fold(end, SimTime::min);
+        let high = || Side::AtLeast(self.limit + 1);
+        if resumed <= fell {
+            return None;
+        }
+        let (rose, _) = Curve::level(&self.steps, fell, resumed).stretches(high()).next()?;
+        let (_, later) = Curve::level(&self.steps, rose, end).stretches(high()).next()?;
+        (later > fell).then_some(later)
     }
 }
 
@@ -90,6 +114,7 @@ impl<'a> Trial<'a> {
         Backlog {
             stopped: self.producers_stopped(lag),
             is_overloaded: lag.is_overloaded,
+            progress: lag.consumption.map_or(&[], |consumption| &consumption.progress),
             ..Backlog::new(
                 Cow::Borrowed(lag.records),
                 Shape::Level,
