@@ -158,6 +158,7 @@ fn figures_of_latency_include_the_wait_before_a_send(place: &Place) {
     // A fifth of the records came due in the pause, so one in twenty waited for at least three quarters of it.
     assert!((3_500.0..6_000.0).contains(&measure(&line, 0)), "{line}");
     assert!(measure(&line, 1) < 100.0, "{line}");
+    assert!((6.0..8.0).contains(&figures(&line).recoveries[0].seconds), "{line}");
 }
 
 fn figures_from_the_wire_show_the_outage_of_one_partition(place: &Place) {

@@ -29,6 +29,8 @@ pub struct OpenSend<'a> {
     pub topic: &'a TopicName,
     /// When it began.
     pub sent: SimTime,
+    /// When its record was due to be sent.
+    pub offered: SimTime,
 }
 
 /// Where the latencies of a record begin.
@@ -121,6 +123,7 @@ impl<'a> View<'a> {
         Some(OpenSend {
             topic: self.0.model.sends.topic(send),
             sent: send.invoked.time,
+            offered: self.0.model.sends.offered(send),
         })
     }
 

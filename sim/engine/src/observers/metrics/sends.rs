@@ -37,6 +37,8 @@ pub(super) struct TopicSends {
     pub last_sent: SimTime,
     /// A send that follows failed ones in an outage waits from the start of that outage.
     pub waits: Waits,
+    /// The records that were sent late, each from when it was due until its ack.
+    pub overdue: Waits,
     /// The running total of the sends that failed, or ended with an unknown outcome.
     pub failures: Steps,
     /// From when to when the earliest sends waited for the first writes of their partitions.
@@ -82,8 +84,11 @@ impl Sends {
     pub fn acked(&mut self, model: View<'_>, now: SimTime, ok: &SendsOk) {
         // A batch holds its records in the order in which they were sent.
         if let Some(oldest) = ok.uids.iter().find_map(|uid| model.open_send(*uid)) {
-            self.topic(oldest.topic)
-                .written(oldest.sent, now, ok.partition.partition);
+            let topic = self.topic(oldest.topic);
+            topic.written(oldest.sent, now, ok.partition.partition);
+            if oldest.offered < oldest.sent {
+                topic.overdue.add(oldest.offered, now);
+            }
         }
     }
 

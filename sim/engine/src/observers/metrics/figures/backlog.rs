@@ -153,7 +153,15 @@ impl<'a> Trial<'a> {
             let usual_wait = self.usual_age(&waits, started);
             let starvation = self.starvation(topic, started, &waits, usual_wait);
             let waiting = Backlog::new(Cow::Owned(waits), Shape::Age, usual_wait + usual_wait / 4 + HICCUP);
-            for backlog in [Some(waiting), starvation, self.failures(sends)].into_iter().flatten() {
+            for backlog in [
+                Some(waiting),
+                starvation,
+                self.failures(sends),
+                self.overdue(sends, started),
+            ]
+            .into_iter()
+            .flatten()
+            {
                 backlogs.push(Backlog {
                     topic: Some(topic),
                     stopped: self.topic_stopped(topic),
@@ -165,6 +173,16 @@ impl<'a> Trial<'a> {
             backlogs.extend(self.silence());
         }
         backlogs
+    }
+
+    /// The age of the oldest record that its producer sent late. One that was behind before any fault has no normal level.
+    fn overdue(&self, sends: &TopicSends, started: SimTime) -> Option<Backlog<'a>> {
+        if sends.overdue == Waits::default() || started >= self.calm_end {
+            return None;
+        }
+        let age = sends.overdue.age();
+        let usual = Curve::new(&age, Shape::Age, started, self.calm_end).highest().1;
+        (usual < HICCUP).then(|| Backlog::new(Cow::Owned(age), Shape::Age, usual + usual / 4 + HICCUP))
     }
 
     /// The age of the oldest send without a result.
