@@ -227,7 +227,7 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
 pub fn redraw(folder: &Path, strict: StrictArgs, voice: &mut Voice) -> Exit {
     let results = Results::load(folder).map_err(refusal);
     match results.and_then(|results| output::save(&results, folder).map(|()| results).map_err(refusal)) {
-        Ok(results) => strict.report(Exit::AsExpected, &results.listing(), voice),
+        Ok(results) => strict.report(Exit::AsExpected, verdict(&results), &results.listing(), voice),
         Err(error) => report(&error, voice),
     }
 }
@@ -242,6 +242,10 @@ fn conclude(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut 
     if let Some(line) = publish.index_line() {
         voice.say(line);
     }
+    verdict(results)
+}
+
+fn verdict(results: &Results) -> Exit {
     match (results.has_failed(), results.is_inconclusive()) {
         (true, _) => Exit::Violation,
         (false, true) => Exit::Inconclusive,

@@ -50,7 +50,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     }
     let refusal = folder::check(folder).err();
     if let Some(error) = &refusal
-        && args.baseline.is_given()
+        && (args.baseline.is_given() || args.strict.strict)
     {
         voice.report(error.render());
         return Ok(Exit::Usage);
@@ -68,10 +68,12 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     let (mut kept, mut drawn, mut without_events) = (Kept::default(), 0, 0);
     let mut metrics = Exposition::default();
     let mut of_trials = Listing::default();
+    let mut stored = Exit::AsExpected;
     for path in &trials {
         let result = Trial::load(path).and_then(|trial| {
             let record = trial.record();
             of_trials.add(&record.scenario, record.details.requirements.clone());
+            stored = stored.or_worse(Exit::of(record.verdict));
             // Otherwise `folder` is not that of the trial's run, but above or below it.
             if *path
                 == folder
@@ -133,9 +135,11 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         }
         None => {}
     }
-    let requirements = match &summary {
-        Some(summary) => summary.requirements(),
-        None => of_trials,
+    let (stored, requirements) = match &summary {
+        Some(summary) => (super::summary::exit(summary), summary.requirements()),
+        // The trials that a run has kept say nothing about its others.
+        None if !kept.scenarios.is_empty() => (stored.or_worse(Exit::Inconclusive), of_trials),
+        None => (stored, of_trials),
     };
     let last = match summary.is_some() || !kept.scenarios.is_empty() {
         true => {
@@ -155,7 +159,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             .filter(|_| drawn > 0),
     };
     last.into_iter().for_each(|line| voice.remark(line));
-    Ok(args.strict.report(exit, &requirements, voice))
+    Ok(args.strict.report(exit, stored, &requirements, voice))
 }
 
 fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {

@@ -25,12 +25,17 @@ impl StrictArgs {
         }
     }
 
-    /// The same for `trial report`, which gives no verdict on the trials. It says what makes it exit with 2.
-    pub fn report(self, exit: Exit, requirements: &Listing, voice: &mut Voice) -> Exit {
-        if self.strict {
-            say_not_checked(requirements, voice);
+    /// The same for `trial report`. Only with the flag does it also exit with the `stored` verdict of the trials.
+    pub fn report(self, exit: Exit, stored: Exit, requirements: &Listing, voice: &mut Voice) -> Exit {
+        if !self.strict {
+            return exit;
         }
-        self.exit(exit, requirements)
+        say_not_checked(requirements, voice);
+        let exit = self.exit(exit.or_worse(stored), requirements);
+        if let Some(line) = last_line(exit, requirements) {
+            voice.say(line);
+        }
+        exit
     }
 }
 

@@ -14,6 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     merged_shards_check_what_one_of_them_could_not,
     a_resumed_sweep_remembers_what_was_not_checked,
     a_latency_is_not_checked_while_records_wait,
+    a_strict_report_repeats_the_stored_verdict,
     a_skipped_scenario_is_not_checked,
     a_trigger_that_never_fired_is_not_checked,
     a_drill_judges_counts_and_names_what_it_did_not_try,
@@ -187,6 +188,21 @@ fn a_latency_is_not_checked_while_records_wait(place: &Place) {
     place.write("a.toml", &scenario.replace("14s", "20s"));
     let said = place.real("run a.toml --seed 0 --strict").ended(2);
     said.prints("records were still waiting for billing");
+}
+
+fn a_strict_report_repeats_the_stored_verdict(place: &Place) {
+    place.write("a.toml", &format!("forbid = ['out-of-order']\n{POOL}"));
+    place.real("run a.toml --seed 0 --out out").ended(1);
+    place.real("report out").ended(0);
+    place.real("report out --strict").ended(1);
+    place.real("report out/a/0 --strict").ended(1);
+
+    place.write("a.toml", UNREAD);
+    place.real("run a.toml --seed 0 --keep --out passed").ended(0);
+    place.real("report passed --strict").ended(0);
+    place.write("a.toml", "durration = '1s'");
+    place.real("run a.toml --out passed").ended(64);
+    place.real("report passed --strict").ended(2);
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {
