@@ -53,6 +53,9 @@ pub struct RunSummary {
     /// The selected scenarios of which no trial ran, each with the reason.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub not_run: Requirements,
+    /// For a shard of a run, a hash of all scenarios and seeds that the shards divide. Absent before 0.11.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selection: Option<String>,
 }
 
 /// What came of one scenario.

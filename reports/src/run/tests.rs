@@ -50,6 +50,7 @@ fn run(scenarios: Vec<ScenarioSummary>) -> RunSummary {
         not_deterministic: Vec::new(),
         shards: Vec::new(),
         missing_shards: Vec::new(),
+        selection: None,
         not_run: Default::default(),
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use reports::requirements::{Kind, Requirement, Requirements};
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::sweep::failures::counted;
+use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::KeepError;
 use sim_programs::{LoadError, programs};
 use sim_scenario::scenario::{Expectation, Scenario, Time};
@@ -32,6 +33,8 @@ pub struct RunPlan {
     pub mode: Mode,
     /// The part of them that is run.
     pub shard: Option<Shard>,
+    /// With a shard, a hash of all scenarios and seeds that the shards divide.
+    pub selection: Option<String>,
     /// How many trials are run at the same time.
     pub jobs: usize,
     /// Whether the first failure ends it.
@@ -355,6 +358,14 @@ fn asked_seeds(
 /// The plan that follows from the flags which all sweeps share.
 fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out: Option<PathBuf>) -> RunPlan {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
+    let selection = args.shard.map(|_| {
+        let mut parts = Vec::new();
+        for loaded in &selected {
+            let seeds = seeds.as_ref().unwrap_or(&loaded.scenario.seeds);
+            parts.push(format!("{} {seeds:?}", identity::scenario_key(loaded)));
+        }
+        identity::hash(parts.iter().map(String::as_str))
+    });
     let selected = selected.into_iter().enumerate();
     let scenarios = selected.map(|(place, loaded)| {
         let seeds = seeds.clone().unwrap_or_else(|| loaded.scenario.seeds.clone());
@@ -373,6 +384,7 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
         scenarios: scenarios.collect(),
         mode,
         shard: args.shard,
+        selection,
         fail_fast: args.fail_fast && !args.no_fail_fast,
         out: out.or_else(|| args.profile.map(|_| PathBuf::from(CI_FOLDER))),
         plain: args.profile.is_some(),

@@ -294,6 +294,7 @@ impl Kept {
             not_deterministic: Vec::new(),
             shards: Vec::new(),
             missing_shards: Vec::new(),
+            selection: None,
             not_run: Default::default(),
         }
     }

@@ -15,6 +15,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     the_shards_of_a_run_are_the_whole,
     a_merge_names_missing_shards,
     #[ignore = "long"]
+    a_merge_refuses_shards_of_different_selections,
     a_merge_gathers_the_files_of_failures,
     a_run_for_a_time_takes_further_seeds,
     a_run_leaves_summaries,
@@ -136,6 +137,23 @@ fn a_merge_names_missing_shards(place: &Place) {
         let said = place.trial(&format!("merge {folders}")).ended(64);
         assert!(said.err.contains(error), "{}", said.err);
     }
+}
+
+fn a_merge_refuses_shards_of_different_selections(place: &Place) {
+    place.scenario("a", "nothing", "");
+    place.trial("run scenarios --seeds 0..4 --shard 1/2 --out s1").ended(0);
+    for (flags, exit) in [("0..4", 0), ("100..104", 64), ("0..4 --set duration=7s", 64)] {
+        place
+            .trial(&format!("run scenarios --shard 2/2 --out s2 --seeds {flags}"))
+            .ended(0);
+        place.trial("merge s1 s2 --shards 2").ended(exit);
+    }
+    place.scenario("b", "nothing", "");
+    place.trial("run scenarios --seeds 0..4 --shard 2/2 --out s2").ended(0);
+    place
+        .trial("merge s1 s2")
+        .ended(64)
+        .prints("a shard of other scenarios");
 }
 
 fn a_merge_gathers_the_files_of_failures(place: &Place) {

@@ -162,6 +162,7 @@ impl Confirmation<'_> {
             not_deterministic: Vec::new(),
             shards: Vec::new(),
             missing_shards: Vec::new(),
+            selection: None,
             not_run: Default::default(),
         }
     }

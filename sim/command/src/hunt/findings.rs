@@ -250,6 +250,7 @@ impl<'a> Findings<'a> {
             not_deterministic: self.differences.values().cloned().collect(),
             shards: shard.map(Shard::numbers).into_iter().collect(),
             missing_shards: Vec::new(),
+            selection: None,
         }
     }
 

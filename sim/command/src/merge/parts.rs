@@ -27,6 +27,8 @@ pub enum PartsError {
     OtherRun(PathBuf, u16),
     #[error("{0} has shard {1}, which another folder has too")]
     Twice(PathBuf, u16),
+    #[error("{0} is a shard of other scenarios, settings or seeds than the folders before it")]
+    OtherSelection(PathBuf),
 }
 
 impl Parts {
@@ -51,7 +53,14 @@ impl Parts {
                 }
             }
             match &mut whole {
-                Some(whole) => whole.merge(part, folder)?,
+                Some(whole) => {
+                    let selection = part.selection.clone();
+                    whole.merge(part, folder)?;
+                    if selection.is_some() && whole.selection.is_some() && selection != whole.selection {
+                        return Err(PartsError::OtherSelection(folder.clone()));
+                    }
+                    whole.selection = whole.selection.take().or(selection);
+                }
                 None => whole = Some(part),
             }
             finished.push(folder.clone());
@@ -87,6 +96,7 @@ impl PartsError {
             PartsError::Summary(RunError::OtherBuild { .. }) => "run all shards with one program",
             PartsError::Summary(RunError::Overlap { .. }) | PartsError::Twice(..) => "give each shard once",
             PartsError::Nothing => "give the shards' `--out` folders, once the shards have finished",
+            PartsError::OtherSelection(_) => "run every shard with the same files and arguments, apart from `--shard`",
             PartsError::OtherRun(..) => "give only the shards of one run, and their number as `--shards`",
         }
     }

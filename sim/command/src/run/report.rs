@@ -257,6 +257,7 @@ impl Run<'_> {
             not_deterministic: not_deterministic.collect(),
             shards: plan.shard.map(Shard::numbers).into_iter().collect(),
             missing_shards: Vec::new(),
+            selection: plan.selection.clone(),
             not_run: plan.skipped.clone(),
         }
     }
