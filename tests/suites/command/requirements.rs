@@ -15,6 +15,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_resumed_sweep_remembers_what_was_not_checked,
     a_latency_is_not_checked_while_records_wait,
     a_strict_report_repeats_the_stored_verdict,
+    a_baseline_names_the_counts_that_this_run_lacks,
     a_skipped_scenario_is_not_checked,
     a_trigger_that_never_fired_is_not_checked,
     a_drill_judges_counts_and_names_what_it_did_not_try,
@@ -203,6 +204,16 @@ fn a_strict_report_repeats_the_stored_verdict(place: &Place) {
     place.write("a.toml", "durration = '1s'");
     place.real("run a.toml --out passed").ended(64);
     place.real("report passed --strict").ended(2);
+}
+
+fn a_baseline_names_the_counts_that_this_run_lacks(place: &Place) {
+    let scenario = format!("{UNREAD}workers = [{{ name = 'billing', topics = ['orders'] }}]");
+    place.write("a.toml", &scenario.replace("5s", "15s"));
+    place.real("run a.toml --out base").ended(0);
+    let said = place.real("run a.toml --set evidence=wire --out change --baseline base");
+    said.prints("skipped in billing is not compared: it is unknown in this run");
+    let said = place.real("run a.toml --set workers=[] --out change --baseline base");
+    said.prints("group billing had ");
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {

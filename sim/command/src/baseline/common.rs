@@ -5,7 +5,7 @@ use reports::figures::Figure;
 use reports::latency::Span;
 use reports::summary::SummaryRow;
 
-use super::parts::Side;
+use super::parts::{Part, Side};
 use super::quantity::{Kind, Quantity};
 use super::records::{self, Format};
 use super::samples::Samples;
@@ -58,6 +58,7 @@ pub(super) fn figures(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64, n
             Err(why) => notes.push(format!("{} is not compared: {why}", quantity.name())),
         }
     }
+    notes.extend(rows.vanished());
     if lacks_parts {
         notes.push(format!(
             "outage, peak lag and recovery are not compared for each topic and group: {} is from before 0.11.0",
@@ -84,6 +85,29 @@ impl<'a> Rows<'a> {
 
     fn sides(&self) -> [(&'a SummaryRow, Side); 2] {
         [(self.baseline, Side::Baseline), (self.run, Side::Run)]
+    }
+
+    /// Notes on the topics and groups whose records the baseline counted, and this run does not.
+    fn vanished(&self) -> Vec<String> {
+        let (before, after) = (&self.baseline.details.account, &self.run.details.account);
+        let mut notes = Vec::new();
+        for (kind, count, parts) in [
+            ("topic", Count::Acknowledged, Part::all(&before.topics, &after.topics)),
+            ("group", Count::Processed, Part::all(&before.groups, &after.groups)),
+        ] {
+            for part in parts {
+                let [before, after] = self
+                    .sides()
+                    .map(|(row, side)| records::total(row, count, part.names(side)));
+                if before.records > 0 && after.records == 0 {
+                    let count = count.name();
+                    notes.push(format!(
+                        "{kind} {part} had {before} {count} in the baseline, but {after} in this run"
+                    ));
+                }
+            }
+        }
+        notes
     }
 
     /// The error says why the figure cannot be compared.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Count;
+use reports::account::{Amount, Count};
 use reports::figures::{Figure, Figures};
 use reports::latency::Span;
 use reports::numbers::{decimal, time};
@@ -73,8 +73,26 @@ impl Quantity {
             let parts = if records::is_of_topics(count) { &topics } else { &groups };
             all.extend(of_each(Kind::Records(count), parts));
         }
-        all.retain(|quantity| quantity.is_shown_by(baseline, Side::Baseline) || quantity.is_shown_by(run, Side::Run));
+        all.retain(|quantity| {
+            quantity.is_shown_by(baseline, Side::Baseline)
+                || quantity.is_shown_by(run, Side::Run)
+                || quantity.has_become_unknown(baseline, run)
+        });
         all
+    }
+
+    /// Whether it is a count that the baseline knows, and this run does not.
+    fn has_become_unknown(&self, baseline: &SummaryRow, run: &SummaryRow) -> bool {
+        let (Kind::Records(count), Some(part)) = (&self.kind, &self.part) else {
+            return false;
+        };
+        let before = part.names(Side::Baseline);
+        let was_counted = baseline
+            .details
+            .account
+            .amounts(*count)
+            .any(|(name, amount)| amount.is_exact && before.iter().any(|known| known == name));
+        was_counted && records::total(run, *count, part.names(Side::Run)) == Amount::UNKNOWN
     }
 
     fn is_shown_by(&self, row: &SummaryRow, side: Side) -> bool {
