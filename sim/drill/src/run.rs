@@ -118,7 +118,6 @@ impl Drill {
         }
         let mut treatments = Vec::new();
         let limits = idle_limits(&base, "no single failure was tried with it");
-        requirements.merge(limits.clone());
         for ((row, judged), planned) in judged(Purpose::Failures, &cases, trials).into_iter().zip(&planned) {
             // A case also has the drill's own criteria, which its row shows.
             for requirement in judged.iter().filter(|one| limits.get(one.kind, &one.name).is_some()) {
@@ -131,6 +130,11 @@ impl Drill {
                 ..row
             };
             treatments.push(Treatment::new(&base, &planned.failure, row));
+        }
+        for limit in limits.iter() {
+            if requirements.get(limit.kind, &limit.name).is_none() {
+                requirements.set(limit.clone());
+            }
         }
         if !options.no_cures {
             for _ in 0..ROUNDS {

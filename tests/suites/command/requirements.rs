@@ -255,7 +255,7 @@ fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
         .real(&format!("{drill},zone-crash --set forbid=['skipped']"))
         .ended(0);
     said.prints("not checked: failure zone-crash: it does not apply")
-        .prints("not checked: forbid skipped");
+        .prints("not checked: forbid skipped: the scenario has no consumer");
     assert_eq!(said.last_line(), "passed; 2 requirements not checked");
     assert_eq!(place.text("junit.xml").matches("<skipped").count(), 2);
     assert!(place.text("out/drill.md").contains("2 requirements not checked"));
