@@ -244,11 +244,13 @@ fn required_hint(name: &str) -> String {
     if Weakness::from_name(name).is_some() {
         return check_hint(name);
     }
-    if let Some(near) = nearest(name, counts().chain(Check::names())) {
-        return format!("did you mean `{near}`?");
+    let all = Vec::from_iter(counts()).join(", ");
+    match nearest(name, counts().chain(Check::names())) {
+        Some(near) if Count::from_name(near).is_some() => format!("did you mean `{near}`?"),
+        // A check with a similar name may be about something else: `txn-order` is near `disorder`.
+        Some(near) => format!("did you mean `{near}`? If not, the counts are {all}"),
+        None => format!("the counts are {all}; `trial list checks` lists the checks"),
     }
-    let counts = Vec::from_iter(counts()).join(", ");
-    format!("the counts are {counts}; `trial list checks` lists the checks")
 }
 
 /// The way out when no check has this name.
