@@ -75,7 +75,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
-use sim_history::offered::OfferedLoad;
+use sim_history::history::OfferedLoad;
 use sim_history::{clocks, history, mark, units, words};
 use sim_scenario::scenario;
 

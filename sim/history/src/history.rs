@@ -19,15 +19,17 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicP
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::offered::OfferedLoad;
 use crate::units::show_seconds;
 
 mod exchange;
+mod offered;
 mod share;
 mod thread_stall;
 mod transaction;
 
 pub use exchange::{Exchange, ExchangeStep};
+#[doc(hidden)]
+pub use offered::{OfferedLoad, Unsent};
 pub use share::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep};
 pub use thread_stall::ThreadStall;
 pub use transaction::{Decision, TransactionNumber, TransactionStep, Transactional, Transformed};

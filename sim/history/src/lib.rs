@@ -9,8 +9,6 @@ pub mod curve;
 pub mod disks;
 pub mod history;
 pub mod mark;
-#[doc(hidden)]
-pub mod offered;
 pub mod requests;
 pub mod sparse;
 #[doc(hidden)]

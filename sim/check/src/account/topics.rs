@@ -7,7 +7,7 @@ use broker_core::protocol::Acks;
 use broker_core::sorted::SortedMap;
 use broker_core::types::ProducerId;
 use reports::account::{Account, Amount, Count, Topic};
-use sim_history::offered::OfferedLoad;
+use sim_history::history::OfferedLoad;
 
 use super::Marks;
 use super::losses::cause_of_loss;

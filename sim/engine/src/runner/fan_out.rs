@@ -6,7 +6,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Checks;
-use sim_history::offered::OfferedLoad;
+use sim_history::history::OfferedLoad;
 
 use super::own_checks::OwnWatch;
 use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid};

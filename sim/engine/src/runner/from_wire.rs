@@ -7,7 +7,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Derived;
-use sim_history::offered::OfferedLoad;
+use sim_history::history::OfferedLoad;
 
 use super::fan_out::FanOut;
 use crate::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid};

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use reports::record::{FaultBand, GroupSeries, NodeUsage, RunRecord, SCHEMA_VERSION, Totals};
-use sim_history::offered::OfferedLoad;
+use sim_history::history::OfferedLoad;
 
 use super::outcome::{Outcome, Signature};
 use crate::history::SimTime;

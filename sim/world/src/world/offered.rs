@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use reports::account::Cause;
-use sim_history::offered::OfferedLoad;
+use sim_history::history::OfferedLoad;
 
 use super::engine::World;
 use crate::history::SimTime;

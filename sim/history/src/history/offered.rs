@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use reports::account::Cause;
 
-use crate::history::SimTime;
+use super::SimTime;
 
 /// The load of one trial.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
