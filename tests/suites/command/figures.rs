@@ -205,6 +205,10 @@ fn figures_of_a_gap_include_sends_that_failed_for_good(place: &Place) {
         config = { "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000 }"#;
     let line = run(place, scenario, 1);
     assert!((7_000.0..10_000.0).contains(&measure(&line, 0)), "{line}");
+    // Without keys or retries, sends fail one by one, and nothing waits in between.
+    let at_once = scenario.replace(r#"keys = { distribution = "uniform", count = 5 }"#, "");
+    let line = run(place, &at_once.replace("config = {", "config = { retries = 0,"), 1);
+    assert!(measure(&line, 0) > 6_000.0, "{line}");
 }
 
 fn figures_of_recovery_do_not_end_with_a_deletion(place: &Place) {

@@ -168,6 +168,7 @@ impl Series {
                     self.recoveries_in(measure, until)?.iter().map(time).collect(),
                 ));
             }
+            Quantity::Gap => self.gaps(exact, name)?,
             quantity if quantity.reading() == Reading::Time => self.times.of(quantity, name)?,
             quantity => {
                 // The counts of a series that was built from samples reach to the end of its last bucket.
@@ -181,6 +182,23 @@ impl Series {
         };
         let (from, until) = (SimTime::after(measure.from), SimTime::after(until));
         Some(Values::Times(times_in(&times, from, until)))
+    }
+
+    /// The gaps that a write ended, and those in which sends failed; none if there were no sends to judge.
+    fn gaps(&self, exact: &Exact, topic: Option<&str>) -> Option<Vec<Time>> {
+        let mut gaps = self.times.of(Quantity::Gap, topic).unwrap_or_default();
+        for (name, sends) in &exact.sends {
+            if topic.is_none_or(|topic| topic == name) {
+                for (since, until) in &sends.failed_outages {
+                    gaps.extend(Time::between(
+                        since.seconds().max(self.conditions.warm_up),
+                        until.seconds(),
+                    ));
+                }
+            }
+        }
+        gaps.sort_by_key(|gap| gap.at);
+        (!gaps.is_empty()).then_some(gaps)
     }
 
     /// The recoveries from the faults that began in a measure's period.

@@ -41,6 +41,8 @@ pub(super) struct TopicSends {
     pub overdue: Waits,
     /// The running total of the sends that failed, or ended with an unknown outcome.
     pub failures: Steps,
+    /// The start of each outage in which sends failed, and its last failure.
+    pub failed_outages: SortedMap<SimTime, SimTime>,
     /// From when to when the earliest sends waited for the first writes of their partitions.
     pub start_up: Option<(SimTime, SimTime)>,
     /// When the last send of that time was acknowledged.
@@ -182,6 +184,7 @@ impl TopicSends {
                 .unwrap_or(sent),
         };
         let since = in_partition.min(self.whole.extend(sent, now));
+        self.failed_outages.insert(since, now);
         self.waits.add(sent.min(since), now);
         self.note_outage(since, now);
     }

@@ -217,14 +217,7 @@ impl Stopwatch {
     }
 
     /// All that it has taken.
-    pub fn finish(mut self) -> Times {
-        // No later write has ended these gaps, so they last until their last failure.
-        for (partition, wait) in self.waits.iter() {
-            if let Some((since, last_failure)) = wait.failed {
-                self.taken
-                    .add(Quantity::Gap, None, (partition.topic, None), last_failure, &[since]);
-            }
-        }
+    pub fn finish(self) -> Times {
         let name = |topic: TopicId| {
             let known = self.topics.get(&topic);
             known.map_or_else(|| topic.to_string(), ToString::to_string)
