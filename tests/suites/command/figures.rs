@@ -141,9 +141,13 @@ fn figures_of_latency_run_across_a_retry_topic(place: &Place) {
         dead_letter_topic = "dlq"
         service = "site""#;
     let line = run(place, scenario, 1);
-    for index in 0..3 {
+    for index in 0..2 {
         assert!((19_000.0..27_000.0).contains(&measure(&line, index)), "{line}");
     }
+    // The last retry is first polled up to a backoff before it is due.
+    assert!((14_000.0..=measure(&line, 0)).contains(&measure(&line, 2)), "{line}");
+    let polls = line["latencies"]["end_to_end"]["count"].as_u64();
+    assert!(polls <= line["records_acked"].as_u64(), "{line}");
     assert!(measure(&line, 3) < 1_000.0, "{line}");
 }
 

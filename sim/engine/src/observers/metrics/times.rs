@@ -1,5 +1,7 @@
 //! How long records take, and how long partitions take none.
 
+use std::collections::BTreeSet;
+
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
@@ -33,6 +35,8 @@ pub(crate) struct Stopwatch {
     unprocessed: IndexedMap<(NodeId, TopicPartition), Wait>,
     /// The first node of the same name, for each.
     first_of_name: IndexedMap<NodeId, NodeId>,
+    /// The retries that each program has received. It polls one again and again until it is due.
+    polled_retries: BTreeSet<(Option<NodeId>, Option<Uid>)>,
     /// The send times of the records of one batch. The buffer is reused.
     batch: Vec<SimTime>,
 }
@@ -112,6 +116,7 @@ impl Stopwatch {
             warm_up,
             first_of_name,
             batch: Vec::new(),
+            polled_retries: BTreeSet::new(),
             unprocessed: IndexedMap::new(),
             programs,
             topics: SortedMap::new(),
@@ -189,7 +194,10 @@ impl Stopwatch {
                 };
                 if life.first_topic.is_none() {
                     self.batch.push(life.offered);
-                } else {
+                } else if self
+                    .polled_retries
+                    .insert((self.first_of_name.get(&process).copied(), record.uid))
+                {
                     self.taken
                         .add(LATENCY, Some(process), (topic, life.first_topic), now, &[life.offered]);
                 }
