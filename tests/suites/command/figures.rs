@@ -27,6 +27,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     figures_of_waits_include_those_that_outlast_their_period,
     figures_of_a_gap_include_sends_that_failed_for_good,
     figures_of_recovery_do_not_end_with_a_deletion,
+    figures_of_throughput_leave_out_aborted_work,
     figures_of_producers_leave_out_probes,
     figures_of_an_unfinished_recovery_meet_no_bound,
     figures_of_a_recovery_after_the_producers_stop_meet_no_bound,
@@ -223,6 +224,30 @@ fn figures_of_recovery_do_not_end_with_a_deletion(place: &Place) {
         ]"#;
     let recoveries = figures(&run(place, &format!("{SHOP}{more}"), 0)).recoveries;
     assert!((16.0..19.0).contains(&recoveries[0].seconds), "{recoveries:?}");
+}
+
+fn figures_of_throughput_leave_out_aborted_work(place: &Place) {
+    let scenario = r#"
+        duration = "20s"
+        settle = "10s"
+        warm_start = true
+        topics = [{ name = "orders" }, { name = "invoices" }]
+        producers = [{ name = "shop", topic = "orders", rate = 10 }]
+        [[workers]]
+        name = "billing"
+        topics = ["orders"]
+        program = "transform"
+        output_topic = "invoices"
+        commit = "transaction"
+        transactions.abort_rate = RATE"#;
+    for (rate, expected) in [("0.0", 7.0..13.0), ("1.0", 0.0..0.1)] {
+        place.write("shop.toml", &scenario.replace("RATE", rate));
+        let line = place.real("run shop.toml --seed 0 --json --no-keep").json().remove(0);
+        assert!(
+            expected.contains(&figures(&line).useful_throughput.expect("a rate")),
+            "{line}"
+        );
+    }
 }
 
 fn figures_of_producers_leave_out_probes(place: &Place) {

@@ -5,7 +5,7 @@
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::PositionReset;
-use broker_core::types::{GroupId, NodeId, Offset};
+use broker_core::types::{GroupId, NodeId, Offset, TopicId};
 use reports::account::{self, Account, Amount, Cause, Count};
 
 use super::Marks;
@@ -14,7 +14,7 @@ use super::skips::{Omissions, Reader, Skips};
 use super::topics::removed_before_loss;
 use super::undone::{Attempts, is_due_again};
 use crate::contract::Contract;
-use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, Uid};
+use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, SimTime, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::placement::PlacedBatch;
@@ -86,7 +86,8 @@ impl Readers {
         match ended.outcome {
             ProcessOutcome::Processed => {
                 let work = grown(&mut self.groups, group);
-                work.attempts.processed(model, node, original);
+                work.attempts
+                    .processed(model, node, (original, at.time, read_at.0.topic));
                 if work.add(model, at, original, &mut self.marks) && !self.salting_nodes.is_empty() {
                     let record = Processed {
                         uid: original,
@@ -136,6 +137,16 @@ impl Readers {
         let original = retry.map_or(uid, |retry| retry.input);
         let work = self.groups.get(group.index);
         work.is_some_and(|work| work.processed.contains(original))
+    }
+
+    /// When, and from which topic, a group first processed each input whose transactions were all aborted.
+    pub fn undone(&self, model: &Model, group: &Group) -> Vec<(SimTime, TopicId)> {
+        let attempts = self.groups.get(group.index).map(|work| work.attempts.undone(model));
+        attempts
+            .into_iter()
+            .flatten()
+            .map(|(_, time, topic)| (time, topic))
+            .collect()
     }
 
     fn gave_up(&mut self, model: &Model, group: &GroupId, uid: Uid) {
@@ -265,7 +276,7 @@ impl Readers {
 
     fn count_group(&mut self, model: &Model, nodes: &Nodes, group: &Group, is_drained: bool) -> account::Group {
         let work = grown(&mut self.groups, group.index);
-        for uid in core::mem::take(&mut work.attempts).undone(model) {
+        for (uid, ..) in work.attempts.undone(model) {
             work.processed.remove(uid);
             work.repeated.remove(uid);
         }

@@ -1,8 +1,8 @@
 //! What workers with `commit = "transaction"` process counts only if a transaction commits it.
 
-use broker_core::types::{NodeId, Offset};
+use broker_core::types::{NodeId, Offset, TopicId};
 
-use crate::history::{TransactionNumber, Uid};
+use crate::history::{SimTime, TransactionNumber, Uid};
 use crate::model::groups::Group;
 use crate::model::uid_set::UidSet;
 use crate::model::{Harm, Model, Partition};
@@ -11,13 +11,17 @@ use crate::scenario::CommitMode;
 /// Each time that a group has processed an input, by what decides whether that counts.
 #[derive(Default)]
 pub(super) struct Attempts {
-    in_transactions: Vec<(TransactionNumber, Uid)>,
+    in_transactions: Vec<(TransactionNumber, Attempt)>,
     without_transaction: UidSet,
 }
 
+/// An input that was processed, with when, and the topic that it was read from.
+pub(super) type Attempt = (Uid, SimTime, TopicId);
+
 impl Attempts {
     #[inline]
-    pub fn processed(&mut self, model: &Model, node: NodeId, input: Uid) {
+    pub fn processed(&mut self, model: &Model, node: NodeId, attempt: Attempt) {
+        let (input, ..) = attempt;
         if input >= model.sends.next_uid() {
             return;
         }
@@ -26,25 +30,30 @@ impl Attempts {
             && is_transactional(model, node)
             && let Some(transaction) = newest_first.find(|of| model.groups.workers.is_one_program(of.node, node))
         {
-            self.in_transactions.push((transaction.number, input));
+            self.in_transactions.push((transaction.number, attempt));
         } else {
             self.without_transaction.insert(input);
         }
     }
 
-    /// The inputs that were processed only in transactions that did not commit.
-    pub fn undone(self, model: &Model) -> Vec<Uid> {
-        let mut done = self.without_transaction;
+    /// The first attempt at each input that was processed only in transactions that did not commit.
+    pub fn undone(&self, model: &Model) -> Vec<Attempt> {
+        let mut settled = UidSet::default();
         for attempts in self.in_transactions.chunk_by(|one, next| one.0 == next.0) {
             let transaction = &model.transactions.begun[&attempts[0].0];
             if transaction.is_committed(model) {
-                for (_, input) in attempts {
-                    done.insert(*input);
+                for (_, (input, ..)) in attempts {
+                    settled.insert(*input);
                 }
             }
         }
-        let inputs = self.in_transactions.into_iter().map(|(_, input)| input);
-        inputs.filter(|input| !done.contains(*input)).collect()
+        let mut undone = Vec::new();
+        for &(_, attempt @ (input, ..)) in &self.in_transactions {
+            if !self.without_transaction.contains(input) && settled.insert(input) {
+                undone.push(attempt);
+            }
+        }
+        undone
     }
 }
 

@@ -55,6 +55,8 @@ pub struct GroupHistory {
     pub tenures: Vec<Tenure>,
     /// Every node that received an assignment.
     pub members: SortedSet<NodeId>,
+    /// The work that aborted transactions undid for good: when each record was first processed, and its topic.
+    pub undone: Vec<(SimTime, TopicId)>,
     /// Whether any member is `read_committed`.
     pub reads_committed: bool,
 }
@@ -201,6 +203,7 @@ impl<'a> View<'a> {
             }
             let group = groups.entry(known.id.clone()).or_default();
             self.add_owners(group, &known.owners, end);
+            group.undone = self.0.counter.readers.undone(model, known);
             group.reads_committed = known.work.isolation == IsolationLevel::ReadCommitted;
             for partition in subscribed {
                 group.positions.entry(partition).or_default();

@@ -95,7 +95,15 @@ impl Groups {
             let name = id.to_string();
             let history = histories.remove(&id).unwrap_or_default();
             let positions = Vec::from_iter(history.positions.iter().map(Position::new));
-            if let Some(useful) = group.useful {
+            if let Some(mut useful) = group.useful {
+                let mut undone = ByTopic::new();
+                for (time, topic) in &history.undone {
+                    undone.entry(*topic).or_default().count(*time, 1);
+                }
+                for (topic, undone) in undone {
+                    let total = useful.entry(topic).or_default();
+                    *total = total.combine(&undone, |all, undone| all - undone);
+                }
                 let finished = Steps::sum(useful.values().chain([&group.retried, &group.given_up]));
                 readers.add_work(&name, &positions, useful, Some(finished), history.reads_committed);
             } else {
