@@ -298,7 +298,11 @@ fn causes(row: &SummaryRow, length: Length) -> Vec<String> {
         }
     }
     lines.extend(request_details(row));
-    lines.extend(row.measures.iter().map(|(measure, range)| measured(measure, range)));
+    lines.extend(
+        row.measures
+            .iter()
+            .map(|(measure, range)| measured(row, measure, range)),
+    );
     lines
 }
 
@@ -365,7 +369,7 @@ fn work(row: &SummaryRow) -> Option<String> {
 }
 
 /// A measure, its figures, and in how many trials it kept within its bounds.
-fn measured(measure: &str, range: &MeasuredRange) -> String {
+fn measured(row: &SummaryRow, measure: &str, range: &MeasuredRange) -> String {
     let shown = if range.is_time { numbers::time } else { numbers::decimal };
     let figures = match range.range {
         None => "never measured".to_owned(),
@@ -374,6 +378,10 @@ fn measured(measure: &str, range: &MeasuredRange) -> String {
     };
     if range.is_unbounded {
         return format!("{measure}: {figures}");
+    }
+    let mut unchecked = row.details.requirements.not_checked();
+    if unchecked.any(|one| one.kind == crate::requirements::Kind::Measure && one.name == measure) {
+        return format!("{measure}: {figures} · not checked");
     }
     let (met, trials) = (numbers::thousands(range.met), numbers::thousands(range.trials));
     format!("{measure}: {figures} · met in {met} of {trials}")

@@ -16,6 +16,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_latency_is_not_checked_while_records_wait,
     a_strict_report_repeats_the_stored_verdict,
     a_baseline_names_the_counts_that_this_run_lacks,
+    failed_sends_are_not_checked_from_the_wire,
     a_skipped_scenario_is_not_checked,
     a_trigger_that_never_fired_is_not_checked,
     a_drill_judges_counts_and_names_what_it_did_not_try,
@@ -214,6 +215,17 @@ fn a_baseline_names_the_counts_that_this_run_lacks(place: &Place) {
     said.prints("skipped in billing is not compared: it is unknown in this run");
     let said = place.real("run a.toml --set workers=[] --out change --baseline base");
     said.prints("group billing had ");
+}
+
+fn failed_sends_are_not_checked_from_the_wire(place: &Place) {
+    place.write(
+        "a.toml",
+        &format!("{UNREAD}measures = [{{ that = 'failed()', below = 1 }}]"),
+    );
+    place.real("run a.toml --seed 0 --strict").ended(0);
+    let said = place.real("run a.toml --seed 0 --strict --set evidence=wire").ended(2);
+    said.prints("the wire does not show the sends that fail");
+    assert!(!said.out.contains("met in"), "{}", said.out);
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {

@@ -185,10 +185,13 @@ impl Trial<'_> {
         (is_of_lag && had_nothing).then_some("the group had no record to read")
     }
 
-    /// Why a latency or a wait of consumers lacks its longest values, if it does.
+    /// Why a measure may lack values that would exceed its bound, if it may.
     fn why_too_low(&self, name: &str) -> Option<String> {
         let mut measures = self.scenario.measures.iter();
         let measure = measures.find(|measure| measure_name(measure) == name && measure.below.is_some())?;
+        if measure.quantity == Quantity::Failed && self.scenario.is_judged_from_wire() {
+            return Some("the wire does not show the sends that fail inside a producer".to_owned());
+        }
         let (EndToEndLatency | ProcessedLatency | Pause | Unowned) = measure.quantity else {
             return None;
         };
