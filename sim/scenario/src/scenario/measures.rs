@@ -315,7 +315,7 @@ impl Quantity {
             Whose::ProgramsOrTopic,
             Reading::Time,
             "ms",
-            "the longest time in which workers processed no record of a partition though one was waiting",
+            "the longest time in which workers finished no record of a partition though one was waiting",
         ),
         (
             Quantity::Unowned,
