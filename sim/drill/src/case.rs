@@ -97,6 +97,10 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
             unchecked.set(requirement.clone());
         }
     }
+    for name in scenario.expect.names() {
+        let requirement = Requirement::new(requirements::Kind::Expect, name);
+        unchecked.set(requirement.idle("it is about the file's own faults"));
+    }
     base
 }
 
