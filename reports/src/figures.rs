@@ -67,6 +67,9 @@ pub struct Figures {
 #[serde(default)]
 #[non_exhaustive]
 pub struct GroupFigures {
+    /// The distinct records that it processed per second, in the period of the trial's throughput.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub throughput: Option<f64>,
     /// The highest lag after start-up; absent if the group never had a partition.
     pub peak_lag: Option<u64>,
     /// The longest recovery of its lag and of the sends to its topics, in seconds; absent without faults.

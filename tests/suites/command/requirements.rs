@@ -17,6 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_strict_report_repeats_the_stored_verdict,
     a_baseline_names_the_counts_that_this_run_lacks,
     failed_sends_are_not_checked_from_the_wire,
+    a_baseline_fails_a_group_that_stops_reading_a_topic,
     a_skipped_scenario_is_not_checked,
     a_trigger_that_never_fired_is_not_checked,
     a_drill_judges_counts_and_names_what_it_did_not_try,
@@ -226,6 +227,30 @@ fn failed_sends_are_not_checked_from_the_wire(place: &Place) {
     let said = place.real("run a.toml --seed 0 --strict --set evidence=wire").ended(2);
     said.prints("the wire does not show the sends that fail");
     assert!(!said.out.contains("met in"), "{}", said.out);
+}
+
+fn a_baseline_fails_a_group_that_stops_reading_a_topic(place: &Place) {
+    let scenario = r#"duration = "20s"
+        warm_start = true
+        topics = [{ name = "orders" }, { name = "refunds" }]
+        producers = [{ name = "shop", topic = "orders", rate = 20 }, { name = "desk", topic = "refunds", rate = 5 }]
+        workers = [{ name = "billing", topics = ["orders", "refunds"] }]"#;
+    place.write("a.toml", scenario);
+    place.real("run a.toml --out base").ended(0);
+    place
+        .real("run a.toml --seeds 3..6 --out change --baseline base")
+        .ended(0);
+    place.write(
+        "a.toml",
+        &scenario.replace(r#"["orders", "refunds"]"#, r#"["refunds"]"#),
+    );
+    let said = place.real("run a.toml --out change --baseline base").ended(1);
+    said.prints("throughput in billing");
+    place.real("report change --strict").ended(1);
+    place
+        .real("merge change --strict")
+        .ended(2)
+        .prints("trial report --baseline");
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {

@@ -68,6 +68,7 @@ impl Quantity {
             all.extend(of_each(Kind::Figure(Figure::PeakLag), &groups));
             all.extend(of_each(Kind::Figure(Figure::Recovery), &groups));
             all.extend(of_each(Kind::NotRecovered, &groups));
+            all.extend(of_each(Kind::Figure(Figure::Throughput), &groups));
         }
         for &count in Count::ANOMALIES.iter().chain(Count::UNPROCESSED) {
             let parts = if records::is_of_topics(count) { &topics } else { &groups };
@@ -137,6 +138,7 @@ impl Quantity {
                         .filter_map(|name| self.kind.of_part(trial, name));
                     match self.kind {
                         Kind::Records(_) => Some(each.fold(0.0, |sum, records| sum + records)),
+                        Kind::Figure(Figure::Throughput) => each.reduce(|sum, rate| sum + rate),
                         _ => each.reduce(f64::max),
                     }
                 }
@@ -171,6 +173,7 @@ impl Kind {
             }
             Kind::Outage => trial.topics.get(name)?.longest_outage,
             Kind::Figure(Figure::PeakLag) => trial.groups.get(name)?.peak_lag.map(|records| records as f64),
+            Kind::Figure(Figure::Throughput) => trial.groups.get(name)?.throughput,
             Kind::Figure(Figure::Recovery) => trial.groups.get(name)?.recovery,
             Kind::NotRecovered => Some(f64::from(!trial.groups.get(name)?.is_recovered)),
             _ => None,

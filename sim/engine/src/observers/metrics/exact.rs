@@ -36,6 +36,8 @@ pub(super) struct Consumption {
     /// The running total of the records that their programs were done with, if they report that.
     pub finished: Option<Steps>,
     pub reads_committed: bool,
+    /// For each topic, the running total of the distinct records that they processed.
+    pub useful: Vec<Steps>,
     /// Their offsets, and for a share group its finished records. Any change is progress.
     pub progress: Vec<Steps>,
 }

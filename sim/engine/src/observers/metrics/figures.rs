@@ -8,7 +8,7 @@ mod recovery;
 mod start_up;
 mod sticky;
 
-use reports::figures::{Figures, GroupFigures, Recovery, TopicFigures};
+use reports::figures::{Figures, Recovery, TopicFigures};
 
 use super::curve::Curve;
 use super::exact::{Consumption, Exact};
@@ -122,6 +122,12 @@ impl<'a> Trial<'a> {
                 useful += rate(total) / *divisor as f64;
             }
             figures.useful_throughput = Some(rounded(useful));
+            for (name, consumption) in &self.exact.readers {
+                let group = figures.groups.entry(name.clone()).or_default();
+                group.throughput = Some(rounded(
+                    consumption.useful.iter().fold(0.0, |sum, total| sum + rate(total)),
+                ));
+            }
         }
     }
 
@@ -129,7 +135,7 @@ impl<'a> Trial<'a> {
         let producers = self.producer_backlogs();
         let mut consumers = Vec::new();
         for (name, consumption) in &self.exact.readers {
-            let mut group = GroupFigures::default();
+            let mut group = figures.groups.remove(name).unwrap_or_default();
             group.is_recovered = true;
             if let Some(lag) = self.lag(name) {
                 let (peak_at, peak) = Curve::level(lag.records, lag.started, self.exact.end).highest();

@@ -125,6 +125,7 @@ impl Readers<'_> {
             .iter()
             .map(|partition| self.names.topic(partition.topic))
             .collect();
+        let useful = Vec::from_iter(useful);
         let mut progress = Vec::new();
         for position in positions {
             progress.push(position.offsets.clone());
@@ -134,9 +135,10 @@ impl Readers<'_> {
             topics,
             finished,
             reads_committed,
+            useful: useful.iter().map(|(_, total)| total.clone()).collect(),
             progress,
         });
-        self.work.push((partitions, Vec::from_iter(useful)));
+        self.work.push((partitions, useful));
     }
 
     /// Fills in [`Exact::useful`] so that each topic counts once. `consumers` are the programs that read anything.
