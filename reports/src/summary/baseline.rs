@@ -12,6 +12,9 @@ use crate::table::{Cell, Table};
 pub struct BaselineVerdict {
     /// How many figures were judged. If it is 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
+    /// Whether figures were left out because one run does not know them, or is from an older release.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_partial: bool,
     /// A sentence for each figure that is worse.
     pub worse: Vec<String>,
     /// What was not compared, and what else the reader must know.

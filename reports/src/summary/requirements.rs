@@ -30,6 +30,8 @@ impl SummaryRow {
                 baseline.missed(verdict.worse.join("; "))
             } else if verdict.judged == 0 {
                 baseline.unknown([&[verdict.headline()], &verdict.notes[..]].concat().join("; "))
+            } else if verdict.is_partial {
+                baseline.unknown("some figures could not be compared, as the notes say")
             } else {
                 baseline
             });

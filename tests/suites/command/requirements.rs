@@ -212,7 +212,8 @@ fn a_baseline_names_the_counts_that_this_run_lacks(place: &Place) {
     let scenario = format!("{UNREAD}workers = [{{ name = 'billing', topics = ['orders'] }}]");
     place.write("a.toml", &scenario.replace("5s", "15s"));
     place.real("run a.toml --out base").ended(0);
-    let said = place.real("run a.toml --set evidence=wire --out change --baseline base");
+    let said = place.real("run a.toml --set evidence=wire --strict --out change --baseline base");
+    assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
     said.prints("skipped in billing is not compared: it is unknown in this run");
     let said = place.real("run a.toml --set workers=[] --out change --baseline base");
     said.prints("group billing had ");

@@ -27,6 +27,15 @@ struct Rows<'a> {
     is_same_format: bool,
 }
 
+/// Whether a figure is left out because a run is from an older release, or because this one no longer knows a count.
+pub(super) fn is_partial(baseline: &SummaryRow, run: &SummaryRow) -> bool {
+    let has_counts = !baseline.details.account.is_empty() || !run.details.account.is_empty();
+    has_counts && Format::of(baseline).min(Format::of(run)) < Format::V0_11
+        || Quantity::all(baseline, run)
+            .iter()
+            .any(|quantity| quantity.has_become_unknown(baseline, run))
+}
+
 /// Adds a note for each figure that is left out.
 pub(super) fn figures(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64, notes: &mut Vec<String>) -> Vec<Common> {
     let rows = Rows::new(baseline, run);

@@ -50,7 +50,10 @@ impl BaselineArgs {
     pub fn judge(&self, summary: &mut RunSummary) -> Option<Comparison> {
         let comparison = self.compare(summary)?;
         for ScenarioSummary { row, .. } in &mut summary.scenarios {
-            row.baseline = Some(comparison.verdict(|name| name == row.scenario));
+            let mut verdict = comparison.verdict(|name| name == row.scenario);
+            let stored = comparison::find(&self.baseline.as_ref()?.summary, &row.scenario);
+            verdict.is_partial = stored.is_some_and(|stored| common::is_partial(&stored.row, row));
+            row.baseline = Some(verdict);
         }
         Some(comparison)
     }

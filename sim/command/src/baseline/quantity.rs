@@ -83,7 +83,7 @@ impl Quantity {
     }
 
     /// Whether it is a count that the baseline knows, and this run does not.
-    fn has_become_unknown(&self, baseline: &SummaryRow, run: &SummaryRow) -> bool {
+    pub fn has_become_unknown(&self, baseline: &SummaryRow, run: &SummaryRow) -> bool {
         let (Kind::Records(count), Some(part)) = (&self.kind, &self.part) else {
             return false;
         };
