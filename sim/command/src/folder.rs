@@ -53,6 +53,20 @@ pub fn is_finished(folder: &Path) -> bool {
     (is_run(folder) || is_drill(folder)) && !is_marked_unfinished(folder)
 }
 
+pub fn is_worse_than_its_baseline(summary: &RunSummary) -> bool {
+    let mut verdicts = summary
+        .scenarios
+        .iter()
+        .filter_map(|scenario| scenario.row.baseline.as_ref());
+    verdicts.any(|verdict| verdict.is_worse())
+}
+
+/// Whether a folder's earlier baseline still stands. A run that was worse must not replace it, or a retry would pass.
+pub fn keeps_replaced_baseline(folder: &Path) -> bool {
+    is_finished(&folder.join(REPLACED_BASELINE))
+        && (!is_finished(folder) || RunSummary::load(folder).is_ok_and(|summary| is_worse_than_its_baseline(&summary)))
+}
+
 /// Must come before the summary is written, so that no moment shows the folder as finished.
 pub fn mark_unfinished(folder: &Path) -> Result<(), KeepError> {
     let path = folder.join(UNFINISHED);
@@ -100,12 +114,11 @@ pub fn of_baseline(path: &Path) -> PathBuf {
     }
 }
 
-/// Where `--baseline` is read from: a baseline stands until a run into its own folder has finished.
+/// Where `--baseline` is read from: a baseline stands until a run into its own folder has finished, and is no worse.
 pub fn stored_baseline(path: PathBuf) -> PathBuf {
     let folder = of_baseline(&path);
-    let replaced = folder.join(REPLACED_BASELINE);
-    if !is_finished(&folder) && is_finished(&replaced) {
-        replaced
+    if keeps_replaced_baseline(&folder) {
+        folder.join(REPLACED_BASELINE)
     } else {
         path
     }

@@ -42,11 +42,16 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         }
     };
     // A shard's comparison says nothing about the whole run.
+    let mut had_baseline = false;
     for scenario in &mut parts.whole.scenarios {
-        scenario.row.baseline = None;
+        had_baseline |= scenario.row.baseline.take().is_some();
     }
     let whole = &parts.whole;
-    let mut exit = summary::exit(whole);
+    let mut exit = summary::exit(whole).or_worse(args.strict.exit_of_stored(whole, &mut voice));
+    if had_baseline && args.strict.strict {
+        voice.say("not checked: a merge drops the comparisons of its parts; use `trial report --baseline` after it");
+        exit = exit.or_worse(Exit::Inconclusive);
+    }
     if args.shards.is_some() && !whole.missing_shards.is_empty() {
         exit = exit.or_worse(Exit::Inconclusive);
     }

@@ -136,7 +136,13 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         None => {}
     }
     let (stored, requirements) = match &summary {
-        Some(summary) => (super::summary::exit(summary), summary.requirements()),
+        Some(summary) => {
+            let mut stored = super::summary::exit(summary).or_worse(args.strict.exit_of_stored(summary, voice));
+            if folder::is_worse_than_its_baseline(summary) {
+                stored = stored.or_worse(Exit::Violation);
+            }
+            (stored, summary.requirements())
+        }
         // The trials that a run has kept say nothing about its others.
         None if !kept.scenarios.is_empty() => (stored.or_worse(Exit::Inconclusive), of_trials),
         None => (stored, of_trials),

@@ -118,7 +118,8 @@ impl Destinations {
         }
 
         let replaced = folder.join(REPLACED_BASELINE);
-        let becomes_replaced = self.is_baseline(folder) && folder::is_finished(folder);
+        let becomes_replaced =
+            self.is_baseline(folder) && folder::is_finished(folder) && !folder::keeps_replaced_baseline(folder);
         let is_replaced_needed = self.is_baseline(&replaced) || self.is_baseline(folder) && !becomes_replaced;
         if !is_replaced_needed && replaced.is_dir() {
             for file in [bands::FILE, run::FILE, stored::FILE] {

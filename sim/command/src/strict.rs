@@ -3,6 +3,7 @@
 use clap::Args;
 use reports::escape::terminal;
 use reports::requirements::{Listing, Status};
+use reports::run::RunSummary;
 
 use crate::exit::Exit;
 use crate::voice::Voice;
@@ -23,6 +24,17 @@ impl StrictArgs {
         } else {
             exit
         }
+    }
+
+    /// Whether a stored run fails for being too old to list its requirements.
+    pub fn exit_of_stored(self, summary: &RunSummary, voice: &mut Voice) -> Exit {
+        let mut numbers = summary.build.split(['.', '+']).map(|number| number.parse::<u32>().ok());
+        let version = numbers.next().flatten().zip(numbers.next().flatten());
+        if !self.strict || version.is_none_or(|version| version >= (0, 11)) {
+            return Exit::AsExpected;
+        }
+        voice.say("not checked: runs before 0.11.0 did not record which requirements were checked; run it again");
+        Exit::Inconclusive
     }
 
     /// The same for `trial report`. Only with the flag does it also exit with the `stored` verdict of the trials.
@@ -49,6 +61,7 @@ pub fn say_not_checked(requirements: &Listing, voice: &mut Voice) {
 /// `passed; 1 requirement not checked`. Only the commands that repeat a failure may follow it.
 pub fn last_line(exit: Exit, requirements: &Listing) -> Option<String> {
     let word = match exit {
+        Exit::AsExpected if requirements.count(Status::Missed) > 0 => "passed with known failures",
         Exit::AsExpected => "passed",
         Exit::Inconclusive => "inconclusive",
         // A failure that no requirement explains has been described already.

@@ -144,9 +144,11 @@ fn stale_results_that_are_the_baseline_stand_until_a_run_has_finished(place: &Pl
         run("--baseline out --set unknown=1").ended(64);
         assert_has_no_results(place);
     }
-    run("--baseline out --set workers.billing.processing=200ms")
-        .ended(1)
-        .prints("worse");
+    for _ in 0..2 {
+        run("--baseline out --set workers.billing.processing=200ms")
+            .ended(1)
+            .prints("worse");
+    }
     assert_eq!(place.text("out/.baseline/summary.json"), baseline);
     run("").ended(0);
     assert!(!place.0.join("out/.baseline").exists());
