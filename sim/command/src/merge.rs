@@ -10,6 +10,7 @@ use clap::CommandFactory as _;
 use reports::escape::terminal;
 use reports::run::ScenarioSummary;
 use reports::run::grid::Grid;
+use reports::summary::BaselineVerdict;
 use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::keep::{KeepError, copy_trial};
 use sim_programs::RECORDING;
@@ -42,16 +43,15 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         }
     };
     // A shard's comparison says nothing about the whole run.
-    let mut had_baseline = false;
     for scenario in &mut parts.whole.scenarios {
-        had_baseline |= scenario.row.baseline.take().is_some();
+        if let Some(verdict) = &mut scenario.row.baseline {
+            *verdict = BaselineVerdict::default();
+            let note = "a merge drops the comparisons of its parts; use `trial report --baseline` after it";
+            verdict.notes.push(note.to_owned());
+        }
     }
     let whole = &parts.whole;
     let mut exit = summary::exit(whole).or_worse(args.strict.exit_of_stored(whole, &mut voice));
-    if had_baseline && args.strict.strict {
-        voice.say("not checked: a merge drops the comparisons of its parts; use `trial report --baseline` after it");
-        exit = exit.or_worse(Exit::Inconclusive);
-    }
     if args.shards.is_some() && !whole.missing_shards.is_empty() {
         exit = exit.or_worse(Exit::Inconclusive);
     }

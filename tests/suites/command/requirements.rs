@@ -248,10 +248,9 @@ fn a_baseline_fails_a_group_that_stops_reading_a_topic(place: &Place) {
     let said = place.real("run a.toml --out change --baseline base").ended(1);
     said.prints("throughput in billing");
     place.real("report change --strict").ended(1);
-    place
-        .real("merge change --strict")
-        .ended(2)
-        .prints("trial report --baseline");
+    let said = place.real("merge change --strict --out merged").ended(2);
+    said.prints("trial report --baseline");
+    place.real("report merged --strict").ended(2);
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {
