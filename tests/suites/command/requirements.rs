@@ -215,7 +215,9 @@ fn a_baseline_names_the_counts_that_this_run_lacks(place: &Place) {
     let said = place.real("run a.toml --set evidence=wire --strict --out change --baseline base");
     assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
     said.prints("skipped in billing is not compared: it is unknown in this run");
-    let said = place.real("run a.toml --set workers=[] --out change --baseline base");
+    let said = place
+        .real("run a.toml --set workers=[] --strict --out change --baseline base")
+        .ended(2);
     said.prints("group billing had ");
 }
 

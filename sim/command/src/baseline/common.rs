@@ -27,10 +27,12 @@ struct Rows<'a> {
     is_same_format: bool,
 }
 
-/// Whether a figure is left out because a run is from an older release, or because this one no longer knows a count.
+/// Whether a figure is left out because a run is from an older release, or because this one lacks a count or a whole
+/// topic or group.
 pub(super) fn is_partial(baseline: &SummaryRow, run: &SummaryRow) -> bool {
     let has_counts = !baseline.details.account.is_empty() || !run.details.account.is_empty();
     has_counts && Format::of(baseline).min(Format::of(run)) < Format::V0_11
+        || !Rows::new(baseline, run).vanished().is_empty()
         || Quantity::all(baseline, run)
             .iter()
             .any(|quantity| quantity.has_become_unknown(baseline, run))
