@@ -18,6 +18,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_baseline_names_the_counts_that_this_run_lacks,
     failed_sends_are_not_checked_from_the_wire,
     a_baseline_fails_a_group_that_stops_reading_a_topic,
+    a_bound_that_leaves_out_the_harm_is_not_checked,
     a_skipped_scenario_is_not_checked,
     a_trigger_that_never_fired_is_not_checked,
     a_drill_judges_counts_and_names_what_it_did_not_try,
@@ -253,6 +254,37 @@ fn a_baseline_fails_a_group_that_stops_reading_a_topic(place: &Place) {
     let said = place.real("merge change --strict --out merged").ended(2);
     said.prints("trial report --baseline");
     place.real("report merged --strict").ended(2);
+}
+
+fn a_bound_that_leaves_out_the_harm_is_not_checked(place: &Place) {
+    let worker = "workers = [{ name = 'billing', topics = ['orders'], commit = 'auto' }]";
+    let lost_responses = "{ at = '10s', for = '2s', one_way = { from = 'leader of orders/0', to = 'client shop/1' } }";
+    for (requirement, harm, reason) in [
+        (
+            "measures = [{ that = 'failed()', below = 1 }]",
+            format!("faults = [{lost_responses}, {{ at = '11500ms', restart = 'client shop/1' }}]\n{worker}"),
+            "unknown outcome",
+        ),
+        (
+            "measures = [{ that = 'processed(billing).mean', above = 1 }]",
+            format!(
+                "faults = [{{ at = '12s', for = '1s', stop = 'client billing/1' }}]\n{}",
+                worker.replace("auto", "none")
+            ),
+            "repeated or aborted",
+        ),
+        (
+            "forbid = ['dead-lettered']",
+            worker.replace("commit", "poison = 0.5, commit"),
+            "count as `skipped`",
+        ),
+    ] {
+        let load = UNREAD.replace("5s", "20s");
+        place.write("a.toml", &format!("{load}{requirement}\n{worker}"));
+        place.real("run a.toml --seed 0 --strict").ended(0);
+        place.write("a.toml", &format!("{load}{requirement}\n{harm}"));
+        place.real("run a.toml --seed 0 --strict").ended(2).prints(reason);
+    }
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {

@@ -2,7 +2,7 @@
 //!
 //! The judgement knows only what was missed. Whatever was not missed is met only if the trial put it to the test.
 
-use reports::account::Count;
+use reports::account::{Cause, Count};
 use reports::requirements::{Kind, Requirement, Requirements, Status};
 use sim_check::Distinct;
 
@@ -100,7 +100,7 @@ impl Trial<'_> {
                 },
                 super::Signature::Measure(_) => match self.why_unmeasured(&requirement.name) {
                     Some(reason) => requirement.idle(reason),
-                    None => match self.why_too_low(&requirement.name) {
+                    None => match self.why_misleading(&requirement.name) {
                         Some(reason) => requirement.unknown(reason),
                         None => requirement,
                     },
@@ -157,11 +157,20 @@ impl Trial<'_> {
                 Some("no group had a record to read")
             }
             Count::Repeated | Count::OutOfOrder if is_zero(Count::Processed) => Some("no record was processed"),
+            Count::DeadLettered if self.has_given_up_records() => {
+                Some("records were given up without a dead-letter topic, so they count as `skipped`")
+            }
             Count::OutOfOrder if !has_keys(self.scenario, self.guests) => {
                 Some("order is counted by key, and no producer has `keys`")
             }
             _ => None,
         }
+    }
+
+    fn has_given_up_records(&self) -> bool {
+        let groups = self.outcome.details.account.groups.values();
+        let mut causes = groups.flat_map(|group| group.causes.of(Count::Skipped));
+        causes.any(|(cause, _)| matches!(cause, Cause::GaveUp | Cause::DeliveryLimit))
     }
 
     /// Why a lag or a recovery time could not have been above zero, if it could not.
@@ -185,16 +194,40 @@ impl Trial<'_> {
         (is_of_lag && had_nothing).then_some("the group had no record to read")
     }
 
-    /// Why a measure may lack values that would exceed its bound, if it may.
-    fn why_too_low(&self, name: &str) -> Option<String> {
-        let mut measures = self.scenario.measures.iter();
-        let measure = measures.find(|measure| measure_name(measure) == name && measure.below.is_some())?;
-        if measure.quantity == Quantity::Failed && self.scenario.is_judged_from_wire() {
-            return Some("the wire does not show the sends that fail inside a producer".to_owned());
+    /// Why a measure that kept its bound may have done so only because of what it leaves out or counts twice.
+    fn why_misleading(&self, name: &str) -> Option<String> {
+        let measures = &self.scenario.measures;
+        let measure = measures.iter().find(|measure| measure_name(measure) == name)?;
+        match measure.quantity {
+            Quantity::Failed if measure.below.is_some() => {
+                let is_unknown_bounded = measures.iter().any(|other| other.quantity == Quantity::Unknown);
+                if self.scenario.is_judged_from_wire() {
+                    Some("the wire does not show the sends that fail inside a producer".to_owned())
+                } else if self.outcome.records_unknown > 0 && !is_unknown_bounded {
+                    Some(
+                        "some sends failed with an unknown outcome; bound `unknown()` too, or forbid `failed`"
+                            .to_owned(),
+                    )
+                } else {
+                    None
+                }
+            }
+            Quantity::Processed if measure.above.is_some() => {
+                let distinct = self.outcome.details.account.sum(Count::Processed);
+                let is_inflated = distinct.is_exact && self.outcome.groups.processed > distinct.records * 11 / 10;
+                let reason = "over a tenth of that work was repeated or aborted; use `at_least` with `processed`";
+                is_inflated.then(|| reason.to_owned())
+            }
+            EndToEndLatency | ProcessedLatency | Pause | Unowned if measure.below.is_some() => {
+                let reader = self.reader_with_backlog(measure)?;
+                Some(format!("records were still waiting for {reader} when the trial ended"))
+            }
+            _ => None,
         }
-        let (EndToEndLatency | ProcessedLatency | Pause | Unowned) = measure.quantity else {
-            return None;
-        };
+    }
+
+    /// A group, or plain consumers, that a measure is about and that had records left.
+    fn reader_with_backlog(&self, measure: &Measure) -> Option<&String> {
         let is_measured = |name: &String| measure.of.as_ref().is_none_or(|of| of == name);
         let mut readers = Vec::new();
         for workers in &self.scenario.workers {
@@ -213,8 +246,7 @@ impl Trial<'_> {
         }
         let groups = &self.outcome.details.account.groups;
         let has_backlog = |name: &&String| groups.get(*name).is_some_and(|group| group.remaining.records > 0);
-        let reader = readers.into_iter().find(has_backlog)?;
-        Some(format!("records were still waiting for {reader} when the trial ended"))
+        readers.into_iter().find(has_backlog)
     }
 
     fn if_decided(&self, requirement: Requirement) -> Requirement {
