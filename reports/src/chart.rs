@@ -100,8 +100,9 @@ pub fn recovery_mark(record: &RunRecord) -> Option<f64> {
             continue;
         }
         let mut following = (0..=SMEARED).map(|later| bucket.saturating_add(later));
-        let normal = following.find(|bucket| is_normal(*bucket)).unwrap_or(bucket + 1);
-        mark = mark.max((normal as f64 + 1.0) * record.bucket_seconds);
+        if let Some(normal) = following.find(|bucket| is_normal(*bucket)) {
+            mark = mark.max((normal as f64 + 1.0) * record.bucket_seconds);
+        }
     }
     Some(mark.min(record.sim_seconds.max(recovered)))
 }

@@ -760,7 +760,14 @@ fn recovery_is_marked_when_it_happened_and_only_if_it_did() {
     use crate::figures::{Figures, Recovery};
     let mut record = shared();
     let timeline = sheet::Timeline::of(&record);
-    for (seconds, is_recovered, expected) in [(18.0, true, Some(28.0)), (50.0, false, None), (0.0, true, None)] {
+    let cases = [
+        (18.0, true, Some(28.0)),
+        // The drawn lag is high until 33 s, and its first normal point follows a bucket later.
+        (22.2, true, Some(33.5)),
+        (50.0, false, None),
+        (0.0, true, None),
+    ];
+    for (seconds, is_recovered, expected) in cases {
         let recoveries = vec![Recovery::new("kill broker 1", 10.0, seconds, is_recovered)];
         record.details.figures = Figures {
             recoveries,
