@@ -18,7 +18,6 @@ use super::reading::USER_PROGRAMS;
 use super::sample::Sample;
 use super::validate::place;
 use crate::faults::create_partitions::CreatePartitions;
-use crate::faults::delete_topic::DeleteTopic;
 use crate::toml_file::draws::DrawnKey;
 use crate::toml_file::error::Problem;
 use crate::toml_file::reader::Marks;
@@ -242,7 +241,6 @@ fn share_state_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
 fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
     let is_unset = |path: String| !marks.contains_key(&path);
     let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some();
-    let mut faults = scenario.faults.iter().map(|planned| &planned.fault);
     let mut differences = Vec::new();
 
     let mut topics = scenario.topics.iter().enumerate();
@@ -256,9 +254,8 @@ fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
     }
 
     let first_send = scenario.producers.iter().map(|group| group.start).min();
-    let adds_partitions = faults
-        .clone()
-        .any(|fault| fault.of_kind::<CreatePartitions>().is_some());
+    let mut faults = scenario.faults.iter().map(|planned| &planned.fault);
+    let adds_partitions = faults.any(|fault| fault.of_kind::<CreatePartitions>().is_some());
     // A new group takes a few seconds to form, so it is also late if it starts together with the producers.
     let would_skip = |start| adds_partitions || first_send.is_some_and(|first| first <= start);
     let mut readers = scenario
@@ -278,13 +275,6 @@ fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
     let mut committing = (0..scenario.workers.len()).filter(|index| !scenario.workers[*index].is_share());
     if has_faults && committing.any(|index| is_unset(format!("workers.{index}.commit"))) {
         differences.push("workers commit after processing (Kafka: `enable.auto.commit`)".to_owned());
-    }
-    let deletes_topic = faults.any(|fault| fault.of_kind::<DeleteTopic>().is_some());
-    if deletes_topic
-        && !scenario.admits_real_clients()
-        && is_unset("cluster.config.auto.create.topics.enable".to_owned())
-    {
-        differences.push("a deleted topic is not auto-created (Kafka: `auto.create.topics.enable`)".to_owned());
     }
 
     let message = format!("defaults that differ from Kafka's: {}", differences.join(", "));
