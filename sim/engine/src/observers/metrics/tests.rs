@@ -137,15 +137,23 @@ impl Feed {
         if end < to {
             self.store(ms, (BROKER, BROKER), (partition, end), batch_of(to - end, &[]));
         }
-        self.high_watermark_as(ReplicaRole::Leader, ms, partition, from, to);
+        self.high_watermark_as((BROKER, ReplicaRole::Leader), ms, partition, from, to);
     }
 
-    fn high_watermark_as(&mut self, role: ReplicaRole, ms: u64, partition: TopicPartition, from: i64, to: i64) {
+    fn high_watermark_as(
+        &mut self,
+        replica: (NodeId, ReplicaRole),
+        ms: u64,
+        partition: TopicPartition,
+        from: i64,
+        to: i64,
+    ) {
+        let (node, role) = replica;
         let (from, to) = (Offset(from), Offset(to));
         let leader_epoch = LeaderEpoch(0);
         self.fact(
             ms,
-            BROKER,
+            node,
             Event::HighWatermarkChanged(trace::HighWatermarkChanged {
                 partition,
                 role,
@@ -227,11 +235,18 @@ fn rates_count_each_record_in_the_bucket_of_its_event() {
 fn only_a_data_partition_s_leader_commits_and_never_twice() {
     let mut feed = Feed::new(1000);
     feed.high_watermark(100, TopicPartition::CLUSTER_METADATA, 0, 50);
-    feed.high_watermark_as(ReplicaRole::Follower, 200, orders(0), 0, 50);
-    feed.high_watermark(300, orders(0), 0, 10);
+    let (next_leader, follower) = (NodeId(2), NodeId(3));
+    for node in [BROKER, next_leader, follower] {
+        for offset in 0..13 {
+            feed.store(150, (node, BROKER), (orders(0), offset), batch_of(1, &[]));
+        }
+    }
+    feed.high_watermark_as((follower, ReplicaRole::Follower), 200, orders(0), 0, 13);
+    feed.replicate(300, BROKER, orders(0), 10);
     // The next leader did not know yet how far the high watermark was.
-    feed.high_watermark(1300, orders(0), 4, 8);
-    feed.high_watermark(1400, orders(0), 8, 13);
+    feed.lead(1200, next_leader, orders(0), 13);
+    feed.replicate(1300, next_leader, orders(0), 8);
+    feed.replicate(1400, next_leader, orders(0), 13);
     assert_eq!(feed.finish(2000).throughput.committed, [10.0, 3.0]);
 }
 
