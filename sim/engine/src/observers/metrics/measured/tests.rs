@@ -224,9 +224,10 @@ const MEASURED: &[(&str, &str)] = &[
         "that = 'publish_latency(orders)', below = '1s'",
         "no publish_latency(orders) was 1.01 s at 2.01 s, below 1 s wanted",
     ),
+    // The send of 1 s is still waiting when the period ends, and counts with its wait so far.
     (
         "that = 'publish_latency()', below = '1s', aggregate = 'mean', until = '1500ms'",
-        "yes mean of publish_latency() was 10 ms (at most 10 ms at 0.11 s), below 1 s wanted until 1s500ms",
+        "yes mean of publish_latency() was 108 ms (at most 500 ms at 1.5 s), below 1 s wanted until 1s500ms",
     ),
     (
         "that = 'end_to_end_latency(billing).max', above = '2ms'",
