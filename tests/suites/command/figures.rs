@@ -109,8 +109,9 @@ fn figures_of_latency_and_rebalances_leave_out_start_up(place: &Place) {
 }
 
 fn figures_of_lag_leave_out_a_deleted_topic(place: &Place) {
+    // About 220 unread records are deleted. The producer has the topic created again, and writes 130 more by 24 s.
     let more = r#"
-        measures = [{ that = "lag(billing)", from = "22s", until = "24s", below = 100 }]
+        measures = [{ that = "lag(billing)", from = "22s", until = "24s", below = 150 }]
         faults = [{ at = "8s", for = "20s", stop = "client billing/1" }, DELETION]"#;
     let deletion = r#"{ at = "18s", for = "2s", delete_topic = "orders" }"#;
     let line = run(place, &format!("{SHOP}{}", more.replace("DELETION", deletion)), 0);

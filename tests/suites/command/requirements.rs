@@ -125,7 +125,7 @@ fn hints_lead_to_a_requirement_that_works(place: &Place) {
     run("output-order").ended(2).prints("name `out-of-order` instead");
     run("out-of-order")
         .ended(1)
-        .prints("records by admit, which the scenario forbids");
+        .prints("records by admit (worker pool), which the scenario forbids");
     place
         .real("run a.toml --allow lost")
         .ended(64)
