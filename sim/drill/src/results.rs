@@ -29,7 +29,7 @@ pub struct Results {
     /// What was changed for the drill.
     pub notes: Vec<String>,
     /// The single failures, and the limits of the scenario. It is absent in files from before 0.11.0.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub requirements: Requirements,
     pub rows: Vec<Row>,
 }
