@@ -118,11 +118,15 @@ fn the_tour_is_short_and_small(place: &Place) {
     assert_eq!(errors.count(), 0, "{}", said.err);
     let figures = said.out.matches("\n    throughput ").count();
     assert_eq!(figures, 16, "one line of figures per scenario: {}", said.out);
-    assert!(said.out.lines().count() - figures <= 57, "{}", said.out);
+    assert!(said.out.lines().count() - figures <= 59, "{}", said.out);
+    for price in ["records by sessions (salting)", "records in clicks (backpressure)"] {
+        assert!(said.out.contains(price), "{}", said.out);
+    }
     let size = |file: &String| fs::metadata(place.0.join(file)).expect("a file").len();
     let bytes: u64 = place.files().iter().map(size).sum();
     assert!(bytes < 30_000_000, "{bytes} bytes");
-    assert_eq!(said.last_line(), "all results: out/index.html");
+    let ending = "all results: out/index.html\npassed; 39 requirements met\n";
+    assert!(said.out.ends_with(ending), "{}", said.out);
     let index = fs::read_to_string(place.0.join("out/index.html")).expect("an index");
     assert!(index.contains("<h2>Comparisons</h2>"));
     assert!(index.contains("With acks=1, the same crash loses") && index.contains("(shows lost-write)"));
