@@ -288,8 +288,8 @@ impl Readers {
                 return is_deleted(log, offset);
             }
             let flags = group.work.flags(log.id, offset, uid);
-            // A group that had read beyond a truncation has yet to read the records that took those offsets.
-            let was_sought_past = progress.was_jumped(offset) && log.ledger.versions.is_empty();
+            // A group whose position is from a truncated or deleted log has yet to read the records that took those offsets.
+            let was_sought_past = progress.was_jumped(offset) && !model.has_reused_offsets(log);
             let awaits_reset = model.positions.of(&group.id, log.id) <= offset && !was_sought_past;
             let is_behind = offset < progress.frontier() && !awaits_reset;
             // A worker that commits first may still be busy with the record.

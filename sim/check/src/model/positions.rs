@@ -11,7 +11,7 @@ use broker_core::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
 use sim_history::steps::Steps;
 
 use super::groups::{commit_of, group_of};
-use super::{Model, Scene};
+use super::{Model, Partition, Scene};
 use crate::history::SimTime;
 use crate::kafka::Change;
 
@@ -141,11 +141,16 @@ impl Model {
         }
     }
 
+    /// Whether a log was truncated, or has replaced that of a deleted topic.
+    pub(crate) fn has_reused_offsets(&self, log: &Partition) -> bool {
+        !log.ledger.versions.is_empty() || self.predecessors(log).next().is_some()
+    }
+
     fn move_group(&mut self, now: SimTime, group: &GroupId, partition: TopicPartition, offset: Offset) {
         // An offset of a truncated or deleted log says nothing about the records that have taken its place.
-        let is_obsolete = self.find(partition).is_some_and(|log| {
-            offset > log.ledger.end() && (!log.ledger.versions.is_empty() || self.predecessors(log).next().is_some())
-        });
+        let is_obsolete = self
+            .find(partition)
+            .is_some_and(|log| offset > log.ledger.end() && self.has_reused_offsets(log));
         if is_obsolete {
             self.positions.begin(group, partition, Offset::ZERO);
         } else {
