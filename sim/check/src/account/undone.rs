@@ -28,7 +28,8 @@ impl Attempts {
         let mut newest_first = model.transactions.begun.values().rev();
         if !model.transactions.begun.is_empty()
             && is_transactional(model, node)
-            && let Some(transaction) = newest_first.find(|of| model.groups.workers.is_one_program(of.node, node))
+            && let Some(transaction) =
+                newest_first.find(|candidate| model.groups.workers.is_one_program(candidate.node, node))
         {
             self.in_transactions.push((transaction.number, attempt));
         } else {

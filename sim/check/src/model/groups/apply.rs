@@ -202,7 +202,8 @@ impl Model {
         let committed = self.groups.list[index].position(fact.partition);
         let from = fact.from.or(committed).unwrap_or_default();
         let consumer = self.wire.clients.consumer(scene.node);
-        let skips_ahead = consumer.is_some_and(|of| of.config.auto_offset_reset != AutoOffsetReset::Earliest);
+        let skips_ahead =
+            consumer.is_some_and(|consumer| consumer.config.auto_offset_reset != AutoOffsetReset::Earliest);
         let extent = Harm::PassedOver.during(scene.at.time, scene.at.time).group(index);
         let log = &mut self.partitions[log];
         let start = log.deleted_below;

@@ -135,7 +135,10 @@ impl Offsets {
     /// The clients that have asked to commit this offset, and when each did so last.
     pub fn requesters(&self, partition: TopicPartition, offset: Offset) -> impl Iterator<Item = (NodeId, At)> {
         let any_client = (offset, NodeId(0))..=(offset, NodeId(u32::MAX));
-        let requests = self.requests.get(&partition).map(|of| of.offsets.range(any_client));
+        let requests = self
+            .requests
+            .get(&partition)
+            .map(|requests| requests.offsets.range(any_client));
         requests.into_iter().flatten().map(|((_, node), at)| (*node, *at))
     }
 

@@ -117,7 +117,7 @@ impl Model {
             // A transaction commits without the markers of a deleted topic.
             Some(Status::Open) if log.deleted.is_some() => {
                 let transaction = self.transaction_of(uid);
-                transaction.is_some_and(|of| of.is_committed(self))
+                transaction.is_some_and(|transaction| transaction.is_committed(self))
             }
             status => status.is_some_and(|status| status.is_effective()),
         }

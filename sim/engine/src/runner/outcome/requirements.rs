@@ -228,7 +228,7 @@ impl Trial<'_> {
 
     /// A group, or plain consumers, that a measure is about and that had records left.
     fn reader_with_backlog(&self, measure: &Measure) -> Option<&String> {
-        let is_measured = |name: &String| measure.of.as_ref().is_none_or(|of| of == name);
+        let is_measured = |name: &String| measure.of.as_ref().is_none_or(|subject| subject == name);
         let mut readers = Vec::new();
         for workers in &self.scenario.workers {
             if [&workers.name, &workers.group]
