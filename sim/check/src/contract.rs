@@ -51,7 +51,8 @@ pub struct Contract {
     /// The display name of each node.
     pub names: SortedMap<NodeId, String>,
     /// The node of Trial's administrator.
-    pub(crate) operator: Option<NodeId>,
+    #[doc(hidden)]
+    pub operator: Option<NodeId>,
     /// Whether user-defined programs take part, which may use their clients in any way.
     pub has_user_programs: bool,
     /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
@@ -72,7 +73,8 @@ pub struct Contract {
     pub(crate) forbidden: Vec<Check>,
     pub(crate) policy: Policy,
     /// After how many sends settled records are forgotten, if ever.
-    pub(crate) forget_every: Option<usize>,
+    #[doc(hidden)]
+    pub forget_every: Option<usize>,
     /// The commands that judge the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.

@@ -78,7 +78,7 @@ pub(crate) fn codec_id(compression: TopicCompression) -> Option<i16> {
 
 /// The topic config for which a broker config is the default, if a topic has one of that name
 /// (`ServerTopicConfigSynonyms`).
-pub(crate) fn topic_key(broker_key: &str) -> &str {
+pub fn topic_key(broker_key: &str) -> &str {
     match broker_key {
         "log.cleaner.min.cleanable.ratio" => "min.cleanable.dirty.ratio",
         "log.flush.interval.messages" => "flush.messages",

@@ -39,6 +39,8 @@ mod distinct;
 mod durability;
 mod external;
 mod groups;
+#[doc(hidden)]
+pub mod inspect;
 mod kafka;
 mod liveness;
 mod log;
@@ -59,8 +61,6 @@ mod sequence;
 mod settings;
 mod share;
 mod share_route;
-#[cfg(test)]
-mod tests;
 mod throttling;
 mod traffic;
 mod transactions;

@@ -13,6 +13,9 @@ use crate::history::{Decision, SimTime};
 use crate::model::format;
 use crate::words;
 
+#[cfg(test)]
+mod tests;
+
 /// A batch without its records. A long trial has millions, so the ledger and the replicas that agree share each one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Batch(Arc<Outline>);

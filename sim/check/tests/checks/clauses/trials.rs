@@ -1,0 +1,141 @@
+//! The clauses that need a whole trial. Their near misses alter what the checks see of it.
+
+use broker_core::config::AutoOffsetReset;
+use broker_core::protocol::Request;
+use broker_core::trace::Event;
+use broker_core::types::Offset;
+
+use super::{History, Kind, Pair};
+use crate::altered::Altered;
+use crate::operators::{ELECTION, OTHER_OFFSET, OTHER_PARTITION, RESET};
+use sim_history::history::{Environment, What};
+use sim_history::verdict::{Check, Clause};
+
+const MISSED_MARKER: &str = include_str!("../../../../../scenarios/transactions/missed-marker.toml");
+const DEPOSED: &str = include_str!("../../../../../scenarios/transactions/deposed-coordinator.toml");
+
+const PARTITIONERS: &str = r#"duration = "4s"
+    topics = [{ name = "orders", partitions = 4 }]
+    producers = [
+        { name = "a", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 9 } },
+        { name = "b", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 9 }, config = { "partitioner.class" = "crc32" } },
+    ]"#;
+
+const BIT_ROT: &str = r#"duration = "7s"
+    settle = "1s"
+    cluster = { brokers = 1, config = { "log.tail.cache.bytes" = 500, "trial.verify.reads" = false } }
+    topics = [{ name = "orders", replication_factor = 1, config = { "flush.messages" = 1 } }]
+    producers = [{ name = "shop", topic = "orders", rate = 20 }]
+    consumers = [{ name = "audit", topic = "orders", start = "6s" }]
+    faults = [{ at = "4s", bit_rot = "leader of orders/0" }]"#;
+
+const OUTAGE: &str = r#"duration = "35s"
+    settle = "20s"
+    cluster = { brokers = 2, dedicated_controllers = 1 }
+    topics = [{ name = "orders", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 2 }]
+    faults = [{ at = "5s", for = "25s", kill = "the leader of orders/0" }]"#;
+
+/// The partitions keep the producer epochs that the coordinator loses, and then refuse its markers.
+const LOST_EPOCHS: &str = r#"duration = "40s"
+    cluster = { brokers = 1, config = { "transaction.state.log.replication.factor" = 1, "transaction.state.log.min.isr" = 1 } }
+    topics = [{ name = "orders", partitions = 6, config = { "flush.messages" = 1 } }]
+    producers = [{ name = "shop", topic = "orders", count = 20, rate = 1, transactions = { duration = "1s" }, config = { "transactional.id" = "shop" } }]
+    faults = [{ at = "8s", for = "2s", stop = "broker 1" }, { at = "20s", for = "1s", power_loss = "broker 1" }]"#;
+
+/// A worker is killed in its first transaction, and its input is deleted before it returns.
+pub(crate) const DELETED_INPUT: &str = r#"duration = "12s"
+    cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
+    topics = [{ name = "orders" }, { name = "out" }]
+    producers = [{ name = "shop", topic = "orders", rate = 5 }]
+    workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "out", commit = "transaction", transactions = { duration = "5s" }, consumer = { "session.timeout.ms" = 6000 } }]
+    faults = [{ at = "7s", for = "2s", kill = "client billing/1" }, { at = "8s", delete_records = { topic = "orders" } }]"#;
+
+fn trial(scenario: &str) -> History {
+    History::new(Kind::Trial(Altered::Nothing), scenario)
+}
+
+pub(super) fn pairs() -> Vec<Pair> {
+    let of_another_producer = Altered::Requests(|request| {
+        if let Request::EndTxn(request) = request {
+            request.producer_id.0 += 1;
+        }
+    });
+    // The first leader, which has the marker, stops at that transaction once its follower has missed it.
+    let on_another_node = Altered::Facts(|event| {
+        if let Event::FetchServed(fact) = event
+            && let Some(read) = fact
+                .stable
+                .as_mut()
+                .filter(|_| fact.leader_epoch.0 == 0 && fact.to > Offset(310))
+        {
+            read.last_stable_offset = Offset(30);
+        }
+    });
+    let without_acks = Altered::Missing(|what| matches!(what, What::SendsOk(_)));
+    let without_power_loss = Altered::Entries(|what| {
+        if let What::Environment(event @ Environment::PowerLost { .. }) = what {
+            *event = Environment::Killed;
+        }
+    });
+    // The reset does not reach back to the first inputs.
+    let from_a_later_offset = Altered::Facts(|event| {
+        if let Event::PositionReset(fact) = event
+            && fact.to > Offset(2)
+        {
+            fact.from = Some(Offset(2));
+        }
+    });
+    let as_earliest = Altered::Consumer(|config| config.auto_offset_reset = AutoOffsetReset::Earliest);
+    let dead_letters = DELETED_INPUT.replace(
+        "\"transform\", output_topic",
+        "'blocking-retry', poison = 1.0, attempts = 1, dead_letter_topic",
+    );
+    let at_latest = |scenario: &str| {
+        let scenario = scenario.replace("6000", "6000, 'auto.offset.reset' = 'latest'");
+        trial(&scenario.replace(", { at = \"8s\", delete_records = { topic = \"orders\" } }", ""))
+    };
+    vec![
+        trial(DELETED_INPUT)
+            .allows(Clause::DeletionIgnoresConsumers, Check::ExactlyOnceCount)
+            .unless_under(Kind::Trial(from_a_later_offset)),
+        trial(&dead_letters)
+            .allows(Clause::DeletionIgnoresConsumers, Check::TerminalOutcome)
+            .unless_under(Kind::Trial(from_a_later_offset)),
+        at_latest(DELETED_INPUT)
+            .allows(Clause::ResetToLatest, Check::ExactlyOnceCount)
+            .unless_under(Kind::Trial(as_earliest)),
+        at_latest(&dead_letters)
+            .allows(Clause::ResetToLatest, Check::TerminalOutcome)
+            .unless_under(Kind::Trial(as_earliest)),
+        trial(ELECTION)
+            .allows_all(
+                Clause::ForcedElection,
+                &[Check::LostWrite, Check::InconsistentOffset, Check::R3],
+            )
+            .unless_under(Kind::Trial(OTHER_PARTITION)),
+        trial(RESET)
+            .allows(Clause::SkippedByOperator, Check::SkippedProcessing)
+            .unless_under(Kind::Trial(OTHER_OFFSET)),
+        trial(LOST_EPOCHS)
+            .allows(Clause::AfterLoss, Check::L5)
+            .unless_under(Kind::Trial(without_power_loss)),
+        trial(MISSED_MARKER)
+            .allows(Clause::MissedMarker, Check::X6)
+            .unless_under(Kind::Trial(on_another_node)),
+        trial(DEPOSED)
+            .allows(Clause::DeposedCoordinator, Check::FailedSends)
+            .unless_under(Kind::Trial(of_another_producer)),
+        trial(PARTITIONERS)
+            .allows(Clause::DifferentPartitioners, Check::KeyMoved)
+            .unless_under(Kind::Trial(Altered::Scenario("crc32", "murmur2"))),
+        trial(BIT_ROT)
+            .allows(Clause::UnverifiedRead, Check::D3)
+            .unless_under(Kind::Trial(Altered::Scenario("false", "true"))),
+        // The producer still waits when the partition is back.
+        trial(OUTAGE)
+            .allows(Clause::PartitionUnavailable, Check::UnavailablePartition)
+            .unless_under(Kind::Trial(without_acks))
+            .violating(Check::L5),
+    ]
+}

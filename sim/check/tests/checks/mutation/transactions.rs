@@ -1,0 +1,103 @@
+//! The history of a transactional id, from its first epoch to its expiry.
+
+use broker_core::trace::*;
+
+use super::{AsGood, Vary, hunt_in};
+use crate::transactions::script::{judge, steps};
+use crate::transactions::{EVERYTHING, V2};
+
+/// Each change of one field of a struct.
+macro_rules! vary_fields {
+    ($($kind:ty { $($field:ident),+ })*) => {
+        $(impl Vary for $kind {
+            fn varied(&self) -> Vec<(&'static str, Self)> {
+                let mut all = Vec::new();
+                $(for (_, value) in self.$field.varied() {
+                    let mut copy = self.clone();
+                    copy.$field = value;
+                    all.push((concat!(".", stringify!($field)), copy));
+                })+
+                all
+            }
+        })*
+    };
+}
+
+vary_fields! {
+    TransactionEntry { producer_id, producer_epoch, phase, partitions }
+    TransactionChanged { entry, coordinator_epoch, at }
+    OffsetCommitted { group, partition, offset, at }
+    TxnOffsetCommitted { commit, producer_id }
+}
+
+impl Vary for TransactionPhase {
+    fn varied(&self) -> Vec<(&'static str, Self)> {
+        use TransactionPhase::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
+        let all = [
+            Empty,
+            Ongoing,
+            PrepareCommit,
+            PrepareAbort,
+            CompleteCommit,
+            CompleteAbort,
+        ];
+        all.into_iter()
+            .filter(|other| other != self)
+            .map(|other| ("~", other))
+            .collect()
+    }
+}
+
+impl Vary for Vec<TransactionEntry> {
+    fn varied(&self) -> Vec<(&'static str, Self)> {
+        super::one_varied(self)
+    }
+}
+
+/// The changes of the facts that are boxed.
+pub(super) fn of_event(event: &Event) -> Vec<(String, Event)> {
+    match event {
+        Event::TransactionChanged(fact) => {
+            let changed = |(word, fact)| {
+                (
+                    format!("TransactionChanged{word}"),
+                    Event::TransactionChanged(Box::new(fact)),
+                )
+            };
+            fact.varied().into_iter().map(changed).collect()
+        }
+        Event::TxnOffsetCommitted(fact) => {
+            let changed = |(word, fact)| {
+                (
+                    format!("TxnOffsetCommitted{word}"),
+                    Event::TxnOffsetCommitted(Box::new(fact)),
+                )
+            };
+            fact.varied().into_iter().map(changed).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Whether the name of a change, or of a kind of step, is about transactions.
+pub(super) fn is_of_transactions(name: &str) -> bool {
+    ["Trans", "TxnOffset", "LastStableOffset"]
+        .iter()
+        .any(|kind| name.starts_with(kind))
+}
+
+const AS_GOOD: AsGood = &[
+    ("LastStableOffsetChanged.node", "a node without a replica serves nobody"),
+    ("TransactionalIdExpired.at-", "tombstones share a batch"),
+];
+
+#[test]
+fn every_change_of_a_transaction_is_caught_or_as_good() {
+    let caught = hunt_in(
+        &steps(EVERYTHING, V2),
+        |steps| judge(steps, V2).findings,
+        is_of_transactions,
+        AS_GOOD,
+    );
+    assert!(caught > 200, "{caught}");
+}

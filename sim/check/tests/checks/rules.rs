@@ -1,0 +1,87 @@
+//! Rules can be switched off one by one, and selected by the evidence that they need.
+
+use std::collections::BTreeSet;
+
+use super::script::{PLAIN, found, judge_with};
+use super::{BEGIN, Story};
+use sim_check::{RULES, RuleInfo, Tier};
+
+/// A broker serves a fetch of another epoch (R12), a high watermark passes what the ISR has (R6), and two producers get one id (S4).
+const THREE_DEFECTS: &str = "
+    identity 101 7 0
+    identity 102 7 0
+    send a
+    1 appends a
+    1 learns 2 0 in 7
+    1 hw 1
+    2 copies
+    3 copies
+    ok a@0
+    poll a@0";
+
+fn found_with(keep: impl Fn(RuleInfo) -> bool) -> Vec<String> {
+    let judged = judge_with(&format!("{BEGIN}{THREE_DEFECTS}"), PLAIN, keep);
+    found(&judged).split_whitespace().map(str::to_owned).collect()
+}
+
+const OWNERS: [(&str, &str); 3] = [
+    ("fetch_fencing", "R12"),
+    ("high_watermarks", "R6"),
+    ("producer_ids", "S4"),
+];
+
+#[test]
+fn a_rule_finds_its_defect_alone() {
+    for (name, check) in OWNERS {
+        assert_eq!(found_with(|rule| rule.name == name), [check], "{name}");
+    }
+    assert!(found_with(|_| false).is_empty());
+}
+
+#[test]
+fn switching_off_a_rule_removes_only_its_findings() {
+    let all = found_with(|_| true);
+    for (name, check) in OWNERS {
+        let mut others = all.clone();
+        others.retain(|other| other != check);
+        assert_eq!(others.len() + 1, all.len(), "{check} is among {all:?}");
+        assert_eq!(found_with(|rule| rule.name != name), others, "{name}");
+    }
+}
+
+#[test]
+fn a_tier_leaves_out_the_rules_that_need_more() {
+    let checks = |tier| {
+        let found = found_with(|rule| rule.evidence <= tier);
+        OWNERS.map(|(_, check)| found.iter().any(|other| other == check))
+    };
+    assert_eq!(checks(Tier::Clients), [true, true, true]);
+    assert_eq!(checks(Tier::Brokers), [true, true, false]);
+    assert_eq!(checks(Tier::Requests), [false, false, false]);
+}
+
+/// No rule depends on another having run.
+#[test]
+#[ignore = "long"]
+fn the_rules_together_find_what_each_finds_alone() {
+    for &Story {
+        name, contract, script, ..
+    } in super::broken::STORIES
+    {
+        let words = |keep: &dyn Fn(RuleInfo) -> bool| -> BTreeSet<String> {
+            let judged = judge_with(&format!("{BEGIN}{script}"), contract, keep);
+            found(&judged).split_whitespace().map(str::to_owned).collect()
+        };
+        let alone = RULES.iter().flat_map(|only| words(&|rule| rule == *only));
+        assert_eq!(alone.collect::<BTreeSet<_>>(), words(&|_| true), "{name}");
+    }
+}
+
+#[test]
+fn the_name_of_a_merged_rule_selects_its_successor() {
+    let script = format!("{BEGIN}tries 0 2\nwait 1000\ntries 0 3");
+    for name in ["retries", "sends_expire"] {
+        assert!(RULES.iter().any(|rule| rule.name == name));
+        assert_eq!(found(&judge_with(&script, PLAIN, |rule| rule.name == name)), "L5");
+    }
+}
