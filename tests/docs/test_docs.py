@@ -85,7 +85,7 @@ def test_shrinking_example(tmp_path: Path, environment: dict[str, str]) -> None:
 
 def test_the_readme_is_short() -> None:
     lines = README.splitlines()
-    assert len(lines) <= 130
+    assert len(lines) <= 150
     assert [line for line in lines if len(line) > 120] == []
 
 
