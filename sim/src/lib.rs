@@ -63,6 +63,9 @@
 //! `command` (default) builds the `trial` binary. `plots` draws the files of kept trials as SVG and PNG.
 #![forbid(unsafe_code)]
 
+// The checks find the rules for pipelines at link time.
+use sim_judge as _;
+
 #[doc(inline)]
 pub use reports::verdict::Word;
 #[doc(inline)]

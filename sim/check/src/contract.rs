@@ -66,11 +66,13 @@ pub struct Contract {
     /// The real clients that are instances of the scenario's programs.
     pub(crate) instances: SortedMap<NodeId, Instance>,
     /// Whether the history has the connections between programs, as it does in virtual time.
-    pub(crate) shows_exchanges: bool,
+    #[doc(hidden)]
+    pub shows_exchanges: bool,
     /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
-    pub(crate) forbidden: Vec<Check>,
+    #[doc(hidden)]
+    pub forbidden: Vec<Check>,
     pub(crate) policy: Policy,
     /// After how many sends settled records are forgotten, if ever.
     #[doc(hidden)]
@@ -214,17 +216,23 @@ impl Contract {
     }
 
     /// The name of the real program that a node is an instance of.
-    pub(crate) fn program_of(&self, node: NodeId) -> Option<&str> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn program_of(&self, node: NodeId) -> Option<&str> {
         Some(&self.instances.get(&node)?.program)
     }
 
     /// Whether a client is one of those that the trial is about: the real ones, or all if there are none.
-    pub(crate) fn is_under_test(&self, node: NodeId) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_under_test(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.real_clients.contains(&node)
     }
 
     /// The same without the command, which may stop consuming whenever it likes.
-    pub(crate) fn is_service(&self, node: NodeId) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_service(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.instances.contains_key(&node)
     }
 }

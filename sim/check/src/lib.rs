@@ -30,12 +30,9 @@ mod authorization;
 mod calm;
 mod client;
 mod client_libraries;
-#[doc(hidden)]
-pub mod contents;
 mod contract;
 mod deadline;
 mod dispatch;
-mod distinct;
 mod durability;
 mod external;
 mod groups;
@@ -46,24 +43,23 @@ mod liveness;
 mod log;
 mod model;
 #[doc(hidden)]
-pub mod names;
 mod outputs;
 mod policy;
+#[doc(hidden)]
+pub mod programs;
 mod quorum;
 mod real_brokers;
 mod replication;
 mod route;
-#[doc(hidden)]
-pub mod rows;
 mod rule;
 mod rules;
-mod sequence;
 mod settings;
 mod share;
 mod share_route;
 mod throttling;
 mod traffic;
 mod transactions;
+#[doc(hidden)]
 mod verdict;
 #[doc(hidden)]
 pub mod view;
@@ -90,13 +86,14 @@ use model::nodes::Nodes;
 use model::sightings::Sightings;
 use model::witness::{Draft, Noted};
 use policy::Policy;
+use programs::{Comparison, Observed, Reported, Reporter, linked_judge};
 use rules::Rules;
 
 #[doc(hidden)]
 pub use account::LostRecord;
 pub use contract::{Contract, TopicContract};
 #[doc(hidden)]
-pub use distinct::Distinct;
+pub use external::log_line::{error_line, log_message};
 pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::id_set::IdSet;
@@ -107,11 +104,11 @@ pub use model::sightings::FailedStep;
 pub use policy::MODEL_DEFECT;
 pub use policy::{RuleInfo, RuleKind, Tier};
 #[doc(hidden)]
+pub use programs::Distinct;
+pub use programs::{Sequence, Step, StepKind};
+#[doc(hidden)]
 pub use real_brokers::is_checked_on_kafka;
 pub use rules::RULES;
-#[doc(hidden)]
-pub use sequence::log_line::{error_line, log_message};
-pub use sequence::{Sequence, Step, StepKind};
 #[doc(hidden)]
 pub use verdict::model_defect;
 
@@ -186,6 +183,9 @@ pub struct Judged {
     /// What was compared, for each pipeline.
     #[doc(hidden)]
     pub compared: Vec<reports::checked::Counts>,
+    /// The same with names, and with the invariants. `None` without pipelines and real programs.
+    #[doc(hidden)]
+    pub checked: Option<reports::checked::Checked>,
     /// Whether each invariant that was run held, by its index. `None` if its command broke.
     #[doc(hidden)]
     pub invariants: std::collections::BTreeMap<usize, Option<bool>>,
@@ -320,28 +320,45 @@ impl Checks {
         let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NOWHERE);
         self.rules.finish(scene, &self.model, &end);
-        let outputs = self.rules.outputs.take().unwrap_or_default();
+        let pipelines = self.check_pipelines(&end);
         let programs = self.rules.programs.take().unwrap_or_default();
         let invariants = self.rules.invariants.take().unwrap_or_default();
         let shares = self.rules.share_outcomes.take().unwrap_or_default();
         let load = self.counter.topics.load.clone();
         let (account, lost) = self.counter.finish(&self.model, &self.nodes, &self.rules, is_drained);
+        let contract = &self.model.contract;
+        let observed = Observed::new(&self.model, &self.nodes, self.now);
+        let has_programs = !contract.real_clients.is_empty();
+        let checked = (has_programs || !contract.pipelines.is_empty())
+            .then(|| linked_judge().checked(&observed, &pipelines.counts, &invariants.held));
+        let (distinct, sequences) = if has_programs {
+            let reported = Reported {
+                findings: &mut self.findings,
+                sightings: &self.sightings,
+                drafts: &self.drafts,
+                output: &self.output,
+            };
+            linked_judge().explain(&observed, reported)
+        } else {
+            (Vec::new(), Vec::new())
+        };
         Judged {
-            distinct: distinct::list(&self.model, &self.nodes, &self.sightings, &self.drafts, &self.output),
-            sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
-            unchecked: [outputs.unchecked, shares.unchecked, programs.unchecked].concat(),
+            distinct,
+            sequences,
+            checked,
+            unchecked: [pipelines.unchecked, shares.unchecked, programs.unchecked].concat(),
             undecided: verdict::model_defect(&self.findings)
                 .or(self.model.forgetting.missed.take())
                 .or(shares.undecided)
                 .or(programs.undecided)
-                .or(outputs.undecided)
+                .or(pipelines.undecided)
                 .or(invariants.undecided),
             load,
             account,
             lost,
             groups: self.model.groups.totals(),
-            warnings: outputs.warnings,
-            compared: outputs.compared,
+            warnings: pipelines.warnings,
+            compared: pipelines.counts,
             invariants: invariants.held,
             findings: self.findings,
             totals,
@@ -349,6 +366,21 @@ impl Checks {
             over_budget: self.over_budget,
             is_explained,
         }
+    }
+
+    fn check_pipelines(&mut self, end: &Finish<'_>) -> Comparison {
+        if self.model.contract.pipelines.is_empty() || self.rules.outputs.is_none() {
+            return Comparison::default();
+        }
+        let mut scene = scene!(self, self.now, NOWHERE);
+        scene.reporter = rules::OUTPUTS;
+        let observed = Observed::new(&self.model, &self.nodes, self.now);
+        linked_judge().check(&observed, &mut Reporter(scene), end)
+    }
+
+    /// The model for the rules of pipelines, if the scenario has any.
+    fn observed_pipelines(&self) -> Option<Observed<'_>> {
+        (!self.model.contract.pipelines.is_empty()).then(|| Observed::new(&self.model, &self.nodes, self.now))
     }
 
     fn settling(&self) -> Settling<'_> {
@@ -362,6 +394,10 @@ impl Checks {
     /// Something affected a node, or ended.
     fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         self.model.external.environment_changed(at, node, event);
+        if let Environment::Listed(listing) = event {
+            let rows = linked_judge().rows(&self.model.contract.pipelines[listing.pipeline], listing);
+            self.model.external.listed(at, listing, rows);
+        }
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };
@@ -477,11 +513,13 @@ impl Observer for Checks {
     }
 
     fn stores_to_search(&self) -> Vec<NodeId> {
-        outputs::stores_to_search(&self.model)
+        self.observed_pipelines()
+            .map_or_else(Vec::new, |trial| linked_judge().stores_to_search(&trial))
     }
 
     fn awaits_outputs(&self, now: At) -> bool {
-        outputs::are_awaited(&self.model, &self.nodes, now)
+        self.observed_pipelines()
+            .is_some_and(|trial| linked_judge().awaits_outputs(&trial, now))
     }
 
     fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {

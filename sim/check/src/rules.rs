@@ -14,6 +14,13 @@ pub(crate) const SETTLING: &RuleInfo = &RuleInfo {
     evidence: Tier::Requests,
 };
 
+/// The rule under whose name pipelines are judged.
+pub(crate) const OUTPUTS: &RuleInfo = &RuleInfo {
+    name: "outputs",
+    kind: RuleKind::Guarantee,
+    evidence: outputs::Outputs::EVIDENCE,
+};
+
 /// `name | merged: Kind Rule`, where `merged` is the name of a former rule that is now a part of this one.
 macro_rules! rules {
     (

@@ -9,7 +9,7 @@ use crate::history::At;
 use crate::policy::{MODEL_DEFECT, Policy, RuleInfo, Treatment};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Ruling {
+pub enum Ruling {
     Violation,
     /// With what is particular to the finding, if anything.
     Allowed(Clause, Option<String>),
@@ -79,7 +79,7 @@ impl Ruling {
     }
 
     /// Adds a rule's finding with this ruling.
-    pub fn report<'a>(
+    pub(crate) fn report<'a>(
         &self,
         findings: &mut Findings,
         policy: &Policy,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use reports::escape::terminal;
 use reports::record::{self, RunRecord};
 use sim_engine::load::files::{Loaded, load_one};
-use sim_engine::runner::{self, Outcome, Wanted};
+use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::executor::{Executor, Finished};
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::report_line;
@@ -226,7 +226,7 @@ impl Executor for Recording {
     fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
         let (header, mut gateway) = Replayer::open(&self.folder.join(RECORDING))?;
         Ok(timed(seed, || {
-            runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
+            sim_programs::run(scenario, seed, &header.site, &mut gateway, wanted)
         }))
     }
 }

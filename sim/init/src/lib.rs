@@ -37,7 +37,7 @@ mod writes;
 
 use std::path::PathBuf;
 
-use sim_check::names;
+use sim_judge::names;
 
 pub use error::Error;
 pub use service::infer;

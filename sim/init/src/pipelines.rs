@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use sim_check::names::why_transient;
 use sim_databases::contents;
 use sim_history::verdict::Check;
+use sim_judge::names::why_transient;
 use sim_scenario::scenario::{self, Filter, Guarantee, Listed, Match, Pipeline};
 
 use super::draft::proposal::requests;

@@ -12,6 +12,7 @@ pub mod containers;
 pub mod databases;
 pub mod docker;
 mod error;
+mod identify;
 pub mod kafka;
 pub mod portable;
 pub mod programs;
@@ -19,7 +20,16 @@ pub mod real_time;
 pub mod temporary;
 pub mod virtual_time;
 
+use sim_engine::runner::{self, Outcome, Wanted};
+use sim_scenario::scenario::Scenario;
+use sim_world::world::external::{Gateway, Site};
+
 pub use error::LoadError;
 
 /// The recording in a trial's folder.
 pub const RECORDING: &str = "traffic.bin";
+
+/// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
+pub fn run(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn Gateway, wanted: Wanted<'_>) -> Outcome {
+    runner::run_real(scenario, seed, site, gateway, wanted, identify::identify)
+}

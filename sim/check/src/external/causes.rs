@@ -5,11 +5,11 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Environment, Uid};
+use crate::model::external::wording::Wording;
 use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Model, Partition, Scene};
-use crate::sequence::wording::Wording;
 use crate::verdict::Unit;
 
 #[derive(Default)]

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::backlog;
+use super::log_line::error_line;
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
-use crate::sequence::log_line::error_line;
 use crate::verdict::Check;
 
 #[derive(Default)]

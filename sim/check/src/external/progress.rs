@@ -13,6 +13,7 @@ use super::causes::{self, Causes};
 use super::crashes::{CRASHES, CrashLoops, SHAPE};
 use super::evictions::{self, Evictions};
 use super::late_failures::LateFailures;
+use super::log_line::{error_line, log_message};
 use super::quiet::Quiet;
 use super::races::Report;
 use super::refetches::{self, Refetches};
@@ -24,7 +25,6 @@ use crate::model::external::Claim;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
-use crate::sequence::log_line::{error_line, log_message};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 

@@ -11,9 +11,9 @@ use broker_core::types::{NodeId, Offset};
 
 use super::stalls::LONGEST_TIMEOUT;
 use crate::history::SimTime;
+use crate::model::external::routine::Routine;
 use crate::model::external::{Call, Ending, Operation, first_error};
 use crate::model::{Model, Scene};
-use crate::sequence::routine::Routine;
 
 /// A request or a transaction that is open for longer holds its client up. kafka-go's fetches wait 10 s by design.
 const SLOW: Duration = Duration::from_secs(12);
@@ -142,7 +142,7 @@ fn end_of(call: &Call, scene: &Scene<'_>) -> SimTime {
 
 /// The calls of the current process that failed or were slow, other than those that also fail when all is well.
 fn bad_calls<'a>(scene: &'a Scene<'_>, model: &'a Model, node: NodeId) -> impl Iterator<Item = &'a Call> {
-    let routine = Routine::before(model, scene.at.time);
+    let routine = Routine::before(&model.external.handling, scene.at.time);
     let calls = model.external.handling.calls.since(scene.nodes.started_at(node).time);
     calls.iter().filter(move |call| {
         let waited = end_of(call, scene).since(call.sent.time);

@@ -8,7 +8,7 @@ use broker_core::types::NodeId;
 use crate::history::{At, Effect, Environment, SimTime};
 
 /// The time that the checks allow on top of what Kafka's settings say.
-pub(crate) mod slack {
+pub mod slack {
     use core::time::Duration;
 
     /// How late a busy process may notice that a timer has expired. A longer delay is reported as congestion.
@@ -26,7 +26,7 @@ pub(crate) mod slack {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Cause {
+pub enum Cause {
     Down,
     /// It was shut down cleanly, or its program finished.
     Stopped,
@@ -38,7 +38,7 @@ pub(crate) enum Cause {
     Fault(String, Effect),
 }
 
-pub(crate) struct Disturbance {
+pub struct Disturbance {
     pub cause: Cause,
     /// The nodes that it affects; `None` for all of them.
     pub nodes: Option<Vec<NodeId>>,

@@ -14,7 +14,9 @@ mod commands;
 mod configs;
 mod damage;
 pub(crate) mod disks;
+#[doc(hidden)]
 pub(crate) mod disturbances;
+#[doc(hidden)]
 pub(crate) mod external;
 mod forgetting;
 pub(crate) mod format;
@@ -47,6 +49,7 @@ pub(crate) mod sends;
 pub(crate) mod sent_keys;
 mod sequences;
 pub(crate) mod share;
+#[doc(hidden)]
 pub(crate) mod sightings;
 pub(crate) mod sizes;
 mod stale_epochs;
@@ -55,6 +58,7 @@ pub(crate) mod transactions;
 pub(crate) mod uid_set;
 pub(crate) mod versions;
 pub(crate) mod wire;
+#[doc(hidden)]
 pub(crate) mod witness;
 
 use core::time::Duration;

@@ -63,7 +63,7 @@ pub enum FailedStep {
 
 /// Where and when a step failed.
 #[derive(Clone)]
-pub(crate) struct Deviation {
+pub struct Deviation {
     pub node: Option<NodeId>,
     pub step: FailedStep,
     pub time: SimTime,
@@ -73,7 +73,7 @@ pub(crate) struct Deviation {
 
 /// What the findings of one cause share, as far as that is known when they are reported.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
+pub struct Key {
     check: Check,
     clause: Option<Clause>,
     shape: String,
@@ -83,7 +83,7 @@ pub(crate) struct Key {
     step: Option<(FailedStep, bool)>,
 }
 
-pub(crate) struct Sighting {
+pub struct Sighting {
     pub finding: Finding,
     /// The index of its draft.
     pub draft: Option<usize>,
@@ -91,7 +91,7 @@ pub(crate) struct Sighting {
 }
 
 #[derive(Default)]
-pub(crate) struct Sightings {
+pub struct Sightings {
     /// The checks whose allowed findings count too. `None` without real programs, when nothing is collected.
     pub forbidden: Option<Vec<Check>>,
     pub first_fault: Option<SimTime>,
@@ -144,5 +144,35 @@ impl Sightings {
             kept.clear();
         }
         kept.push(sighting);
+    }
+}
+
+impl Deviation {
+    pub fn new(node: NodeId, step: FailedStep, time: SimTime) -> Deviation {
+        Deviation {
+            node: Some(node),
+            step,
+            time,
+            former: None,
+        }
+    }
+
+    pub fn unseen(node: Option<NodeId>, time: SimTime) -> Deviation {
+        Deviation {
+            node,
+            step: FailedStep::Unseen,
+            time,
+            former: None,
+        }
+    }
+
+    /// The same with the mechanism that the traffic has shown.
+    pub fn narrowed(self, step: FailedStep, time: SimTime) -> Deviation {
+        Deviation {
+            node: self.node,
+            step,
+            time,
+            former: Some((self.step, self.time)),
+        }
     }
 }

@@ -336,7 +336,7 @@ impl Notes {
 
 /// One event of a witness.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Line {
+pub struct Line {
     /// When.
     pub at: At,
     /// What, as a sentence with names.
@@ -354,7 +354,7 @@ pub(crate) fn shown(mut lines: Vec<Line>) -> Vec<String> {
 
 /// What a finding says: one sentence, and the events that brought it about as far as its check knows them.
 #[derive(Default, Debug)]
-pub(crate) struct Evidence {
+pub struct Evidence {
     /// The sentence.
     pub text: String,
     causes: Vec<Line>,
@@ -365,9 +365,9 @@ pub(crate) struct Evidence {
     subject: Option<Box<Subject>>,
 }
 
-/// What a finding about real programs concerns. With one, its witness is a [sequence](crate::sequence).
+/// What a finding about real programs concerns. With one, its witness is a [sequence](crate::Sequence).
 #[derive(Default, Debug)]
-pub(crate) struct Subject {
+pub struct Subject {
     pub period: Range<At>,
     /// The instances, or none for all programs.
     pub nodes: Vec<NodeId>,
@@ -407,7 +407,7 @@ impl Subject {
 }
 
 /// The subject of a finding, and the events that its rule named.
-pub(crate) struct Draft {
+pub struct Draft {
     check: Check,
     at: At,
     text: String,
@@ -456,7 +456,7 @@ impl Evidence {
     }
 
     /// What the sequence of its finding is made from, if it has a subject.
-    pub fn take_draft(&mut self, check: Check, at: At) -> Option<Draft> {
+    pub(crate) fn take_draft(&mut self, check: Check, at: At) -> Option<Draft> {
         let subject = *self.subject.take()?;
         let causes = self.causes.iter().take(SHOWN).cloned().collect();
         Some(Draft {

@@ -2,13 +2,11 @@
 //!
 //! A [`Service`] groups its inputs and outputs by id. It says of each input whether it is owed an output ([`Duty`]),
 //! and of each output what became of it ([`Fate`]). [`judge`] compares the two, and knows nothing else about them: they
-//! need not be records. [`workers`] are Trial's own programs, which name the input of each output, and [`pipelines`]
-//! are matched by content.
+//! need not be records. [`workers`] are Trial's own programs, which name the input of each output, and a
+//! [`Judge`](crate::programs::Judge) matches those of pipelines by content.
 
-mod pipelines;
 mod workers;
 
-use reports::checked::Counts;
 use reports::numbers::counted;
 
 use crate::Finish;
@@ -21,41 +19,22 @@ use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
-pub(crate) use pipelines::late::{are_awaited, stores_to_search};
 
-/// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order,
-/// vanished-row, wrong-aggregate, and aborted-read for an input.
+/// missing-output, duplicate-output, exactly-once-count, exactly-once-order, and aborted-read for an input, all for
+/// Trial's workers. Pipelines are judged under this rule's name too.
 #[derive(Default)]
-pub(crate) struct Outputs {
-    /// What was compared, for each pipeline.
-    pub compared: Vec<Counts>,
-    /// What could not be checked.
-    pub unchecked: Vec<String>,
-    /// What the verdict assumes.
-    pub warnings: Vec<String>,
-    /// Why what was checked does not amount to a pass.
-    pub undecided: Option<String>,
-}
+pub(crate) struct Outputs;
 
 impl Rule for Outputs {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
         workers::check(scene, model);
-        self.note_unsearched(model);
-        for (index, pipeline) in model.external.pipelines.iter().enumerate() {
-            scene.sightings.pipeline = Some(index);
-            let mut counts = self.check_pipeline(scene, model, pipeline, end);
-            let without_id = pipeline.without_id.inputs.iter().filter(|input| !input.is_discarded);
-            counts.without_id = without_id.filter(|input| input.is_committed(model)).count() as u64;
-            self.compared.push(counts);
-        }
-        scene.sightings.pipeline = None;
     }
 }
 
 /// Something that turns inputs into outputs. These methods are only called for a finding.
-trait Service: Sized {
+pub trait Service: Sized {
     type Input;
     type Output;
 
@@ -85,16 +64,16 @@ trait Service: Sized {
 }
 
 /// The inputs and outputs that share an id, each in the order in which they were made.
-struct Matched<S: Service> {
+pub struct Matched<S: Service> {
     /// When the service was done with them, to date findings.
-    at: At,
-    inputs: Vec<(S::Input, Duty)>,
-    outputs: Vec<(S::Output, Fate)>,
+    pub at: At,
+    pub inputs: Vec<(S::Input, Duty)>,
+    pub outputs: Vec<(S::Output, Fate)>,
 }
 
 /// What a service owes for an input.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Duty {
+pub enum Duty {
     /// An output: the service has moved past it for good.
     Owed,
     /// The same, but this clause lets it go without one.
@@ -109,7 +88,7 @@ enum Duty {
 
 /// What became of an output.
 #[derive(PartialEq, Eq)]
-enum Fate {
+pub enum Fate {
     Stored,
     /// Its transaction has not ended.
     Open,
@@ -122,7 +101,7 @@ enum Fate {
 
 impl Fate {
     /// The fate of a record, given its status if it is in a committed log.
-    fn of_record(model: &Model, uid: Uid, status: Option<Status>) -> Fate {
+    pub(crate) fn of_record(model: &Model, uid: Uid, status: Option<Status>) -> Fate {
         let lost = || {
             let send = model.sends.find(uid)?;
             let ack = model.sends.ack(send)?;
@@ -149,17 +128,17 @@ impl Fate {
 }
 
 impl<S: Service> Matched<S> {
-    fn with_duty(&self, wanted: Duty) -> impl Iterator<Item = &S::Input> {
+    pub fn with_duty(&self, wanted: Duty) -> impl Iterator<Item = &S::Input> {
         let inputs = self.inputs.iter().filter(move |(_, duty)| *duty == wanted);
         inputs.map(|(input, _)| input)
     }
 
-    fn count(&self, wanted: &Fate) -> usize {
+    pub fn count(&self, wanted: &Fate) -> usize {
         self.outputs.iter().filter(|(_, fate)| fate == wanted).count()
     }
 
     /// The rulings that allow the loss of an output, one for each.
-    fn allowed_losses(&self) -> impl Iterator<Item = &Ruling> {
+    pub fn allowed_losses(&self) -> impl Iterator<Item = &Ruling> {
         self.outputs.iter().filter_map(|(_, fate)| match fate {
             Fate::Lost(ruling) if *ruling != Ruling::Violation => Some(ruling),
             _ => None,
@@ -167,7 +146,7 @@ impl<S: Service> Matched<S> {
     }
 
     /// The inputs that the service has passed and that have no output, each with its own excuse if it has one.
-    fn unanswered(&self) -> impl Iterator<Item = (&S::Input, Option<Clause>)> {
+    pub fn unanswered(&self) -> impl Iterator<Item = (&S::Input, Option<Clause>)> {
         let excused = self.inputs.iter().filter_map(|(input, duty)| match duty {
             Duty::Excused(clause) => Some((input, Some(*clause))),
             _ => None,
@@ -179,7 +158,7 @@ impl<S: Service> Matched<S> {
 
 /// Compares the inputs and outputs of one id. With a `doubt`, an output that seems to be missing may exist for that
 /// reason. `trace` finds the step at which a real program failed an input.
-fn judge<S: Service>(
+pub(crate) fn judge<S: Service>(
     scene: &mut Scene<'_>,
     service: &S,
     guarantee: Guarantee,

@@ -52,6 +52,9 @@ mod weaknesses;
 mod witness;
 
 use script::{Contract, PLAIN, found, judge};
+// The checks find the rules for pipelines at link time.
+use sim_judge as _;
+
 use sim_check::Judged;
 use sim_history::verdict::Ruling;
 

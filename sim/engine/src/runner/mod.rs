@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use reports::details::Details;
 use reports::record::{FaultBand, Measured};
-use sim_check::{Checks, Contract, Finish, Judged};
+use sim_check::{Checks, Contract, Distinct, Finish, Judged};
 
 use crate::faults::target::EXTERNAL;
 use crate::faults::{FaultPlan, Target};
@@ -29,13 +29,11 @@ use crate::world::{self, End, Report, Setup};
 use guard::Guard;
 
 pub(crate) mod account;
-mod checked;
 mod fan_out;
 mod figures;
 #[doc(hidden)]
 pub mod fresh;
 mod from_wire;
-mod identify;
 pub mod outcome;
 pub(crate) mod own_checks;
 mod record;
@@ -188,9 +186,26 @@ pub(crate) fn run_planned(
     conclude(scenario, guests, &names, (seed, plan), wanted, ran, None)
 }
 
+/// Gives the findings about real programs their identities.
+#[doc(hidden)]
+pub type Identify = fn(&mut Outcome, &Scenario, &[Distinct], &Report);
+
+/// What a trial with real clients has besides.
+struct RealClients {
+    observation: Box<Observation>,
+    identify: Identify,
+}
+
 /// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
 #[doc(hidden)]
-pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn Gateway, wanted: Wanted<'_>) -> Outcome {
+pub fn run_real(
+    scenario: &Scenario,
+    seed: u64,
+    site: &Site,
+    gateway: &mut dyn Gateway,
+    wanted: Wanted<'_>,
+    identify: Identify,
+) -> Outcome {
     let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
     let clients = external::real_clients(scenario);
     let (command, instances) = clients.split_first().expect("the command has a node");
@@ -212,7 +227,7 @@ pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn G
     let (report, injected, mut observers) =
         external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
     plan.extend(injected);
-    let observation = observers.observation.take().map(Box::new);
+    let observation = Box::new(observers.observation.take().expect("it was set above"));
     let mut observers = observers.finish();
     let output = gateway.take_output();
     if let Some(timeline) = &mut observers.timeline {
@@ -221,7 +236,8 @@ pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn G
     observers.checks.set_output(output);
     let ran = (report, observers);
     let guests = Guests::RealClients;
-    conclude(scenario, guests, &names, (seed, plan), wanted, ran, observation)
+    let real = RealClients { observation, identify };
+    conclude(scenario, guests, &names, (seed, plan), wanted, ran, Some(real))
 }
 
 /// Judges a trial that has run.
@@ -232,8 +248,9 @@ fn conclude(
     (seed, plan): (u64, FaultPlan),
     wanted: Wanted<'_>,
     (report, observers): (Report, FanOut),
-    mut observation: Option<Box<Observation>>,
+    real: Option<RealClients>,
 ) -> Outcome {
+    let (mut observation, identify) = real.map(|real| (real.observation, real.identify)).unzip();
     let first_fault = report
         .faults
         .iter()
@@ -257,8 +274,6 @@ fn conclude(
         },
         logs: &report.logs,
     });
-    let has_outputs = guests == Guests::RealClients || !scenario.pipelines.is_empty();
-    let checked = has_outputs.then(|| checked::checked(scenario, &judged));
     if let Some(observation) = &mut observation {
         observation.compared.clone_from(&judged.compared);
     }
@@ -288,7 +303,7 @@ fn conclude(
         .reached
         .map(|reached| reached.finish(judged.over_budget.is_some()));
     let mut details = observers.causes.details(&judged.account);
-    details.checked = checked;
+    details.checked = judged.checked.take();
     details.account = judged.account;
     details.slow_shutdown.clone_from(&report.slow_shutdown);
     note_findings(&mut details, &judged.findings);
@@ -341,9 +356,9 @@ fn conclude(
         invariants: &judged.invariants,
     };
     outcome.details.requirements = trial.requirements();
-    if guests == Guests::RealClients {
+    if let Some(identify) = identify {
         outcome.identities.undecided = undecided;
-        identify::identify(&mut outcome, scenario, &judged.distinct, &report);
+        identify(&mut outcome, scenario, &judged.distinct, &report);
         let focused = outcome.identities.focused().and_then(|one| one.finding.as_ref());
         let distinct = judged.distinct.into_iter().find(|one| Some(&one.finding) == focused);
         judged.sequences.splice(..0, distinct.and_then(|one| one.sequence));

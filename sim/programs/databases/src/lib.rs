@@ -16,5 +16,5 @@ mod template;
 
 pub use error::Error;
 pub use launch::{Prepared, check_installed, prepare, usable_scripts};
-pub use sim_check::{contents, rows};
+pub use sim_judge::{contents, rows};
 pub use template::cache_folder;

@@ -13,7 +13,7 @@ use std::thread;
 
 use reports::escape::{json_line, terminal};
 use serde_json::{Map, json};
-use sim_engine::runner::{self, Wanted, on_fresh_thread};
+use sim_engine::runner::{Wanted, on_fresh_thread};
 use sim_engine::sweep::executor::{Executor, Finished, Scratch};
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{STATE, Store};
@@ -137,9 +137,7 @@ impl Executor for RealTime<'_> {
                 .spawn_scoped(scope, move || reactor.run(ready, warn))?;
             let unsupported = unsupported::in_real_time(scenario, seed);
             unsupported.iter().for_each(|warning| warn(warning));
-            let mut finished = timed(seed, || {
-                runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
-            });
+            let mut finished = timed(seed, || crate::run(scenario, seed, &header.site, &mut gateway, wanted));
             finished.outcome.untested.extend(unsupported);
             let recorded = gateway.finish().map(drop);
             reactor

@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use broker_core::types::NodeId;
 use reports::escape::terminal;
 use sim_engine::observers::observation::Refused;
-use sim_engine::runner::{self, Outcome, Wanted, fresh};
+use sim_engine::runner::{Outcome, Wanted, fresh};
 use sim_engine::sweep::executor::{Finished, Scratch, Trouble};
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::STATE;
@@ -300,9 +300,8 @@ fn run_on(
             seed,
             site,
         };
-        let run = |gateway: &mut dyn Gateway| {
-            panics::catch(|| runner::run_real(scenario, seed, &header.site, gateway, wanted))
-        };
+        let run =
+            |gateway: &mut dyn Gateway| panics::catch(|| crate::run(scenario, seed, &header.site, gateway, wanted));
         // A recording is replayed against the model, so it could not repeat what real nodes did.
         let (ran, supervised) = if supervised.has_real_brokers() {
             (run(&mut supervised), supervised)

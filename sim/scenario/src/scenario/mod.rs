@@ -38,6 +38,8 @@ mod node_ids;
 pub mod notes;
 pub mod parse;
 mod pipelines;
+#[doc(hidden)]
+pub mod places;
 pub mod plan_file;
 mod producers;
 mod profiles;

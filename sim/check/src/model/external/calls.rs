@@ -16,7 +16,7 @@ const GOODBYE: Duration = Duration::from_millis(10);
 
 /// Leaves out what a Kafka client sends regardless of its application: fetches, heartbeats and metadata requests.
 #[derive(Default)]
-pub(crate) struct Calls {
+pub struct Calls {
     /// In the order in which they were sent.
     list: Vec<Call>,
     /// The unanswered Kafka requests, by connection.
@@ -31,10 +31,10 @@ pub(crate) struct Calls {
 
 /// A label or a status, for [`Calls::text`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TextId(u32);
+pub struct TextId(u32);
 
 #[derive(Clone, Copy)]
-pub(crate) struct Call {
+pub struct Call {
     pub sent: At,
     /// Equal to `sent` while the call is [`Ending::Open`].
     pub ended: At,
@@ -49,7 +49,7 @@ pub(crate) struct Call {
 const _: () = assert!(size_of::<Call>() <= 64);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Operation {
+pub enum Operation {
     Kafka(ApiKey),
     /// A request to another program, with its label.
     Exchange(Option<TextId>),
@@ -59,14 +59,14 @@ pub(crate) enum Operation {
 
 /// How far a call got at its server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Progress {
+pub enum Progress {
     Sent,
     Received,
     Responded,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Ending {
+pub enum Ending {
     Open,
     /// The client did not wait for a response.
     OneWay,
@@ -193,7 +193,7 @@ impl Calls {
     }
 
     /// A client's connection to a broker is gone.
-    pub fn closed(&mut self, at: At, link: Link, ending: Ending) {
+    pub(crate) fn closed(&mut self, at: At, link: Link, ending: Ending) {
         let requests = (link.number, RequestId(0))..(link.number + 1, RequestId(0));
         for (_, index) in self.open.extract_if(requests, |_, _| true) {
             self.list[index].end(at, ending);
@@ -201,7 +201,7 @@ impl Calls {
     }
 
     /// `node` took a step on a connection between programs.
-    pub fn exchanged(&mut self, at: At, node: NodeId, exchange: &Exchange) {
+    pub(crate) fn exchanged(&mut self, at: At, node: NodeId, exchange: &Exchange) {
         let link = exchange.link;
         if exchange.step == ExchangeStep::Closed && node == link.server {
             self.hung_up.insert(link.number);

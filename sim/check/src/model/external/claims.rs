@@ -11,10 +11,10 @@ use crate::model::groups::owners::Owners;
 use crate::model::{Model, Partition, Scene};
 
 #[derive(Default)]
-pub(crate) struct Claims {
+pub struct Claims {
     claims: SortedMap<(GroupId, TopicPartition), Claim>,
     /// What the members of each group have been told to own.
-    pub owners: SortedMap<GroupId, Owners>,
+    pub(crate) owners: SortedMap<GroupId, Owners>,
     /// The nodes that have joined each group, or have committed for it.
     users: SortedMap<GroupId, SortedSet<NodeId>>,
     /// The topics for which each group has tried to commit.
@@ -24,7 +24,7 @@ pub(crate) struct Claims {
 }
 
 /// The latest owner of a partition in a group.
-pub(crate) struct Claim {
+pub struct Claim {
     pub group: GroupId,
     pub partition: TopicPartition,
     pub node: NodeId,
@@ -80,7 +80,7 @@ impl Claims {
     }
 
     /// Applies a fact that was derived from the wire.
-    pub fn apply(&mut self, scene: &Scene<'_>, event: &Event) {
+    pub(crate) fn apply(&mut self, scene: &Scene<'_>, event: &Event) {
         match event {
             Event::PartitionsAssigned(fact) => {
                 self.owners.entry(fact.group.clone()).or_default().assigned(scene, fact);
@@ -179,7 +179,7 @@ impl Claim {
     }
 
     /// The highest offset that the group has committed. A client does not repeat a commit that the cluster has lost.
-    pub fn committed(&self, model: &Model) -> Option<Offset> {
+    pub(crate) fn committed(&self, model: &Model) -> Option<Offset> {
         model
             .external
             .reads
@@ -191,7 +191,7 @@ impl Claim {
     /// Whether the group's own programs write the topic, as they do a retry topic. They may hold its records back.
     ///
     /// Unrelated programs may share a group, so for a pipeline's input only the owner's program counts.
-    pub fn is_self_fed(&self, model: &Model) -> bool {
+    pub(crate) fn is_self_fed(&self, model: &Model) -> bool {
         let claims = &model.external.claims;
         let is_writer = |node| {
             let mut writers = claims.writers.get(&self.partition.topic).into_iter().flatten();
@@ -202,7 +202,7 @@ impl Claim {
 
     /// Whether a commit is to be expected. Some consumers never commit, and a retry topic may not have had its first
     /// yet. With a pipeline, the outputs tell whether a retry is outstanding.
-    pub fn is_committing(&self, model: &Model) -> bool {
+    pub(crate) fn is_committing(&self, model: &Model) -> bool {
         let claims = &model.external.claims;
         let commits_elsewhere = || {
             claims
@@ -215,7 +215,7 @@ impl Claim {
     }
 
     /// The partition, if it has records that the group has neither committed nor started after.
-    pub fn uncommitted<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
+    pub(crate) fn uncommitted<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
         let (cursor, committed) = (
             model.external.reads.cursor(self.node, self.partition),
             self.committed(model),
@@ -233,7 +233,7 @@ impl Claim {
     }
 
     /// The same as a sentence.
-    pub fn lag(&self, model: &Model) -> Option<String> {
+    pub(crate) fn lag(&self, model: &Model) -> Option<String> {
         let partition = self.uncommitted(model)?;
         let committed = self
             .committed(model)

@@ -24,7 +24,7 @@ pub(crate) struct Disks {
 }
 
 /// A write that was undone, refused or left unfinished.
-pub(crate) struct DiskDamage {
+pub struct DiskDamage {
     pub node: NodeId,
     pub at: At,
     /// When the last of several refusals in a row happened, or else `at`.

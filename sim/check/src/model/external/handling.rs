@@ -14,7 +14,7 @@ use crate::history::{At, Environment, Link, SimTime, ThreadStall};
 
 /// Every list is in the order of time.
 #[derive(Default)]
-pub(crate) struct Handling {
+pub struct Handling {
     pub calls: Calls,
     pub deliveries: SortedMap<TopicPartition, Vec<Delivery>>,
     /// The offsets that programs asked to commit, each with the index of its call.
@@ -29,7 +29,7 @@ pub(crate) struct Handling {
 }
 
 /// The records of one partition in a Fetch response.
-pub(crate) struct Delivery {
+pub struct Delivery {
     pub at: At,
     pub node: NodeId,
     pub broker: NodeId,
@@ -38,7 +38,7 @@ pub(crate) struct Delivery {
 }
 
 /// A member of a group gained or lost partitions.
-pub(crate) struct Assignment {
+pub struct Assignment {
     pub at: At,
     pub node: NodeId,
     pub partitions: Vec<TopicPartition>,
@@ -46,7 +46,7 @@ pub(crate) struct Assignment {
 }
 
 /// A fault, or a time in which a process did not run.
-pub(crate) struct Incident {
+pub struct Incident {
     pub node: NodeId,
     pub began: (At, Environment),
     pub ended: Option<(At, Environment)>,
@@ -147,7 +147,7 @@ impl Handling {
     }
 
     /// Applies a fact that was derived from the wire.
-    pub fn apply(&mut self, at: At, node: NodeId, event: &Event) {
+    pub(crate) fn apply(&mut self, at: At, node: NodeId, event: &Event) {
         let (partitions, is_gain) = match event {
             Event::PartitionsAssigned(fact) => (fact.partitions.clone(), true),
             Event::PartitionsRevoked(fact) => (fact.partitions.clone(), false),

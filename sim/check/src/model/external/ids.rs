@@ -1,10 +1,10 @@
 //! The id by which a pipeline matches a record, without what serializers wrap around it.
 
-pub(crate) use crate::rows::{Id, field_id};
 use broker_core::protocol::Record;
 use serde_json::Value;
 use sim_schemas::Registry;
 
+pub use super::field::{Id, field_id};
 use super::protobuf;
 use crate::scenario::Match;
 
@@ -24,7 +24,7 @@ pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
 }
 
 /// The same where a value may have one of these schemas.
-pub(crate) fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<Id> {
+pub fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<Id> {
     let decoded = || match matches {
         Match::Json(path) => field_id(&registry.decode(record.value.as_deref()?)?, path),
         _ => None,
@@ -53,7 +53,7 @@ fn binary_number(bytes: &[u8]) -> Option<String> {
     }
 }
 
-pub(crate) fn is_text(bytes: &[u8]) -> bool {
+pub fn is_text(bytes: &[u8]) -> bool {
     str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
 }
 
@@ -123,7 +123,7 @@ pub fn protobuf_fields(value: &[u8]) -> Vec<(String, Id)> {
 }
 
 /// The JSON in a value, which may follow a schema registry's prefix.
-pub(crate) fn json_of(value: &[u8]) -> Option<Value> {
+pub fn json_of(value: &[u8]) -> Option<Value> {
     let payload = unframed(value);
     let mut candidates = [Some(value), payload, payload.and_then(after_indexes)]
         .into_iter()

@@ -10,7 +10,7 @@ use crate::scenario::{Filter, Listed, Match, origin_of_ids};
 use crate::words;
 
 /// A shorter id may equal an amount or a part of a date.
-pub(crate) const DISTINCTIVE: usize = 8;
+pub const DISTINCTIVE: usize = 8;
 
 /// What the pipelines share to read ids.
 #[derive(Default)]
@@ -79,7 +79,7 @@ impl Matcher {
 }
 
 /// Whether a record or a row passes a filter, given its parts that `by` names.
-pub(super) fn accepts(filter: &Filter, parts: &[Id]) -> bool {
+pub fn accepts(filter: &Filter, parts: &[Id]) -> bool {
     if !filter.by.is_search() {
         return parts.iter().any(|part| filter.accepts(part));
     }

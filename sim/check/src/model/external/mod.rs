@@ -7,11 +7,11 @@ mod calls;
 mod claims;
 mod dependencies;
 mod disks;
+mod field;
 mod handling;
 pub(crate) mod id_set;
 pub(crate) mod ids;
 mod json_lines;
-mod listings;
 mod matcher;
 mod members;
 mod owed;
@@ -19,8 +19,10 @@ mod pipelines;
 mod protobuf;
 pub(crate) mod reads;
 mod resets;
+pub(crate) mod routine;
 mod sends;
 mod transactions;
+pub(crate) mod wording;
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{RecordBatch, Request, Response};
@@ -30,18 +32,20 @@ use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
 
 use super::{Model, Scene};
 use crate::contract::Contract;
-use crate::history::{At, Entry, Environment, Link, What};
-pub(crate) use calls::{Call, Ending, Operation, Progress, first_error};
-pub(crate) use claims::{Claim, Claims};
+use crate::history::{At, Entry, Environment, Link, Listing, What};
+pub(crate) use calls::first_error;
+pub use calls::{Call, Calls, Ending, Operation, Progress};
+pub use claims::{Claim, Claims};
 use dependencies::Dependencies;
+pub use disks::DiskDamage;
 use disks::Disks;
-pub(crate) use handling::{Delivery, Handling, Incident};
-pub(crate) use listings::ListedRequest;
-pub(crate) use matcher::DISTINCTIVE;
+pub use handling::{Assignment, Delivery, Handling, Incident};
 use matcher::Matcher;
+pub use matcher::{DISTINCTIVE, accepts};
 pub(crate) use members::Members;
-pub(crate) use pipelines::{Pipelined, Records, Shortfall, Traced};
-pub(crate) use reads::Reads;
+pub use pipelines::{ListedRequest, Pipelined, Records, Row, Shortfall, Traced};
+pub use reads::{Cursor, Reads};
+pub use resets::Reset;
 use resets::Resets;
 pub(crate) use sends::Sends;
 use transactions::Transactions;
@@ -120,12 +124,6 @@ impl External {
         self.handling.environment_changed(at, node, event);
         self.disks.environment_changed(at, node, event);
         match event {
-            Environment::Listed(listing) => {
-                self.pipelines[listing.pipeline].listed(&mut self.matcher, at, listing);
-                for pipeline in self.pipelines.iter_mut().filter(|_| listing.is_source) {
-                    pipeline.source_was_read(&mut self.matcher, listing.pipeline);
-                }
-            }
             Environment::StoreListed { server, output } => _ = self.stores.insert(*server, output.clone()),
             Environment::Stopping => {
                 for pipeline in &mut self.pipelines {
@@ -135,6 +133,14 @@ impl External {
             // The gateway's registry has accepted it in the same state.
             Environment::SchemaRegistered(schema) => _ = self.matcher.registry.register(schema),
             _ => {}
+        }
+    }
+
+    /// Takes what a pipeline's source or sink has printed, and the rows that were read from it.
+    pub fn listed(&mut self, at: At, listing: &Listing, rows: Result<Vec<Row>, String>) {
+        self.pipelines[listing.pipeline].listed(&mut self.matcher, at, listing, rows);
+        for pipeline in self.pipelines.iter_mut().filter(|_| listing.is_source) {
+            pipeline.source_was_read(&mut self.matcher, listing.pipeline);
         }
     }
 

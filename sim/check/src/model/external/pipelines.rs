@@ -1,5 +1,6 @@
 //! The inputs and outputs of the scenario's pipelines, by the ids that match them.
 
+use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::digest::digest_of;
@@ -9,14 +10,13 @@ use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
 use sim_schemas::Registry;
 
 use super::ids::{Id, value_with};
-use super::listings::{self, ListedRequest};
 use super::matcher::{Matcher, ambiguity};
 use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};
 use crate::scenario::{Pipeline, origin_of_ids};
 
-pub(crate) struct Pipelined {
+pub struct Pipelined {
     pub spec: Pipeline,
     /// Everything that leaders appended, whether or not it was committed.
     pub by_id: BTreeMap<Id, Records>,
@@ -52,8 +52,28 @@ pub(crate) struct Pipelined {
     deferred: Option<Vec<Deferred>>,
 }
 
+/// A row of a source or a sink.
+#[derive(Default)]
+pub struct Row {
+    /// Its id, or the texts in which to search for ids.
+    pub parts: Vec<Id>,
+    pub is_searched: bool,
+    /// The result of an aggregate.
+    pub value: Option<Id>,
+    pub request: Option<ListedRequest>,
+}
+
+/// A request of the load that is a pipeline's source.
+pub struct ListedRequest {
+    pub is_accepted: bool,
+    /// What became of it, in words.
+    pub note: String,
+    /// From when it was due until it ended.
+    pub period: Range<At>,
+}
+
 /// A reading of the sink has no row for some inputs that had one.
-pub(crate) struct Shortfall {
+pub struct Shortfall {
     pub at: At,
     /// The last complete reading.
     pub since: At,
@@ -71,7 +91,7 @@ enum Deferred {
 }
 
 #[derive(Default)]
-pub(crate) struct Records {
+pub struct Records {
     pub inputs: Vec<Traced>,
     pub outputs: Vec<Traced>,
     /// Every output that was sent, whether or not it was appended.
@@ -92,7 +112,7 @@ impl Records {
 
 /// An appended record.
 #[derive(Clone, Copy)]
-pub(crate) struct Traced {
+pub struct Traced {
     pub uid: Uid,
     /// By its index in the model.
     pub partition: usize,
@@ -106,13 +126,13 @@ pub(crate) struct Traced {
 
 impl Traced {
     /// What became of its transaction, if it is in the committed log.
-    pub fn status(&self, model: &Model) -> Option<Status> {
+    pub(crate) fn status(&self, model: &Model) -> Option<Status> {
         let record = model.partitions[self.partition].ledger.at(self.offset)?;
         (record.uid == Some(self.uid)).then_some(record.status)
     }
 
     /// Whether a `read_committed` consumer gets it.
-    pub fn is_committed(&self, model: &Model) -> bool {
+    pub(crate) fn is_committed(&self, model: &Model) -> bool {
         self.status(model).is_some_and(Status::is_effective)
     }
 }
@@ -190,9 +210,8 @@ impl Pipelined {
         self.values.extend(value.map(|value| (uid, value)));
     }
 
-    /// Takes what the source or the sink has printed.
-    pub(super) fn listed(&mut self, matcher: &mut Matcher, at: At, listing: &Listing) {
-        let table = listings::read(&self.spec, listing);
+    /// Takes the rows that the source or the sink has printed.
+    pub(crate) fn listed(&mut self, matcher: &mut Matcher, at: At, listing: &Listing, table: Result<Vec<Row>, String>) {
         let read = table.as_ref().map(|_| at).map_err(Clone::clone);
         let mut rows: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
         let mut values = Vec::new();
@@ -313,7 +332,7 @@ impl Pipelined {
             .is_some_and(|topic| model.topics[topic].name == self.spec.input)
     }
 
-    pub fn output_sent(&mut self, matcher: &Matcher, topic: &str, uid: Uid, record: &Record) {
+    pub(crate) fn output_sent(&mut self, matcher: &Matcher, topic: &str, uid: Uid, record: &Record) {
         if let Some(deferred) = &mut self.deferred {
             return deferred.push(Deferred::Sent(topic.to_owned(), uid, record.clone()));
         }
@@ -324,7 +343,7 @@ impl Pipelined {
     }
 
     /// `producer` is that of the record's transaction.
-    pub fn appended(
+    pub(crate) fn appended(
         &mut self,
         matcher: &mut Matcher,
         at: At,
@@ -423,21 +442,21 @@ impl Pipelined {
         };
     }
 
-    pub fn input_partitions<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
+    pub(crate) fn input_partitions<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
         model
             .partitions_of(&self.spec.input)
             .filter(|partition| partition.deleted.is_none())
     }
 
     /// The new input partitions that have records, and that the service has not found yet.
-    pub fn undiscovered<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
+    pub(crate) fn undiscovered<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
         self.input_partitions(model)
             .filter(|partition| partition.ledger.end() > Offset::ZERO && model.is_undiscovered(partition))
     }
 
     /// The group that the scenario names, or else the groups of the programs that commit in the input topic or share it.
     /// One that they only used for a while counts only if there is no other.
-    pub fn groups<'a>(&self, model: &'a Model) -> SortedSet<&'a GroupId> {
+    pub(crate) fn groups<'a>(&self, model: &'a Model) -> SortedSet<&'a GroupId> {
         let is_input = |id| {
             model
                 .find(id)
@@ -495,7 +514,7 @@ impl Pipelined {
     }
 
     /// What a group has left to do in one of those topics.
-    pub fn busy_relay(&self, model: &Model) -> Option<String> {
+    pub(crate) fn busy_relay(&self, model: &Model) -> Option<String> {
         let (relays, (claims, _)) = (Vec::from_iter(self.relays(model)), model.active_and_paused_claims());
         let mut claims = claims
             .into_iter()
@@ -504,7 +523,7 @@ impl Pipelined {
     }
 
     /// Whether an input may still be in one of those topics: a group is at work there, or may yet begin.
-    pub fn may_relay(&self, model: &Model) -> bool {
+    pub(crate) fn may_relay(&self, model: &Model) -> bool {
         let (claims, _) = model.active_and_paused_claims();
         let is_unclaimed = |topic| !claims.iter().any(|claim| claim.partition.topic == topic);
         self.relays(model).any(is_unclaimed) || self.busy_relay(model).is_some()

@@ -1,6 +1,6 @@
 //! Reads Protobuf's wire format without a schema, so that fields have only numbers.
 
-use crate::rows::Id;
+use super::field::Id;
 
 /// How many levels of nested messages are read.
 const MAX_NESTING: usize = 4;

@@ -15,7 +15,7 @@ use crate::model::transactions::Status;
 use crate::model::{Model, Scene};
 
 #[derive(Default)]
-pub(crate) struct Reads {
+pub struct Reads {
     pub cursors: SortedMap<(NodeId, TopicPartition), Cursor>,
     /// The last committed offset of each group and partition, and when it was committed.
     pub committed: SortedMap<(GroupId, TopicPartition), (Offset, At)>,
@@ -28,7 +28,7 @@ pub(crate) struct Reads {
 
 /// A client in one partition.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Cursor {
+pub struct Cursor {
     /// The offset after the last record that it received, and when it did.
     pub delivered: Option<(Offset, At)>,
     /// The highest offset that it can have reached without skipping a record: by deliveries, or as a committed offset.

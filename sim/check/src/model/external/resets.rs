@@ -37,7 +37,7 @@ enum Position {
     OutOfRange(Offset),
 }
 
-pub(crate) struct Reset {
+pub struct Reset {
     pub at: At,
     pub skipped: Range<Offset>,
     pub clause: Clause,

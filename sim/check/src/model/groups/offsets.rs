@@ -42,7 +42,7 @@ pub(crate) struct OffsetCommit {
 }
 
 /// An operator has moved the committed offset of a partition.
-pub(crate) struct OperatorReset {
+pub struct OperatorReset {
     pub at: At,
     pub partition: TopicPartition,
     /// 0 if the group had no offset.

@@ -64,7 +64,8 @@ pub(crate) enum Action {
 
 /// Why a share group will not receive a record again.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ending {
+#[doc(hidden)]
+pub enum Ending {
     Accepted,
     Rejected,
     /// It was archived after this many deliveries.

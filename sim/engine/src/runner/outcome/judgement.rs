@@ -137,7 +137,9 @@ impl Judgement {
     }
 
     /// Whether a finding fails a trial of `scenario`.
-    pub(crate) fn is_failed_by(scenario: &Scenario, finding: &Finding) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_failed_by(scenario: &Scenario, finding: &Finding) -> bool {
         let is_among = |names: &[String]| names.iter().any(|name| name == finding.check.id());
         match finding.ruling {
             Ruling::Violation => !matches!(&scenario.expect, Expectation::Finds(names) if is_among(names)),

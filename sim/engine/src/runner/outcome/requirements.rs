@@ -10,8 +10,8 @@ use super::bounds::bounds;
 use super::unenforced::{Guests, has_keys, why_unenforced};
 use super::{Judgement, Outcome};
 use crate::nemesis;
-use crate::runner::checked::input_name;
 use crate::scenario::measures::Quantity::{self, EndToEndLatency, Pause, ProcessedLatency, Unowned};
+use crate::scenario::places::input_name;
 use crate::scenario::{Measure, Scenario};
 use crate::verdict::{Check, Finding, Ruling, Unit};
 

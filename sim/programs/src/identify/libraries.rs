@@ -1,0 +1,35 @@
+//! The bugs of client libraries in `docs/found.md` that the wire can tell.
+
+use sim_check::{Distinct, FailedStep};
+
+use sim_engine::observers::observation::Observation;
+use sim_history::verdict::Check;
+
+/// The library and the section of the manual, if the program has both the library and the symptom.
+pub(super) fn known_bug(distinct: &Distinct, observation: &Observation) -> Option<String> {
+    let program = distinct.program.as_deref()?;
+    let instances = observation
+        .clients
+        .iter()
+        .filter(|(name, _)| name.split('/').next() == Some(program));
+    let names = Vec::from_iter(instances.flat_map(|(_, client)| &client.software));
+    let uses = |library: &str| names.iter().any(|name| name.contains(library));
+    let (library, section) = match (distinct.finding.check, &distinct.step) {
+        (Check::StaleOwnerCommit, _) if uses("segmentio/kafka-go") => {
+            ("kafka-go", "kafka-go-commits-a-message-of-an-earlier-generation")
+        }
+        (Check::StaleOwnerCommit, _) if uses("platformatic") => (
+            "@platformatic/kafka",
+            "platformatickafka-delivers-and-commits-records-of-lost-partitions",
+        ),
+        (Check::StaleOwnerCommit, _) if uses("apache-kafka-java") => (
+            "Spring Kafka, if the program uses its batch listeners",
+            "spring-kafka-commits-a-retried-batch-for-lost-partitions",
+        ),
+        (_, Some(FailedStep::OffsetsNotSent)) if uses("rdkafka") || uses("confluent-kafka") => {
+            ("librdkafka", "librdkafka-hangs-in-send_offsets_to_transaction")
+        }
+        _ => return None,
+    };
+    Some(format!("{library} (docs/found.md#{section})"))
+}

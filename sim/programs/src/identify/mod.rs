@@ -1,0 +1,204 @@
+//! Gives the findings about real programs their identities.
+//!
+//! Projects commit these words in `known-findings.toml`. A step that replaces another keeps that as its former
+//! step, so that an accepted finding does not become new again.
+
+mod libraries;
+mod pipelines;
+
+use core::cmp::Reverse;
+
+use reports::findings::{Harm, Identity};
+use reports::summary::AllowedCount;
+use sim_check::{Distinct, FailedStep};
+
+use sim_engine::runner::outcome::{Judgement, Occurrence, Outcome, identified};
+use sim_history::history::SimTime;
+use sim_history::verdict::{Check, Clause, Finding, Word};
+use sim_scenario::scenario::{ProducerGroup, Scenario};
+use sim_world::world::Report;
+
+/// Lists what has failed a trial, and focuses on the finding that the scenario records.
+pub(super) fn identify(outcome: &mut Outcome, scenario: &Scenario, distinct: &[Distinct], report: &Report) {
+    if outcome.judgement.word != Word::Violation {
+        return;
+    }
+    // A few rules about the cluster report past the list of distinct findings.
+    let is_listed = |kept: &Finding| distinct.iter().any(|one| one.finding.signature() == kept.signature());
+    let unlisted = outcome.findings.kept().iter().filter(|kept| !is_listed(kept));
+    let mut all = Vec::from_iter(distinct.iter().map(|one| (&one.finding, Some(one))));
+    all.extend(unlisted.map(|finding| (finding, None)));
+    all.retain(|(finding, _)| {
+        Judgement::is_failed_by(scenario, finding) && !scenario.allow.iter().any(|id| id == finding.check.id())
+    });
+    all.sort_by_key(|(finding, _)| (finding.at.time, finding.at.step, finding.check));
+
+    let mut occurrences: Vec<Occurrence> = Vec::new();
+    for (finding, distinct) in all {
+        let mut about = identified(identity(scenario, finding, distinct));
+        if occurrences
+            .iter()
+            .any(|earlier| earlier.about.identity == about.identity)
+        {
+            continue;
+        }
+        let fault = nearest_fault(report, distinct.map_or(finding.at.time, |one| one.time));
+        about.signature = finding.signature();
+        about.former_step = distinct.and_then(|one| former_step(scenario, one));
+        about.harm = match distinct.and_then(|one| one.pipeline) {
+            Some(index) if pipelines::is_bookkeeping(&scenario.pipelines, index) => Harm::Bookkeeping,
+            _ => harm(finding.check),
+        };
+        about.fault = fault.map(|index| outcome.plan[index].fault.entry().key.name.to_owned());
+        about.library_bug = distinct.and_then(|one| libraries::known_bug(one, outcome.observation.as_ref()?));
+        // Only a hunt knows the kinds of its derived faults.
+        if let Some(failure) = &scenario.failure
+            && failure.finding.as_ref().is_some_and(|title| about.has_title(title))
+        {
+            about.fault = failure.fault.clone().or(about.fault);
+        }
+        let finding = Some(finding.clone());
+        occurrences.push(Occurrence { about, finding, fault });
+    }
+    outcome.identities.all = occurrences;
+    if let Some(title) = scenario.failure.as_ref().and_then(|failure| failure.finding.as_ref()) {
+        outcome.focus(scenario, title);
+    }
+}
+
+fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>) -> Identity {
+    let mut identity = Identity::default();
+    identity.check = finding.check.name().to_owned();
+    identity.step = match (distinct.and_then(|one| one.step.as_ref()), finding.clause) {
+        (Some(step), _) => words(step),
+        // The setting that lost the write is what an engineer would change.
+        (None, Some(clause)) if finding.check == Check::LostWrite && clause != Clause::AfterLoss => {
+            AllowedCount::reason(clause.sentence()).to_owned()
+        }
+        (None, _) if finding.shape.is_empty() => words(&FailedStep::Unseen),
+        (None, _) => finding.shape.clone(),
+    };
+    let Some(distinct) = distinct else { return identity };
+    identity.pipeline = distinct
+        .pipeline
+        .map(|index| pipelines::name(&scenario.pipelines, index));
+    identity.program = distinct.program.as_ref().map(|name| service(scenario, name).to_owned());
+    // These are the same bug with and without a fault, so shrinking may remove the last one.
+    let is_self_explanatory = finding.check == Check::CommandFailed
+        || distinct.step.is_none()
+            && distinct.pipeline.is_none()
+            && !matches!(finding.check, Check::Own | Check::StuckCommit);
+    if !distinct.follows_fault && !is_self_explanatory {
+        identity.step += &without_fault(scenario);
+    }
+    identity
+}
+
+/// The step under which a finding may have been accepted with an earlier release.
+fn former_step(scenario: &Scenario, distinct: &Distinct) -> Option<String> {
+    let (step, follows_fault) = distinct.former.as_ref()?;
+    let mut step = words(step);
+    if !follows_fault {
+        step += &without_fault(scenario);
+    }
+    Some(step)
+}
+
+fn without_fault(scenario: &Scenario) -> String {
+    let mut text = ", without a fault".to_owned();
+    for kind in odd_inputs(scenario) {
+        text += &format!(", with {kind}");
+    }
+    text
+}
+
+/// Compose files often list a service's instances as `worker-1` and `worker-2`. With one command, both are `worker`.
+fn service<'a>(scenario: &Scenario, name: &'a str) -> &'a str {
+    fn stem(name: &str) -> &str {
+        name.trim_end_matches(|letter: char| letter.is_ascii_digit())
+            .trim_end_matches(['-', '_'])
+    }
+    let alike = Vec::from_iter(
+        scenario
+            .programs
+            .iter()
+            .filter(|program| stem(&program.name) == stem(name)),
+    );
+    match &alike[..] {
+        [first, _, ..] if alike.iter().all(|other| other.command == first.command) => stem(name),
+        _ => name,
+    }
+}
+
+fn words(step: &FailedStep) -> String {
+    let words = match step {
+        FailedStep::Call { server, operation } => {
+            return format!("{} to {server} failed", operation.as_deref().unwrap_or("a call"));
+        }
+        FailedStep::Exit(Some(exception)) => return format!("exit with {exception}"),
+        FailedStep::Exit(None) => "exit",
+        FailedStep::Produce => "Produce failed",
+        FailedStep::AckedOutputLost => "acknowledged output lost",
+        FailedStep::Abort => "transaction aborted",
+        FailedStep::OffsetsNotSent => "TxnOffsetCommit never sent",
+        FailedStep::Consume => "a request to Kafka failed",
+        FailedStep::Crash => "crash",
+        FailedStep::Shutdown => "shutdown",
+        FailedStep::Rebalance => "rebalance",
+        FailedStep::RedeliveryAfterExit => "redelivery after an exit",
+        FailedStep::Redelivery => "redelivery",
+        FailedStep::NotReceived => "never received",
+        FailedStep::FileWrite => "file write lost",
+        FailedStep::ThreadStall => "thread stalled",
+        FailedStep::Backlog => "backlog",
+        FailedStep::Reset => "skipped by a reset",
+        FailedStep::EarlyCommit => "committed before its output",
+        FailedStep::Removed => "stored and then removed",
+        FailedStep::Unseen => "no step failed",
+    };
+    words.to_owned()
+}
+
+/// The unusual records that the scenario sends. They take the place of a fault.
+fn odd_inputs(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
+    let is_sent = |share: fn(&ProducerGroup) -> Option<f64>| {
+        let mut shares = scenario.producers.iter().filter_map(share);
+        shares.any(|share| share > 0.0)
+    };
+    let kinds = [
+        is_sent(|group| Some(group.tombstones)).then_some("tombstones"),
+        is_sent(|group| Some(group.odd.as_ref()?.missing_keys)).then_some("missing keys"),
+        is_sent(|group| Some(group.odd.as_ref()?.duplicates)).then_some("duplicates"),
+        is_sent(|group| Some(group.odd.as_ref()?.unparsable)).then_some("unparsable values"),
+        is_sent(|group| Some(group.odd.as_ref()?.large)).then_some("large values"),
+        is_sent(|group| group.transactions.as_ref().and(Some(1.0))).then_some("offset gaps"),
+    ];
+    kinds.into_iter().flatten()
+}
+
+fn harm(check: Check) -> Harm {
+    use Check as C;
+    match check {
+        C::MissingOutput
+        | C::VanishedRow
+        | C::LostWrite
+        | C::PollSkip
+        | C::DeliveriesExhausted
+        | C::MissingDeadLetter => Harm::Lost,
+        C::DuplicateOutput | C::Duplicate | C::NeedlessRepeat => Harm::Doubled,
+        C::WrongAggregate | C::InventedOutput | C::OutputOrder | C::AbortedRead | C::TornTransaction | C::Own => {
+            Harm::Wrong
+        }
+        C::StalledConsumer | C::CrashLoop | C::CommandFailed | C::SlowPoll | C::RebalanceStorm | C::L5 => Harm::Stall,
+        C::LateFailure | C::StuckCommit => Harm::Stall,
+        _ => Harm::Protocol,
+    }
+}
+
+/// The newest fault that lasted at `time`, or else the last that had ended by then.
+fn nearest_fault(report: &Report, time: SimTime) -> Option<usize> {
+    let faults = report.faults.iter().enumerate();
+    let begun = faults.filter(|(_, fault)| fault.fired && fault.from <= time);
+    let nearest = begun.min_by_key(|(_, fault)| (time.since(fault.to.max(fault.from)), Reverse(fault.from)));
+    nearest.map(|(index, _)| index)
+}
