@@ -3,10 +3,9 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below};
-use crate::toml_file::keys::{Default::*, Section, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::writer::text;
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below};
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::section;
 
 /// See [`CreatePartitions`].
 pub const ENTRY: Entry = Entry {
@@ -15,7 +14,7 @@ pub const ENTRY: Entry = Entry {
              (`retry-key-order`). With `auto.offset.reset` = \"latest\", a group skips the records that a new \
              partition received before the group discovered it (`poll-skip`)",
     examples: &["{ topic = \"audit\", partitions = 8 }"],
-    read,
+    read: |value| Some(CreatePartitions::read(&value.table()?).into()),
     drawn: &[Drawn {
         weight: weight("create_partitions", "0", "give a topic up to four more partitions"),
         of: Victims::Others,
@@ -30,28 +29,19 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-const SECTION: Section = Section {
-    name: "faults.create_partitions",
-    meaning: "adds partitions to a topic, for good",
-    rules: &[],
-    keys: &[
-        key("topic", Type::String, Required, "which topic"),
-        key(
-            "partitions",
-            Type::Whole(1, 10_000),
-            Required,
-            "the new partition count",
-        ),
-    ],
-};
+section! {
+    /// Gives a topic more partitions. Nothing undoes it.
+    pub struct CreatePartitions is SECTION {
+        name: "faults.create_partitions",
+        meaning: "adds partitions to a topic, for good",
+        rules: &[],
+        writer: table,
+    }
 
-/// Gives a topic more partitions. Nothing undoes it.
-#[derive(Clone, PartialEq, Debug)]
-pub struct CreatePartitions {
-    /// The topic.
-    pub topic: String,
-    /// How many it has afterwards.
-    pub partitions: u32,
+    topic: String,
+        key("topic", String, Required, "which topic");
+    partitions: u32,
+        key("partitions", Whole(1, 10_000), Required, "the new partition count");
 }
 
 impl FaultKind for CreatePartitions {
@@ -60,7 +50,7 @@ impl FaultKind for CreatePartitions {
     }
 
     fn write(&self) -> String {
-        format!("{{ topic = {}, partitions = {} }}", text(&self.topic), self.partitions)
+        self.table().inline()
     }
 
     fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
@@ -88,15 +78,4 @@ impl FaultKind for CreatePartitions {
         world.create_partitions(&self.topic, self.partitions);
         Applied::AtOnce
     }
-}
-
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let topic = table.required("topic").and_then(|value| value.text());
-    let partitions = table.required("partitions").and_then(|value| value.count());
-    let more = CreatePartitions {
-        topic: topic?.to_owned(),
-        partitions: partitions?,
-    };
-    Some(more.into())
 }

@@ -3,17 +3,16 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
-use crate::toml_file::keys::{Default::*, Section, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::writer::text;
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::section;
 
 /// See [`DeleteRecords`].
 pub const ENTRY: Entry = Entry {
     key: kind("delete_records", Type::Table(&SECTION), SECTION.meaning),
     allows: "consumers skip the deleted records that they had not read yet (`deleted-unread`)",
     examples: &["{ topic = \"orders\" }", "{ topic = \"orders\", before = 500 }"],
-    read,
+    read: |value| Some(DeleteRecords::read(&value.table()?).into()),
     drawn: &[Drawn {
         weight: weight("delete_records", "0", "delete the committed records of a topic"),
         of: Victims::Others,
@@ -24,28 +23,20 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-const SECTION: Section = Section {
-    name: "faults.delete_records",
-    meaning: "deletes the oldest records of a topic for good, as kafka-delete-records.sh does (KIP-107)",
-    rules: &[],
-    keys: &[
-        key("topic", Type::String, Required, "which topic"),
-        key(
-            "before",
-            Type::Whole(0, u32::MAX as u64),
-            Words("the high watermark at that time"),
-            "the new log start offset of each partition",
-        ),
-    ],
-};
+section! {
+    /// Has the oldest records of a topic deleted. Nothing undoes it.
+    pub struct DeleteRecords is SECTION {
+        name: "faults.delete_records",
+        meaning: "deletes the oldest records of a topic for good, as kafka-delete-records.sh does (KIP-107)",
+        rules: &[],
+        writer: table,
+    }
 
-/// Has the oldest records of a topic deleted. Nothing undoes it.
-#[derive(Clone, PartialEq, Debug)]
-pub struct DeleteRecords {
-    /// The topic.
-    pub topic: String,
-    /// The first offset of each partition that stays; `None` deletes everything that is committed.
-    pub before: Option<u32>,
+    topic: String,
+        key("topic", String, Required, "which topic");
+    before: Option<u32>,
+        key("before", Whole(0, u32::MAX as u64), Words("the high watermark at that time"),
+            "the new log start offset of each partition");
 }
 
 impl FaultKind for DeleteRecords {
@@ -54,8 +45,7 @@ impl FaultKind for DeleteRecords {
     }
 
     fn write(&self) -> String {
-        let before = self.before.map(|before| format!(", before = {before}"));
-        format!("{{ topic = {}{} }}", text(&self.topic), before.unwrap_or_default())
+        self.table().inline()
     }
 
     fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
@@ -90,18 +80,4 @@ impl FaultKind for DeleteRecords {
             false => Applied::Nothing,
         }
     }
-}
-
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let topic = table.required("topic").and_then(|value| value.text());
-    let before = table.get("before").map(|value| value.count());
-    let records = DeleteRecords {
-        topic: topic?.to_owned(),
-        before: match before {
-            Some(before) => Some(before?),
-            None => None,
-        },
-    };
-    Some(records.into())
 }

@@ -2,9 +2,10 @@
 
 use super::{Target, target};
 use crate::toml_file::reader::Table;
+use crate::toml_file::section::{Binding, together};
 
 /// Where messages come from and where they go.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct Ends {
     /// One end.
     pub from: Target,
@@ -18,6 +19,14 @@ impl Ends {
         let end = |name: &str| table.required(name).and_then(|value| target::read(&value));
         let (from, to) = (end("from"), end("to"));
         Some(Ends { from: from?, to: to? })
+    }
+
+    /// For a field with the keys `from` and `to`.
+    pub(super) fn binding<'a>() -> Binding<'a, Ends> {
+        together(Ends::read, |ends: &Ends, written| {
+            written.put("from", target::write(&ends.from));
+            written.put("to", target::write(&ends.to));
+        })
     }
 
     /// As they stand in a table.

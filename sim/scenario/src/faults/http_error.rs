@@ -6,11 +6,11 @@ use super::exchanges::{ANY, between_programs, has_label, read_label};
 use super::kind_keys::kind;
 use super::lasting::Filtering;
 use super::{
-    Applied, Ends, Entry, Fate, Fault, FaultKind, Filter, Node, Objection, Passing, PassingBytes, Primitives,
-    Surroundings, Target,
+    Applied, Ends, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, PassingBytes, Primitives, Surroundings,
+    Target,
 };
-use crate::toml_file::keys::{Default, Section, Type, key};
-use crate::toml_file::reader::Value;
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::{section, value};
 use crate::toml_file::writer::quoted;
 
 /// See [`HttpError`].
@@ -18,44 +18,29 @@ pub const ENTRY: Entry = Entry {
     key: kind("http_error", Type::Table(&SECTION), SECTION.meaning),
     allows: "nothing: the caller must send the request again, or give its record to a dead-letter topic",
     examples: &["{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", status = 429 }"],
-    read,
+    read: |value| Some(HttpError::read(&value.table()?).into()),
     drawn: &[],
 };
 
-const SECTION: Section = Section {
-    name: "faults.http_error",
-    meaning: "in virtual time, answers one program's HTTP requests to another with an error and closes the \
-              connection, as a proxy does. The server never sees them. With HTTP/2, it only closes the connection; \
-              TLS and gRPC are not affected",
-    rules: &[],
-    keys: &[
-        key("from", Type::Target, Default::Required, "the caller"),
-        key("to", Type::Target, Default::Required, "the server"),
-        key(
-            "exchange",
-            Type::String,
-            Default::Value("\"*\""),
-            "a label such as `POST /charges`, or `*` for any",
-        ),
-        key(
-            "status",
-            Type::Whole(400, 599),
-            Default::Value("503"),
-            "the status code",
-        ),
-    ],
-};
+section! {
+    /// Rejects the HTTP requests that one program sends to another.
+    #[non_exhaustive]
+    pub struct HttpError is SECTION {
+        name: "faults.http_error",
+        meaning: "in virtual time, answers one program's HTTP requests to another with an error and closes the \
+                  connection, as a proxy does. The server never sees them. With HTTP/2, it only closes the connection; \
+                  TLS and gRPC are not affected",
+        rules: &[],
+        writer: table,
+    }
 
-/// Rejects the HTTP requests that one program sends to another.
-#[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
-pub struct HttpError {
-    /// The caller and the server.
-    pub ends: Ends,
-    /// The label of the requests; `None` for any.
-    pub label: Option<String>,
-    /// The status code of the responses.
-    pub status: u16,
+    ends: Ends => Ends::binding(),
+        key("from", Target, Required, "the caller"),
+        key("to", Target, Required, "the server");
+    label: Option<String> => value(read_label, |label: &Option<String>| Some(quoted(label.as_deref().unwrap_or(ANY)))),
+        key("exchange", String, Value("\"*\""), "a label such as `POST /charges`, or `*` for any");
+    status: u16,
+        key("status", Whole(400, 599), Value("503"), "the status code");
 }
 
 impl HttpError {
@@ -72,26 +57,13 @@ impl HttpError {
     }
 }
 
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let ends = Ends::read(&table);
-    let label = table.or_default("exchange", |value| read_label(&value));
-    let status = table.or_default("status", |value| value.count());
-    Some(HttpError::new(ends?, label, status).into())
-}
-
 impl FaultKind for HttpError {
     fn entry(&self) -> &'static Entry {
         &ENTRY
     }
 
     fn write(&self) -> String {
-        let label = quoted(self.label.as_deref().unwrap_or(ANY));
-        format!(
-            "{{ {}, exchange = {label}, status = {} }}",
-            self.ends.write(),
-            self.status
-        )
+        self.table().inline()
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {

@@ -3,13 +3,9 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below,
-    target,
-};
-use crate::toml_file::keys::{Default::Required, Section, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::writer::duration;
+use super::{Applied, Drawn, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below};
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::section;
 use crate::units::show_duration;
 
 /// See [`LoadBalancer`].
@@ -23,7 +19,7 @@ pub const ENTRY: Entry = Entry {
              then retries; with `enable.idempotence` = false that can duplicate or reorder records (`duplicate`, \
              `nonmonotonic-send`), and at acks=0 they are lost (`lost-write`)",
     examples: &["{ clients = \"client app/1\", idle_timeout = \"4m\" }"],
-    read,
+    read: |value| Some(LoadBalancer::read(&value.table()?).into()),
     drawn: &[Drawn {
         weight: weight(
             "load_balancer",
@@ -41,33 +37,20 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-const SECTION: Section = Section {
-    name: "faults.load_balancer",
-    meaning: "a load balancer that silently forgets idle connections; those are reset when the fault ends",
-    rules: &[],
-    keys: &[
-        key(
-            "clients",
-            Type::Target,
-            Required,
-            "the clients that connect through the load balancer",
-        ),
-        key(
-            "idle_timeout",
-            Type::PositiveDuration,
-            Required,
-            "a connection that is idle for longer than this silently stops carrying messages",
-        ),
-    ],
-};
+section! {
+    /// Drops all that is sent over a connection once that has been idle for too long, also its FIN, and sends no reset.
+    pub struct LoadBalancer is SECTION {
+        name: "faults.load_balancer",
+        meaning: "a load balancer that silently forgets idle connections; those are reset when the fault ends",
+        rules: &[],
+        writer: table,
+    }
 
-/// Drops all that is sent over a connection once that has been idle for too long, also its FIN, and sends no reset.
-#[derive(Clone, PartialEq, Debug)]
-pub struct LoadBalancer {
-    /// Whose connections pass it.
-    pub clients: Target,
-    /// How long it remembers an idle connection.
-    pub idle_timeout: Duration,
+    clients: Target,
+        key("clients", Target, Required, "the clients that connect through the load balancer");
+    idle_timeout: Duration,
+        key("idle_timeout", PositiveDuration, Required,
+            "a connection that is idle for longer than this silently stops carrying messages");
 }
 
 impl FaultKind for LoadBalancer {
@@ -80,8 +63,7 @@ impl FaultKind for LoadBalancer {
     }
 
     fn write(&self) -> String {
-        let (clients, idle_timeout) = (target::write(&self.clients), duration(self.idle_timeout));
-        format!("{{ clients = {clients}, idle_timeout = {idle_timeout} }}")
+        self.table().inline()
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
@@ -125,12 +107,4 @@ impl Lasting for Balancing {
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
         world.remove_load_balancer();
     }
-}
-
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let clients = table.required("clients").and_then(|value| target::read(&value));
-    let idle_timeout = table.required("idle_timeout").and_then(|value| value.duration());
-    let (clients, idle_timeout) = clients.zip(idle_timeout)?;
-    Some(LoadBalancer { clients, idle_timeout }.into())
 }

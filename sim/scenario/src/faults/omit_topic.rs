@@ -7,13 +7,11 @@ use broker_core::protocol::{ErrorCode, Response};
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
 use super::{
-    Applied, Drawn, Entry, Fate, Fault, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target,
-    Victims, target,
+    Applied, Drawn, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, Victims,
 };
 use crate::history::Effect;
-use crate::toml_file::keys::{Default::*, Section, Type, key};
-use crate::toml_file::reader;
-use crate::toml_file::writer::text;
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::section;
 
 /// See [`OmitTopic`].
 pub const ENTRY: Entry = Entry {
@@ -21,7 +19,7 @@ pub const ENTRY: Entry = Entry {
     allows: "clients forget the topic until it reappears: sends that wait too long fail, and a classic group rebalances \
              (`reprocessed`)",
     examples: &["{ topic = \"orders\", on = \"broker 1\" }"],
-    read,
+    read: |value| Some(OmitTopic::read(&value.table()?).into()),
     drawn: &[Drawn {
         weight: weight(
             "omit_topic",
@@ -36,23 +34,19 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-const SECTION: Section = Section {
-    name: "faults.omit_topic",
-    meaning: "brokers omit a topic from their Metadata responses",
-    rules: &[],
-    keys: &[
-        key("topic", Type::String, Required, "which topic"),
-        key("on", Type::Target, Value("\"all\""), "the brokers that omit it"),
-    ],
-};
+section! {
+    /// A broker's metadata answers do not know a topic.
+    pub struct OmitTopic is SECTION {
+        name: "faults.omit_topic",
+        meaning: "brokers omit a topic from their Metadata responses",
+        rules: &[],
+        writer: table,
+    }
 
-/// A broker's metadata answers do not know a topic.
-#[derive(Clone, PartialEq, Debug)]
-pub struct OmitTopic {
-    /// The topic.
-    pub topic: String,
-    /// Whose answers.
-    pub on: Target,
+    topic: String,
+        key("topic", String, Required, "which topic");
+    on: Target,
+        key("on", Target, Value("\"all\""), "the brokers that omit it");
 }
 
 impl FaultKind for OmitTopic {
@@ -61,7 +55,7 @@ impl FaultKind for OmitTopic {
     }
 
     fn write(&self) -> String {
-        format!("{{ topic = {}, on = {} }}", text(&self.topic), target::write(&self.on))
+        self.table().inline()
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
@@ -112,16 +106,4 @@ impl Filter for Omission {
         topic.partitions.clear();
         Fate::Changed
     }
-}
-
-fn read(value: &reader::Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let topic = table.required("topic").and_then(|value| value.text());
-    let on = table.get("on");
-    let on = on.map_or(Some(Target::All), |value| target::read(&value));
-    let omission = OmitTopic {
-        topic: topic?.to_owned(),
-        on: on?,
-    };
-    Some(omission.into())
 }

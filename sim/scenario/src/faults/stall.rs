@@ -4,44 +4,34 @@ use core::time::Duration;
 
 use super::exchanges::is_program;
 use super::kind_keys::kind;
-use super::{Applied, Entry, Fault, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target, target};
-use crate::toml_file::keys::{Default, Section, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::writer::duration;
+use super::{Applied, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target};
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::section;
 
 /// See [`Stall`].
 pub const ENTRY: Entry = Entry {
     key: kind("stall", Type::Table(&SECTION), SECTION.meaning),
     allows: "the program is slower. If stalls add up to its session timeout, it loses its partitions, as with `pause`",
     examples: &["{ target = \"client invoicing/1\", longest = \"100ms\" }"],
-    read,
+    read: |value| Some(Stall::read(&value.table()?).into()),
     drawn: &[],
 };
 
-const SECTION: Section = Section {
-    name: "faults.stall",
-    meaning: "in virtual time, holds single threads of a real program before some of their system calls, while its \
-              other threads run",
-    rules: &[],
-    keys: &[
-        key("target", Type::Target, Default::Required, "which instance"),
-        key(
-            "longest",
-            Type::PositiveDuration,
-            Default::Value("\"200ms\""),
-            "the longest stall; the shortest is a hundredth of it",
-        ),
-    ],
-};
+section! {
+    /// Widens the windows of a program's races, which otherwise last no virtual time.
+    #[non_exhaustive]
+    pub struct Stall is SECTION {
+        name: "faults.stall",
+        meaning: "in virtual time, holds single threads of a real program before some of their system calls, while its \
+                  other threads run",
+        rules: &[],
+        writer: table,
+    }
 
-/// Widens the windows of a program's races, which otherwise last no virtual time.
-#[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
-pub struct Stall {
-    /// The instances.
-    pub target: Target,
-    /// The longest time for which a thread is held.
-    pub longest: Duration,
+    target: Target,
+        key("target", Target, Required, "which instance");
+    longest: Duration,
+        key("longest", PositiveDuration, Value("\"200ms\""), "the longest stall; the shortest is a hundredth of it");
 }
 
 impl Stall {
@@ -55,23 +45,13 @@ impl Stall {
     }
 }
 
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let target = table.required("target").and_then(|value| target::read(&value));
-    let longest = table
-        .get("longest")
-        .map_or(Some(Stall::LONGEST), |value| value.duration());
-    Some(Stall::new(target?, longest?).into())
-}
-
 impl FaultKind for Stall {
     fn entry(&self) -> &'static Entry {
         &ENTRY
     }
 
     fn write(&self) -> String {
-        let target = target::write(&self.target);
-        format!("{{ target = {target}, longest = {} }}", duration(self.longest))
+        self.table().inline()
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {

@@ -3,7 +3,9 @@
 use core::fmt;
 
 use super::id::{Phrase, quoted_length};
+use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
+use crate::toml_file::section::Field;
 use crate::toml_file::writer::text;
 
 /// The metadata log, whose leader is the active controller and whose followers stand by.
@@ -13,7 +15,7 @@ const METADATA: &str = "__cluster_metadata/0";
 pub const EXTERNAL: &str = "external";
 
 /// Who is meant, decided when the fault begins.
-#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
 pub enum Target {
     /// A broker by number, from 1.
     Broker(u32),
@@ -31,6 +33,7 @@ pub enum Target {
     /// A voter of the metadata quorum that is not the active controller, the one with the lowest number that runs.
     StandbyController,
     /// Every broker and controller.
+    #[default]
     All,
     /// The coordinator of a consumer group.
     CoordinatorOf(String),
@@ -145,6 +148,16 @@ pub const TARGETS: [(&str, &str); 16] = [
         "several targets at once. A list works too: `[\"random\", \"random\"]` means two different brokers",
     ),
 ];
+
+impl Field for Target {
+    fn read(value: &Value<'_>) -> Option<Target> {
+        read(value)
+    }
+
+    fn write(&self, _: Type) -> Option<String> {
+        Some(write(self))
+    }
+}
 
 /// Reads a target, or a list of them.
 pub(super) fn read(value: &Value<'_>) -> Option<Target> {

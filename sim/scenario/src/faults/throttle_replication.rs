@@ -5,19 +5,16 @@ use core::time::Duration;
 use broker_core::config::{ConfigChange, ThrottleSide};
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below,
-};
-use crate::toml_file::keys::{Default, Section, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::writer::text;
+use super::{Applied, Drawn, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below};
+use crate::toml_file::keys::Type;
+use crate::toml_file::section::section;
 
 /// See [`ThrottleReplication`].
 pub const ENTRY: Entry = Entry {
     key: kind("throttle_replication", Type::Table(&SECTION), SECTION.meaning),
     allows: "a replica that is out of sync catches up slowly, or never if the topic's own traffic uses up the rate",
     examples: &["{ topic = \"orders\", rate = \"1MB/s\", side = \"leader\" }"],
-    read,
+    read: |value| Some(ThrottleReplication::read(&value.table()?).into()),
     drawn: &[Drawn {
         weight: weight(
             "throttle_replication",
@@ -38,35 +35,24 @@ pub const ENTRY: Entry = Entry {
 
 const SIDES: &[&str] = &["both", "leader", "follower"];
 
-const SECTION: Section = Section {
-    name: "faults.throttle_replication",
-    meaning: "throttles all replicas of a topic, and sets the brokers' throttled rate as a cluster default. When it ends, \
-              both are deleted",
-    rules: &[],
-    keys: &[
-        key("topic", Type::String, Default::Required, "which topic"),
-        key(
-            "rate",
-            Type::Bandwidth,
-            Default::Required,
-            "the limit of each broker, for all throttled replicas together",
-        ),
-        key(
-            "side",
-            Type::Word(SIDES),
-            Default::Value("\"both\""),
-            "whether it limits what leaders send, what followers fetch, or both",
-        ),
-    ],
-};
+section! {
+    /// Sets the replication throttles of a topic.
+    #[non_exhaustive]
+    pub struct ThrottleReplication is SECTION {
+        name: "faults.throttle_replication",
+        meaning: "throttles all replicas of a topic, and sets the brokers' throttled rate as a cluster default. When it ends, \
+                  both are deleted",
+        rules: &[],
+        writer: table,
+    }
 
-/// Sets the replication throttles of a topic.
-#[derive(Clone, PartialEq, Debug)]
-pub struct ThrottleReplication {
     topic: String,
-    /// Bytes per second.
+        key("topic", String, Required, "which topic");
     rate: u64,
+        key("rate", Bandwidth, Required, "the limit of each broker, for all throttled replicas together");
     side: &'static str,
+        key("side", Word(SIDES), Value("\"both\""),
+            "whether it limits what leaders send, what followers fetch, or both");
 }
 
 impl ThrottleReplication {
@@ -90,8 +76,7 @@ impl FaultKind for ThrottleReplication {
     }
 
     fn write(&self) -> String {
-        let (topic, rate, side) = (text(&self.topic), self.rate, self.side);
-        format!("{{ topic = {topic}, rate = \"{rate}B/s\", side = \"{side}\" }}")
+        self.table().inline()
     }
 
     fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
@@ -130,13 +115,4 @@ impl Lasting for ThrottleReplication {
             self.changes(ThrottleSide::replicas_key, &ConfigChange::Delete),
         );
     }
-}
-
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let topic = table.required("topic").and_then(|value| value.text());
-    let rate = table.required("rate").and_then(|value| value.bytes());
-    let side = table.or_default("side", |value| value.word());
-    let (topic, rate) = (topic?.to_owned(), rate?);
-    Some(ThrottleReplication { topic, rate, side }.into())
 }

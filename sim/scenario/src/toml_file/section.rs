@@ -28,11 +28,12 @@ use super::writer::{self, Written};
 ///
 /// A field has any number of keys, whose meanings are its documentation. Its binding, behind `=>`, may use the fields before
 /// it and the arguments behind the struct's name, which `read` and `write` take. `also` lists keys that others read.
+/// `writer` gives `write` another name, for a struct that has a trait method of that name.
 macro_rules! section {
     (
         $(#[$doc:meta])*
         pub struct $struct:ident $(($($argument:ident: $of:ty),+))? is $section:ident {
-            name: $name:literal, meaning: $meaning:literal, rules: $rules:expr $(, also: $also:expr)? $(,)?
+            name: $name:literal, meaning: $meaning:literal, rules: $rules:expr $(, also: $also:expr)? $(, writer: $writer:ident)? $(,)?
         }
         $(
             $(#[$field_doc:meta])*
@@ -75,20 +76,26 @@ macro_rules! section {
                 Self::read(&$crate::toml_file::reader::Table::top(&notes, &empty, &$section) $($(, $argument)+)?)
             }
 
-            #[doc(hidden)]
-            #[must_use]
-            pub fn write(&self $($(, $argument: $of)+)?) -> $crate::toml_file::writer::Written {
+            section!(@writer $($writer)? write ($($($argument: $of),+)?) |whole| {
                 let mut written = $crate::toml_file::writer::Written::of(&$section);
-                let $struct { $($field),+ } = self.clone();
+                let $struct { $($field),+ } = whole.clone();
                 $(section!(@binding $($binding)?).write(&$field, &mut written, &[$($key),*]);)+
                 written
-            }
+            });
         }
 
         impl $crate::toml_file::section::Fields for $struct {
             fn over(self, base: $struct, table: &$crate::toml_file::reader::Table<'_>) -> $struct {
                 $struct { $($field: if table.given(&[$($key),*]).is_empty() { base.$field } else { self.$field }),+ }
             }
+        }
+    };
+    (@writer $name:ident $($unused:ident)? ($($argument:ident: $of:ty),*) |$whole:ident| $body:block) => {
+        #[doc(hidden)]
+        #[must_use]
+        pub fn $name(&self $(, $argument: $of)*) -> $crate::toml_file::writer::Written {
+            let $whole = self;
+            $body
         }
     };
     (@binding) => { $crate::toml_file::section::plain() };
@@ -300,6 +307,17 @@ impl<T: Field> Field for Option<T> {
 impl Field for String {
     fn read(value: &Value<'_>) -> Option<Self> {
         value.text().map(str::to_owned)
+    }
+
+    fn write(&self, _: Type) -> Option<String> {
+        Some(writer::text(self))
+    }
+}
+
+/// One of the words that its key lists.
+impl Field for &'static str {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        value.word()
     }
 
     fn write(&self, _: Type) -> Option<String> {
