@@ -64,6 +64,10 @@ pub struct Details {
     /// The latencies that end in a consumer, without the records that were sent during start-up.
     #[serde(skip_serializing_if = "Latencies::is_empty")]
     pub steady_latencies: Latencies,
+    /// The brokers of each partition at the end, by topic. Only a trial whose timeline is wanted has them.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub replicas: BTreeMap<String, Vec<Vec<u32>>>,
 }
 
 /// How often a known weakness of Kafka showed.

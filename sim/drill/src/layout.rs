@@ -6,7 +6,7 @@ use broker_core::config::ProducerConfig;
 use broker_core::protocol::{CoordinatorType, NewTopic};
 use broker_core::types::TopicName;
 use broker_core::{group, transaction};
-use reports_html::timeline::Timeline;
+use sim_engine::runner::Outcome;
 use sim_scenario::scenario::{Cluster, InternalTopic, Scenario, Topic, WorkerGroup};
 
 pub(crate) const OFFSETS: &str = TopicName::CONSUMER_OFFSETS;
@@ -14,18 +14,8 @@ pub(crate) const TRANSACTIONS: &str = TopicName::TRANSACTION_STATE;
 pub(crate) const SHARE_STATE: &str = TopicName::SHARE_GROUP_STATE;
 
 /// Writes the replicas that a trial had into its scenario, so that every later trial has the same, on Kafka too.
-pub(crate) fn pin(scenario: &mut Scenario, timeline: &Timeline) {
-    let id = |node: &usize| timeline.nodes[*node].name.strip_prefix("broker ")?.parse::<u32>().ok();
-    let mut placed: BTreeMap<&str, BTreeMap<u32, Vec<u32>>> = BTreeMap::new();
-    for state in &timeline.leaders {
-        if let Some((topic, index)) = timeline.partitions[state.partition].rsplit_once('/')
-            && let Ok(index) = index.parse()
-        {
-            let replicas = state.replicas.iter().filter_map(id).collect();
-            placed.entry(topic).or_default().insert(index, replicas);
-        }
-    }
-    let mut replicas_of = |topic: &str| Vec::from_iter(placed.remove(topic).unwrap_or_default().into_values());
+pub(crate) fn pin(scenario: &mut Scenario, outcome: &Outcome) {
+    let replicas_of = |topic: &str| outcome.details.replicas.get(topic).cloned().unwrap_or_default();
     for topic in &mut scenario.topics {
         topic.replicas = replicas_of(&topic.name);
     }

@@ -185,8 +185,8 @@ impl Search<'_> {
     /// Adds the drill's cures for what a trial shows.
     fn propose(&mut self, scenario: &Scenario, outcome: &Outcome) {
         let mut placed = scenario.clone();
-        if let Some(timeline) = &outcome.timeline {
-            layout::pin(&mut placed, timeline);
+        if outcome.timeline.is_some() {
+            layout::pin(&mut placed, outcome);
         }
         let cells = self.symptom.cells(scenario, outcome);
         let mut effects = Vec::new();

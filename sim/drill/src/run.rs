@@ -182,9 +182,7 @@ fn survey(base: &mut Scenario, trials: Trials<'_>) -> Result<(), DrillError> {
     light.topics.clone_from(&base.topics);
     let calm = case::calm(&light, Load::Probe)?;
     trials(Purpose::Layout, vec![&calm], &mut |_, outcome| {
-        if let Some(timeline) = &outcome.timeline {
-            layout::pin(base, timeline);
-        }
+        layout::pin(base, outcome)
     });
     if base.topics.iter().any(|topic| topic.replicas.is_empty()) {
         return Err(DrillError::NoLayout);

@@ -6,7 +6,7 @@ use broker_core::protocol::{ErrorCode, RecordBatch};
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::acl::Need;
-use broker_core::types::{Compression, NodeId, TopicId, TopicName};
+use broker_core::types::{Compression, NodeId, Offset, TopicId, TopicName, TopicPartition};
 use bytes::Bytes;
 use reports::account::{Account, Cause, Count};
 use reports::details::{Batches, Details, ErrorCount, Errors};
@@ -28,6 +28,8 @@ pub(crate) struct Causes {
     failed_commits: SortedMap<ErrorCode, u64>,
     permissions: Permissions,
     topics: SortedMap<TopicId, TopicName>,
+    /// With the offset of the metadata record that says so.
+    replicas: IndexedMap<TopicPartition, (Offset, Vec<NodeId>)>,
     sent: IndexedMap<TopicName, Volume>,
     appended: IndexedMap<TopicId, Appended>,
     /// The nodes that opened a consumer.
@@ -55,6 +57,12 @@ impl Observer for Causes {
     fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
         match event {
             Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),
+            Event::PartitionChanged(fact) => {
+                let known = self.replicas.entry(fact.partition).or_default();
+                if known.0 < fact.offset {
+                    *known = (fact.offset, fact.replicas.clone());
+                }
+            }
             Event::AccessDecided(decision) if decision.need != Need::Optional => {
                 let resource = (decision.resource_type.name(), &*decision.name);
                 self.permissions.add(
@@ -147,6 +155,25 @@ impl Causes {
             permissions: self.permissions.clone(),
             ..Details::default()
         }
+    }
+
+    /// The brokers of each partition, by topic.
+    pub(crate) fn replicas(&self) -> BTreeMap<String, Vec<Vec<u32>>> {
+        let mut changes = Vec::from_iter(self.replicas.iter());
+        // The partitions of a recreated topic replace those of its namesake.
+        changes.sort_by_key(|(_, (offset, _))| *offset);
+        let mut topics: BTreeMap<String, BTreeMap<_, Vec<u32>>> = BTreeMap::new();
+        for (partition, (_, replicas)) in changes {
+            if let Some(name) = self.topics.get(&partition.topic) {
+                let brokers = replicas.iter().map(|node| node.0 as u32).collect();
+                topics
+                    .entry(name.to_string())
+                    .or_default()
+                    .insert(partition.partition, brokers);
+            }
+        }
+        let in_order = |(name, partitions): (String, BTreeMap<_, _>)| (name, partitions.into_values().collect());
+        topics.into_iter().map(in_order).collect()
     }
 
     fn compression(&self) -> BTreeMap<String, Batches> {

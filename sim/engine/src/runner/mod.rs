@@ -373,6 +373,9 @@ fn conclude(
             .map(|recorder| Box::new(recorder.finish(&record, &judged.sequences, &judged.lost)));
         outcome.record = Some(record);
     }
+    if wanted.timeline {
+        outcome.details.replicas = observers.causes.replicas();
+    }
     outcome
 }
 
