@@ -1,6 +1,7 @@
 //! The scenario's `[[pipelines]]`, whose inputs and outputs are matched by their content.
 
 mod aggregates;
+mod assumptions;
 mod deviations;
 mod explanations;
 mod invented;
@@ -34,6 +35,7 @@ use sim_history::words;
 use sim_scenario::scenario::{Guarantee, Listed, Match};
 
 use crate::names;
+use assumptions::Endings;
 use whereabouts::Whereabouts;
 
 /// Reports missing-output, duplicate-output, invented-output, output-order, vanished-row, wrong-aggregate, and
@@ -182,7 +184,7 @@ impl<'a> Pipeline<'a> {
                     .count() as u64;
                 tally.counts.total += due;
                 tally.counts.dead_letters += due;
-                if self.pipeline.spec.declined.is_none() {
+                if self.endings.is_assumed() {
                     tally.counts.assumed += due;
                 }
                 if matches!(self.whereabouts[id], Whereabouts::Declined(_)) {
@@ -251,7 +253,7 @@ impl<'a> Pipeline<'a> {
         let tracer = core::cell::LazyCell::new(|| deviations::Tracer::new(self));
         for (id, mut matched) in self.all_matched() {
             if self.has_ended_elsewhere(id) {
-                if self.pipeline.spec.declined.is_some() {
+                if !self.endings.is_assumed() {
                     continue;
                 }
                 for (_, duty) in &mut matched.inputs {
@@ -374,6 +376,7 @@ struct Pipeline<'a> {
     model: &'a Observed<'a>,
     pipeline: &'a Pipelined,
     groups: SortedSet<&'a GroupId>,
+    endings: Endings<'a>,
     /// In each input partition the last record that has an output, and when that was appended.
     answered: SortedMap<usize, (Offset, At)>,
     /// When the service was asked to stop, if it had long done nothing by then.
@@ -446,6 +449,7 @@ impl<'a> Pipeline<'a> {
             model,
             pipeline,
             groups,
+            endings: Endings::of(&pipeline.spec),
             answered,
             idle_stop: late::idle_stop(model, pipeline),
             wipe: OnceCell::new(),

@@ -9,9 +9,9 @@ use super::{Input, Pipeline};
 
 /// The requests of SQL, MongoDB and Redis that remove all rows of something.
 const WIPES: [&str; 6] = ["DROP", "TRUNCATE", "drop", "dropDatabase", "FLUSHALL", "FLUSHDB"];
-const READS: [&str; 6] = ["SELECT", "find", "GET", "HGET", "EXISTS", "PING"];
+pub(super) const READS: [&str; 8] = ["SELECT", "find", "GET", "HGET", "HGETALL", "EXISTS", "PING", "ping"];
 /// The statements that begin and end a transaction.
-const BOUNDARIES: [&str; 4] = ["BEGIN", "START", "COMMIT", "ROLLBACK"];
+pub(super) const BOUNDARIES: [&str; 4] = ["BEGIN", "START", "COMMIT", "ROLLBACK"];
 
 impl Pipeline<'_> {
     /// The request that removed an input's row, if the service had stored one.

@@ -12,6 +12,7 @@ use sim_history::history::At;
 use sim_scenario::scenario::{Listed, Match};
 
 use super::Pipeline;
+use super::assumptions::is_retry_time;
 use crate::rows::documents;
 use crate::{contents, names};
 
@@ -94,7 +95,7 @@ impl Search<'_> {
                     holder,
                     name: log.topic.to_owned(),
                     status: self.unsuccessful_status(&fields),
-                    awaits_retry: awaits_retry(&fields),
+                    awaits_retry: fields.iter().any(|(name, _)| is_retry_time(name)),
                 };
                 self.add(ids, &place, Some(send.invoked));
             }
@@ -124,7 +125,7 @@ impl Search<'_> {
                         holder: Holder::Table(*server),
                         name: table.address.name.replace(['"', '`'], ""),
                         status: self.unsuccessful_status(&fields),
-                        awaits_retry: awaits_retry(&fields),
+                        awaits_retry: fields.iter().any(|(name, _)| is_retry_time(name)),
                     };
                     self.add(ids, &place, None);
                 }
@@ -169,16 +170,10 @@ impl Search<'_> {
         named.iter().any(|id| self.service.pipeline.by_id.contains_key(id))
     }
 
-    /// A value that the pipeline's `declined` lists, or without that key one that sounds like a refusal.
     fn unsuccessful_status(&self, fields: &[(String, Id)]) -> Option<String> {
-        let declined = self.service.pipeline.spec.declined.as_ref();
         fields.iter().find_map(|(name, value)| {
             let value = str::from_utf8(value).ok()?;
-            let is_unsuccessful = match declined {
-                Some(listed) => listed.iter().any(|status| status == value),
-                None => names::is_kind(name) && names::is_refusal(value),
-            };
-            is_unsuccessful.then(|| value.to_owned())
+            self.service.endings.has_status(name, value).then(|| value.to_owned())
         })
     }
 
@@ -205,10 +200,4 @@ fn fields(document: &Value) -> Vec<(String, Id)> {
         all.extend(nested.into_iter().map(|(path, text)| (format!("{name}.{path}"), text)));
     }
     all
-}
-
-fn awaits_retry(fields: &[(String, Id)]) -> bool {
-    fields
-        .iter()
-        .any(|(name, _)| names::has_word(name, "retry attempt try") && names::has_word(name, "next after"))
 }

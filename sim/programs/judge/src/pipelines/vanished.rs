@@ -4,10 +4,10 @@ use reports::numbers::counted;
 use sim_check::programs::{Evidence, Reporter, Ruling, Shortfall, Subject};
 use sim_history::verdict::{Check, Clause, Count};
 use sim_history::words;
-use sim_scenario::scenario::{self, Guarantee, Listed};
+use sim_scenario::scenario::{self, Guarantee};
 
+use super::assumptions::why_transient;
 use super::{Checker, Pipeline};
-use crate::names;
 
 /// How many ids a sink has lost.
 #[derive(Default)]
@@ -46,7 +46,7 @@ impl Checker {
             ));
             return Vanished::default();
         }
-        let assumption = assumption(&pipeline.spec, *is_empty && is_after_stop);
+        let assumption = why_transient(&pipeline.spec, *is_empty && is_after_stop);
         if let Some(why) = assumption {
             self.warnings.push(format!(
                 "rows disappeared from {sink}, which is assumed to be intended because {why}; set the pipeline's \
@@ -85,18 +85,6 @@ impl Checker {
             assumed: if assumption.is_some() { lost } else { 0 },
         }
     }
-}
-
-/// Why a pipeline that lacks the key `transient` is assumed to have such a sink.
-fn assumption(spec: &scenario::Pipeline, is_empty_after_stop: bool) -> Option<&'static str> {
-    if spec.transient.is_some() {
-        return None;
-    }
-    let is_command = matches!(spec.sink, Some(Listed::Command(_) | Listed::InProgram { .. }));
-    if is_command && is_empty_after_stop {
-        return Some("its command may need a running program");
-    }
-    names::why_transient(spec)
 }
 
 /// Whether the pipeline's keys say that rows may leave its sink.

@@ -1,15 +1,18 @@
 //! Where the inputs without an output have ended. One that the service has declined or given up on is not lost.
 //!
-//! The traffic cannot tell a refusal from a misrouted record or a stranded one, so a place must also be named for it.
+//! The traffic cannot tell a refusal from a misrouted record or a stranded one, so the place must also be one of the
+//! pipeline's endings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicId};
 use sim_check::programs::{Fate, Id, Observed, Records, Traced};
+use sim_history::history::At;
 use sim_history::words::Names;
 use sim_scenario::scenario::Listed;
 
+use super::removed::{BOUNDARIES, READS};
 use super::sightings::{self, Holder, Place, Sightings};
 use super::{Checker, Pipeline, distinct, sole_input};
 use crate::{contents, names};
@@ -74,23 +77,21 @@ impl Survey<'_> {
         let pipeline = self.service.pipeline;
         let is_input = |place: &Place| matches!(place.holder, Holder::Topic(..)) && place.name == pipeline.spec.input;
         let (inputs, others): (Vec<_>, Vec<_>) = self.sightings.get(id)?.iter().partition(|(place, _)| is_input(place));
-        let is_assumed = pipeline.spec.declined.is_none();
         let was_refused_before = inputs.iter().any(|(place, _)| is_ending(self.service, place));
-        let retries = others
-            .iter()
-            .filter(|(place, _)| is_reread(self.service, place) && names::is_detour(&place.name));
+        let retries = others.iter().filter(|(place, _)| self.is_for_retries(place));
         let last_retry = retries.filter_map(|(_, at)| *at).max();
         let was_published = others.iter().any(|(_, at)| at.is_some()) || pipeline.spec.source.is_none();
         let outputs = self.service.outputs(records);
         let has_lost_output = outputs.iter().any(|(_, fate)| matches!(fate, Fate::Lost(_)));
         let mut endings = Vec::new();
         let mut stranded = SortedMap::new();
-        for (place, at) in others {
+        for (place, at) in &others {
             let objection = match self.objection(place) {
                 None if at.is_none() && was_refused_before => Some("which may be from before this hop"),
                 None if at.is_some() && *at < last_retry => Some("from before its last retry"),
+                None if is_replaced(place, *at, &others) => Some("which a later record replaced"),
                 None if has_lost_output => Some("although its output was acknowledged"),
-                None if !was_published && is_assumed && names::has_word(&self.describe(place), "failed error") => {
+                None if !was_published && self.service.endings.assumes_error(&self.describe(place)) => {
                     Some("although it was accepted")
                 }
                 None if self.may_be_foreign(place, records) => Some("which another program may have written"),
@@ -117,7 +118,6 @@ impl Survey<'_> {
 
     /// Whether a table's server has other clients, and the service wrote nothing to it while it worked on an input.
     fn may_be_foreign(&self, place: &Place, records: &Records) -> bool {
-        const READS: &str = "select begin commit rollback find get hget hgetall exists ping";
         let (Holder::Table(server), Some(&input)) = (place.holder, records.inputs.first()) else {
             return false;
         };
@@ -133,8 +133,9 @@ impl Survey<'_> {
                 .between(work.start.time, work.end.time)
                 .iter()
                 .any(|call| {
+                    let is_write = |label| !READS.contains(&label) && !BOUNDARIES.contains(&label);
                     (call.client, call.server) == (delivery.node, server)
-                        && !names::has_word(&model.wording().operation(call), READS)
+                        && handling.calls.label(call).is_none_or(is_write)
                 })
         });
         is_shared && !has_written
@@ -146,24 +147,32 @@ impl Survey<'_> {
         let is_common = successes > 0 && 2 * successes >= self.successes;
         // A service may give up on a write that has timed out, although it took effect.
         let is_telling =
-            successes < failures || is_listed(self.service, place) || names::is_dead_letter_queue(&place.name);
+            successes < failures || is_ending(self.service, place) && self.service.endings.is_certain(&place.name);
         let is_of_service = match place.holder {
             Holder::Topic(_, writer) => self.deciders.contains(&writer),
             Holder::Table(server) => self.service.model.dependencies_of(&self.deciders).contains(&server),
             Holder::Sink => false,
         };
-        let is_bookkeeping = names::is_auxiliary(&place.name) || names::is_log(&place.name);
         if is_reread(self.service, place) {
             Some("from which it should have come back")
         } else if is_common || !is_telling {
             Some("as are inputs that succeeded")
-        } else if !is_ending(self.service, place) || is_bookkeeping && !is_listed(self.service, place) {
+        } else if !is_ending(self.service, place) {
             Some("which the pipeline does not list as a result")
         } else if !is_of_service {
             Some("but not as a result of this service")
         } else {
             None
         }
+    }
+
+    /// Whether a place is a topic from which the service takes its inputs again.
+    fn is_for_retries(&self, place: &Place) -> bool {
+        let Holder::Topic(topic, _) = place.holder else {
+            return false;
+        };
+        self.service.endings.assumes_retries(&place.name, false)
+            || topics_read(self.service, &self.deciders).contains(&topic)
     }
 
     fn describe(&self, place: &Place) -> String {
@@ -179,28 +188,25 @@ impl Survey<'_> {
     }
 }
 
-/// Whether the pipeline's `declined` has a place or its status.
-fn is_listed(service: &Pipeline<'_>, place: &Place) -> bool {
-    let mut listed = service.pipeline.spec.declined.iter().flatten();
-    listed.any(|name| *name == place.name || Some(name) == place.status.as_ref())
-}
-
-/// Whether an input may end in a place. Only without `declined` does its name decide, as an assumption.
 fn is_ending(service: &Pipeline<'_>, place: &Place) -> bool {
-    match service.pipeline.spec.declined {
-        Some(_) => is_listed(service, place),
-        None => place.status.is_some() || names::is_refusal(&place.name),
-    }
+    service.endings.includes(&place.name, place.status.is_some())
 }
 
+/// Whether a record with a status was followed in its topic by one without that status.
+fn is_replaced(place: &Place, at: Option<At>, all: &[&(Place, Option<At>)]) -> bool {
+    let is_successor =
+        |(later, sent): &&(Place, Option<At>)| later.name == place.name && later.status.is_none() && *sent > at;
+    place.status.is_some() && at.is_some() && all.iter().any(is_successor)
+}
+
+/// This only decides how the input is counted.
 fn is_dead_letter_topic(place: &Place) -> bool {
     matches!(place.holder, Holder::Topic(..)) && names::is_dead_letter_queue(&place.name)
 }
 
 /// Whether a place is for retries, or is a topic that its writer reads.
 fn is_reread(service: &Pipeline<'_>, place: &Place) -> bool {
-    let seems_for_retries = place.awaits_retry || names::is_detour(&place.name);
-    seems_for_retries && !is_listed(service, place)
+    service.endings.assumes_retries(&place.name, place.awaits_retry)
         || matches!(place.holder, Holder::Topic(topic, writer) if topics_read(service, &service.model.peers_of(writer)).contains(&topic))
 }
 
@@ -239,13 +245,21 @@ fn deciders(service: &Pipeline<'_>) -> SortedSet<NodeId> {
             outputs.flat_map(|(_, nodes)| nodes.iter().copied()).collect()
         }
     };
+    // A listed ending needs no guess about who may have written it.
+    let may_relay = |topic: &str| {
+        if service.endings.is_assumed() {
+            service.endings.assumes_retries(topic, false)
+        } else {
+            !service.pipeline.has(topic)
+        }
+    };
     loop {
         let mut next = SortedSet::from_iter(deciders.iter().flat_map(|node| model.peers_of(*node)));
         let read = topics_read(service, &deciders);
         for (topic, nodes) in writers {
             if spec.source.is_some() && read.contains(topic) {
                 next.extend(nodes.iter().copied());
-            } else if names::is_detour(name_of(topic)) && !nodes.is_disjoint(&deciders) {
+            } else if may_relay(name_of(topic)) && !nodes.is_disjoint(&deciders) {
                 next.extend(programs().filter(|node| topics_read(service, &[*node].into()).contains(topic)));
             }
         }
@@ -299,7 +313,7 @@ impl Checker {
         let mut inferred = SortedSet::new();
         for whereabouts in service.whereabouts.values() {
             if let Whereabouts::DeadLetter(place) | Whereabouts::Declined(place) = whereabouts
-                && service.pipeline.spec.declined.is_none()
+                && service.endings.is_assumed()
             {
                 inferred.insert(format!(
                     "inputs from {origin} ended in {place}, which is assumed to be intended because of that name; if \
