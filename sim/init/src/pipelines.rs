@@ -35,6 +35,7 @@ pub(super) fn propose(places: &[Place], flow: &Flow, run: &Run, mut load: Option
             .iter()
             .map(|topic| places[*topic].name.clone())
             .collect();
+        pipeline.declined = endings(places, hop);
         proposals.extend([pipeline].into_iter().chain(duplicates).map(|pipeline| Proposal {
             title: title(places, hop),
             pipeline,
@@ -109,6 +110,22 @@ fn pipeline(places: &[Place], hop: &Hop, run: &Run, load: Option<&mut Load>) -> 
     pipeline.shared = (hop.is_shared || pipeline.sink.is_some() && !hop.is_first).then_some(true);
     pipeline.transient = why_transient(&pipeline).map(|_| true);
     Some(pipeline)
+}
+
+/// The topics and tables beside a hop that sound like refusals. Under a fault, an input may end there.
+fn endings(places: &[Place], hop: &Hop) -> Option<Vec<String>> {
+    let mut endings = BTreeSet::new();
+    for (index, place) in places.iter().enumerate() {
+        let is_of_hop =
+            index == hop.from.place || hop.dead_letters.contains(&index) || hop.to.iter().any(|end| end.place == index);
+        if is_of_hop || !matches!(place.kind, Kind::Topic | Kind::Table(_)) || names::is_detour(&place.name) {
+            continue;
+        }
+        if names::is_refusal(&place.name) && !names::is_auxiliary(&place.name) && !names::is_log(&place.name) {
+            endings.insert(place.name.clone());
+        }
+    }
+    (!endings.is_empty()).then(|| Vec::from_iter(endings))
 }
 
 fn guarantee(places: &[Place], hop: &Hop, run: &Run) -> Guarantee {

@@ -30,9 +30,7 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
     let omitted = &survey.flow.omitted;
     let (dead, written): (Vec<_>, Vec<_>) = survey.written().partition(|place| names::is_failure(&place.name));
     let has_input = draft.load.is_some() || !draft.consumers.is_empty();
-    if !draft.pipelines.is_empty() {
-        "No pipeline held without faults.".to_owned()
-    } else if let Some(omitted) = omitted.iter().find(|omitted| omitted.reason == Reason::AllFailed) {
+    if let Some(omitted) = omitted.iter().find(|omitted| omitted.reason == Reason::AllFailed) {
         let place = joined([&survey.places[omitted.place]]);
         format!(
             "Every input failed: all {} became dead letters ({place}). {better_input}",
@@ -109,6 +107,9 @@ fn flow(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
             proposal.title, proposal.pipeline.guarantee
         ));
     }
+    for proposal in draft.pipelines.iter().filter(|proposal| proposal.has_failed) {
+        lines.push(format!("{}: fails, {}", proposal.title, proposal.pipeline.guarantee));
+    }
     if !lines.is_empty() && !survey.unchecked_programs.is_empty() {
         lines.push(format!(
             "not checked: the work of {}",
@@ -123,7 +124,10 @@ fn roles(draft: &Draft, survey: &Survey) -> Vec<String> {
     let mut groups: BTreeMap<Reason, Vec<&Place>> = BTreeMap::new();
     for (place, &reason) in survey.places.iter().zip(&survey.flow.reasons) {
         let is_promised = matches!(reason, Reason::PassedOn | Reason::Reached | Reason::Divided);
-        let is_checked = draft.held().any(|proposal| proposal.ends.contains(&place.to_string()));
+        let is_checked = draft
+            .pipelines
+            .iter()
+            .any(|proposal| proposal.ends.contains(&place.to_string()));
         let reason = if is_promised && !is_checked {
             Reason::Refuted
         } else {

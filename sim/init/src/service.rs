@@ -100,7 +100,7 @@ fn conclude(search: Search<'_>, folder: &Path) -> Result<String, Error> {
             draft.redact(&run.failure().unwrap_or_else(|| "it exited".to_owned())),
         ));
     }
-    if draft.held().next().is_none() {
+    if draft.pipelines.is_empty() {
         draft.caveats.gap = Some(report::gap(draft, &survey, &run));
     }
     let text = draft.file_in(folder)?;

@@ -181,7 +181,7 @@ impl Draft {
             }
             tables.extend(requests.iter().map(Written::concise_item));
         }
-        tables.extend(self.pipelines.iter().map(Proposal::table));
+        tables.extend(self.pipelines.iter().map(|proposal| proposal.table(purpose)));
         if purpose.is_surveyed() {
             let listings = self
                 .hosts
@@ -231,7 +231,7 @@ impl Draft {
             );
             top.annotate("measures", &format!("a trial fails if no record is {metric}"));
         }
-        if self.held().next().is_none() {
+        if self.pipelines.is_empty() {
             return;
         }
         // With acks=0 or acks=1 Kafka allows a lost write, and that would excuse the missing output.

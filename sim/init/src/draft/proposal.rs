@@ -4,7 +4,7 @@ use reports::escape::terminal;
 use sim_scenario::scenario::{self, Command, DatabaseQuery, Listed, Match, Pipeline};
 use sim_scenario::toml_file::writer::{Written, commented};
 
-use super::Draft;
+use super::{Draft, Purpose};
 use crate::{fields, load};
 
 #[derive(Clone, PartialEq)]
@@ -13,20 +13,28 @@ pub(crate) struct Proposal {
     pub pipeline: Pipeline,
     /// The places in which it ends, as they are printed.
     pub ends: Vec<String>,
-    /// Whether it is written as a comment, because it did not hold without faults.
+    /// Whether it did not hold without faults. Further runs then leave it out, but the file has it.
     pub has_failed: bool,
 }
 
 impl Proposal {
-    pub fn table(&self) -> String {
+    pub fn table(&self, purpose: Purpose) -> String {
         let mut table = self.pipeline.write();
         table.annotate("guarantee", "");
         if self.pipeline.transient.is_some() {
             table.annotate("transient", "a guess: set it to false if the rows must stay");
         }
+        if self.pipeline.declined.is_some() {
+            table.annotate(
+                "declined",
+                "a guess: the topics, tables and statuses in which an input may end without a result",
+            );
+        }
         let mut text = table.concise_item();
-        if self.has_failed {
-            text = commented("This did not hold without faults.") + &commented(&text);
+        if self.has_failed && purpose == Purpose::File {
+            text = commented("This fails without faults. If it is what the service promises, that is a bug.") + &text;
+        } else if self.has_failed {
+            text = commented(&text);
         }
         commented(&terminal(&self.title)) + &text
     }

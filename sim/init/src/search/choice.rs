@@ -12,7 +12,7 @@ use crate::survey::{Reception, Survey};
 
 /// How many refused addresses are tried as a broker's.
 const MOST_ADDRESSES: usize = 3;
-/// How often pipelines are proposed before those that fail become comments.
+/// How often pipelines are proposed before those that fail are reported.
 const MOST_PROPOSALS: usize = 3;
 
 pub(super) enum Experiment {
@@ -39,7 +39,7 @@ pub(super) enum Experiment {
     Check {
         waits: bool,
     },
-    /// Turn the refuted pipelines into comments, and check the others.
+    /// Report the refuted pipelines, and check the others without them.
     Withdraw,
 }
 

@@ -53,7 +53,7 @@ impl<'a> Search<'a> {
             }
             search.perform(experiment)?;
         }
-        // A search that was cut short must not leave a refuted pipeline active.
+        // A search that was cut short must still report a refuted pipeline.
         while search.runner.runs >= MOST_RUNS && !search.survey.refuted.is_empty() {
             search.perform(Experiment::Withdraw)?;
         }
@@ -162,8 +162,8 @@ impl<'a> Search<'a> {
             titles.push(terminal(&pipeline.title));
         }
         self.runner.console.report(self.knowledge.draft.redact(&format!(
-            "warning: these pipelines did not hold without faults, and are left as comments:\n  {}\n  {}\n  \
-             hint: if one should hold, that is a bug; uncomment it to see the finding",
+            "warning: this may be your first bug: these pipelines did not hold without faults:\n  {}\n  {}\n  \
+             hint: the file has them, and so fails; if the service does not promise one, correct or remove it",
             titles.join("\n  "),
             story::evidence(&self.run.finished.outcome)
         )));
