@@ -1,5 +1,6 @@
 //! One derived fault, as people think of it. It may take several of a scenario's faults, and a burst of records.
 
+use core::ops::Range;
 use core::time::Duration;
 
 use sim_scenario::faults::kill::Kill;
@@ -11,13 +12,12 @@ use sim_scenario::faults::{PlannedFault, Target};
 use super::kinds::{Area, Frequency, Kind, Weight};
 use super::odd::Odd;
 use super::prices::Prices;
-use super::seconds;
+use super::{load, seconds};
 
 /// How long the programs work undisturbed between two attempts.
 const REST: Duration = seconds(2);
-/// The middle of a longer attempt gets a tenth of the input: it is there for timeouts, and backlogs have their own.
-const THINNED_FROM: Duration = seconds(60);
-const THINNING_MARGIN: Duration = seconds(10);
+/// A longer attempt is there for timeouts, whatever its kind.
+const LONGEST_STEADY: Duration = seconds(60);
 /// How long a new partition has the trial to itself. Other attempts may use the wait for its discovery.
 const NEW_PARTITION_LEAD: Duration = seconds(15);
 /// The same for other work on the cluster, if the next attempt lasts at least `LONG`.
@@ -95,13 +95,12 @@ pub(super) struct Transactional {
 
 impl Attempt {
     pub fn new(kind: Kind, target: &str, faults: Vec<PlannedFault>) -> Attempt {
-        let end = |fault: &PlannedFault| fault.until.unwrap_or(fault.at) + fault.occasions.delay;
         Attempt {
             kind,
             target: target.to_owned(),
             variant: String::new(),
             importance: Importance::Primary,
-            length: faults.iter().map(end).max().unwrap_or_default(),
+            length: end_of(&faults),
             faults,
             burst: None,
             odd: None,
@@ -177,27 +176,36 @@ impl Attempt {
     /// How soon after its start `next` may begin, if that need not wait for its end. Client libraries deal with the
     /// cluster in the background, so they can do that while a long fault waits for a timeout.
     pub fn lead_over(&self, next: &Attempt) -> Option<Duration> {
-        // Another fault would excuse a program that stands still while a broker stays down.
-        let is_routine = self.kind.area() == Area::Cluster
-            && self.is_unlikely()
-            && !self.kind.is_combination()
-            && self.kind != Kind::BrokerStaysDown;
+        let is_routine = self.kind.area() == Area::Cluster && self.is_unlikely() && !self.kind.is_combination();
         let leaves_connections = matches!(next.kind.area(), Area::Service | Area::Dependency)
             && next.kind != Kind::ClusterUnreachable
             && self.restarted().chain(next.restarted()).next().is_none();
         (is_routine && leaves_connections && next.length >= LONG).then_some(CLUSTER_LEAD)
     }
 
-    /// The start and the length of the stretch that gets less input.
-    pub fn thinned(&self) -> Option<(Duration, Duration)> {
-        // Without a consumer, the usual load is what builds the backlog.
-        let is_thinned = self.length > THINNED_FROM && self.kind != Kind::ServiceStaysDown;
-        is_thinned.then(|| (THINNING_MARGIN, self.length - THINNING_MARGIN * 2))
+    /// The periods in which it needs the usual load: around the start and the end of each fault, and as it recovers.
+    pub fn busy_periods(&self) -> Vec<Range<Duration>> {
+        let around = |moment: Duration, wait| moment.saturating_sub(load::BEFORE)..moment + wait + load::AFTER;
+        let recovered = self.length + self.recovery;
+        let mut periods = vec![around(recovered, Duration::ZERO)];
+        let is_long = self.length > LONGEST_STEADY && self.kind != Kind::ServiceStaysDown;
+        if self.kind.needs_steady_load() && !is_long {
+            periods.push(around(Duration::ZERO, self.length));
+        }
+        // A trigger delays its fault by up to the time that the attempt waits.
+        let wait = self.length.saturating_sub(end_of(&self.faults));
+        for fault in &self.faults {
+            let moments = [fault.at].into_iter().chain(fault.until);
+            periods.extend(moments.map(|moment| around(moment + fault.occasions.delay, wait)));
+        }
+        periods.extend(self.burst.map(|burst| around(burst.at, burst.length)));
+        periods
     }
 
     /// Sets its cost, once it is complete.
     pub fn priced(mut self, prices: &Prices) -> Attempt {
-        let thinned = self.thinned().map_or(0.0, |(_, length)| length.as_secs_f64());
+        let gaps = load::gaps(self.busy_periods()).into_iter();
+        let thinned: f64 = gaps.map(|gap| (gap.end - gap.start).as_secs_f64()).sum();
         let unthinned = (self.length + self.recovery + REST).as_secs_f64() - thinned;
         let starts = self.restarted().count() + usize::from(self.doubled.is_some());
         self.cost = unthinned * prices.second
@@ -245,4 +253,9 @@ impl Attempt {
     pub fn is_at_start(&self) -> bool {
         self.kind == Kind::KillAtFirstRecord
     }
+}
+
+fn end_of(faults: &[PlannedFault]) -> Duration {
+    let end = |fault: &PlannedFault| fault.until.unwrap_or(fault.at) + fault.occasions.delay;
+    faults.iter().map(end).max().unwrap_or_default()
 }

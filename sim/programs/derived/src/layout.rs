@@ -12,10 +12,9 @@ use sim_scenario::scenario::{Expectation, RateChange, Scenario, Time, Transactio
 
 use super::attempt::{Attempt, Sender};
 use super::catalog::disks::with_ext4;
-use super::prices::thinned_rate;
 use super::rights::with_authorizer;
 use super::subjects::with_second_instances;
-use super::{Derived, Search, seconds, with_restarts, with_spare_broker};
+use super::{Derived, Search, load, seconds, with_restarts, with_spare_broker};
 use sim_engine::runner::{Outcome, Word};
 
 /// How many milliseconds after a response a program may be hit.
@@ -38,6 +37,7 @@ impl Search {
             scenario = with_second_instances(scenario, |name| self.scalable.contains(name));
         }
         let mut faults = Vec::new();
+        let mut busy = Vec::new();
         let mut next = self.subjects.begin;
         let mut end = next;
         let mut settle = Duration::ZERO;
@@ -52,6 +52,12 @@ impl Search {
                 let origin = if attempt.is_at_start() { Duration::ZERO } else { at };
                 faults.extend(attempt.faults.iter().map(|fault| (moved(fault, origin, random), index)));
                 scenario = prepared(scenario, attempt, origin);
+                busy.extend(
+                    attempt
+                        .busy_periods()
+                        .into_iter()
+                        .map(|period| origin + period.start..origin + period.end),
+                );
                 next = next.max(at + attempt.span());
                 end = end.max(at + attempt.length);
                 settle += attempt.settle;
@@ -59,6 +65,8 @@ impl Search {
             }
         }
         let duration = self.fit(&mut scenario, end, settle);
+        busy.retain(|period| period.start < duration);
+        load::thin(&mut scenario, &self.base, busy);
         faults.retain(|(fault, _)| fault.at < duration);
         faults.sort_by_key(|(fault, _)| fault.at);
         for (fault, _) in &mut faults {
@@ -153,24 +161,6 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
         length: Some(length),
         ..RateChange::step(origin + at, rate)
     };
-    if let Some((at, length)) = attempt.thinned() {
-        let producers = scenario
-            .producers
-            .iter_mut()
-            .map(|group| (group.rate, &mut group.schedule));
-        let loads = scenario
-            .requests
-            .iter_mut()
-            .filter_map(|load| Some((load.rate?, &mut load.schedule)));
-        for (rate, schedule) in producers.chain(loads) {
-            let is_over = |earlier: &RateChange| {
-                earlier.every.is_none() && earlier.length.is_some_and(|length| earlier.at + length <= origin)
-            };
-            if rate > 1.0 && schedule.iter().all(is_over) {
-                schedule.push(change(at, length, thinned_rate(rate)));
-            }
-        }
-    }
     if let Some(burst) = attempt.burst {
         let (count, usual_rate, schedule) = match burst.sender {
             Sender::Producers(index) => {

@@ -6,7 +6,7 @@
 //!
 //! `subjects` says what that was, `catalog` lists an attempt for each of the `kinds` of fault at each target,
 //! `order` ranks them by their promise and their `prices`, `packing` shares them out among trials, and `layout` makes
-//! ordinary scenarios of those.
+//! ordinary scenarios of those, with no more `load` than they need.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
@@ -16,6 +16,7 @@ pub mod blame;
 mod catalog;
 mod kinds;
 mod layout;
+mod load;
 mod nemesis;
 mod odd;
 mod order;

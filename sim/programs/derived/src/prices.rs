@@ -9,6 +9,8 @@ use sim_scenario::scenario::Scenario;
 
 use sim_engine::observers::observation::Observation;
 
+use super::load::thinned_rate;
+
 /// As many requests cost as much as starting and stopping a program.
 const REQUESTS_PER_START: f64 = 200.0;
 /// The same for an idle second of a program, or of the cluster.
@@ -57,11 +59,6 @@ impl Prices {
             input: price(BURST_DISCOUNT * busy * seconds / inputs.max(1.0)),
         }
     }
-}
-
-/// The rate of a load in the middle of a long fault.
-pub(super) fn thinned_rate(usual: f64) -> f64 {
-    (usual / 10.0).max(1.0).min(usual)
 }
 
 /// The nearest power of two.

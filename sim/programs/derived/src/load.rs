@@ -1,0 +1,71 @@
+//! Slows the load while a trial only waits for a timeout. Idle seconds are cheap, and records are not.
+
+use core::ops::Range;
+use core::time::Duration;
+
+use sim_scenario::scenario::{RateChange, Scenario};
+
+use super::seconds;
+
+/// How long the usual load runs before a fault begins or ends, so that work is in progress then.
+pub(super) const BEFORE: Duration = seconds(2);
+/// The same afterwards.
+pub(super) const AFTER: Duration = seconds(3);
+/// A shorter gap would save little, and add an entry to the scenario.
+const SHORTEST_GAP: Duration = seconds(4);
+
+/// The rate of a load in a gap.
+pub(super) fn thinned_rate(usual: f64) -> f64 {
+    (usual / 10.0).max(1.0).min(usual)
+}
+
+/// The time between these periods, in order.
+pub(super) fn gaps(mut busy: Vec<Range<Duration>>) -> Vec<Range<Duration>> {
+    busy.sort_by_key(|period| period.start);
+    let mut gaps = Vec::new();
+    let mut end = busy.first().map_or(Duration::ZERO, |first| first.end);
+    for period in busy {
+        if period.start >= end + SHORTEST_GAP {
+            gaps.push(end..period.start);
+        }
+        end = end.max(period.end);
+    }
+    gaps
+}
+
+/// Slows the loads of `scenario` between the `busy` periods. Those with a schedule in `base` keep their rates.
+pub(super) fn thin(scenario: &mut Scenario, base: &Scenario, busy: Vec<Range<Duration>>) {
+    let gaps = gaps(busy);
+    let slow_down = |rate: f64, own: &[RateChange], schedule: &mut Vec<RateChange>| {
+        for gap in &gaps {
+            let is_over = |change: &RateChange| {
+                change.every.is_none() && change.length.is_some_and(|length| change.at + length <= gap.start)
+            };
+            if rate > 1.0 && own.iter().all(is_over) {
+                schedule.push(RateChange {
+                    length: Some(gap.end - gap.start),
+                    ..RateChange::step(gap.start, thinned_rate(rate))
+                });
+            }
+        }
+    };
+    for (group, own) in scenario.producers.iter_mut().zip(&base.producers) {
+        slow_down(group.rate, &own.schedule, &mut group.schedule);
+    }
+    for (load, own) in scenario.requests.iter_mut().zip(&base.requests) {
+        slow_down(load.rate.unwrap_or_default(), &own.schedule, &mut load.schedule);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_overlaps_no_period_and_is_not_short() {
+        let periods =
+            |pairs: &[(u64, u64)]| Vec::from_iter(pairs.iter().map(|(from, to)| seconds(*from)..seconds(*to)));
+        let busy = periods(&[(40, 45), (0, 30), (5, 10), (32, 35), (60, 65)]);
+        assert_eq!(gaps(busy), periods(&[(35, 40), (45, 60)]));
+    }
+}
