@@ -150,7 +150,7 @@ kinds! {
     FlakyNetwork           "flaky-network"            Service     Lose         Frequent    Common;
     SlowNetwork            "slow-network"             Service     Delay        Occasional  Common;
     BrokerFrozen           "broker-frozen"            Cluster     Pause        Occasional  Common;
-    MessageLost            "message-lost"             Service     Lose         Occasional  Common;
+    MessageLost            "message-lost"             Service     Lose         Classic     Common;
     MessageLate            "message-late"             Service     Delay        Occasional  Common;
     OutputTimesOut         "output-times-out"         Service     Lose         Classic     Common;
     AckLost                "ack-lost"                 Service     Lose         Frequent    Common;
@@ -158,7 +158,7 @@ kinds! {
     MessageTimesOut        "message-times-out"        Service     Lose         Rare        Common;
     IdleConnections        "idle-connections"         Service     Lose         Rare        Common;
     BelowMinIsr            "below-min-isr"            Cluster     Stop         Occasional  Common;
-    BrokerStaysDown        "broker-stays-down"        Cluster     Kill         Occasional  Common;
+    BrokerStaysDown        "broker-stays-down"        Cluster     Kill         Frequent    Common;
 
     StopWhileBlocked       "stop-while-blocked"       Service     Stop         Frequent    Common;
     KillWhenOvertaken      "kill-when-overtaken"      Service     LoseAndKill  Classic     Common;
@@ -207,6 +207,24 @@ impl Kind {
         matches!(
             self,
             Kind::RollingDeploy | Kind::InstanceCrashes | Kind::StartWithoutBrokers
+        )
+    }
+
+    /// Whether it acts on each record while it lasts, or builds its backlog from the usual load.
+    pub fn needs_steady_load(self) -> bool {
+        matches!(
+            self,
+            Kind::ThreadsStall
+                | Kind::FlakyNetwork
+                | Kind::SlowNetwork
+                | Kind::DependencySlow
+                | Kind::DiskSlow
+                | Kind::QuotaExceeded
+                | Kind::OffsetGaps
+                | Kind::OddRecords
+                | Kind::RetentionOvertakes
+                | Kind::ServiceStaysDown
+                | Kind::FailoverInReplication
         )
     }
 

@@ -1,7 +1,7 @@
 //! The order of a search's attempts.
 //!
 //! The first pass has every kind of fault, however long, so that a short hunt misses none. It opens with the faults
-//! that break the obvious code, in turn with those that every deployment meets. The rest follows by its promise.
+//! that break the obvious code, and then those that every deployment meets. The rest follows by its promise.
 //! The seed orders all but the opening trials, so that hunts with different seeds try different faults.
 //! A hunt that continues others begins with what they have tried least.
 
@@ -18,9 +18,9 @@ use super::seconds;
 /// The opening is the same for every seed. Its trials come from these parts, as far as each has any.
 pub(super) const OPENING: [Part; 8] = [
     Part::Classic,
-    Part::Routine,
-    Part::Recovery,
     Part::Classic,
+    Part::Recovery,
+    Part::Routine,
     Part::Routine,
     Part::Classic,
     Part::Gaps,

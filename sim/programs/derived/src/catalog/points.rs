@@ -128,7 +128,7 @@ impl Catalog<'_> {
             ApiKey::TxnOffsetCommit => (Role::Commit, Importance::Secondary),
             ApiKey::Fetch | ApiKey::ShareFetch if is_response => (Role::Fetch, Importance::Primary),
             ApiKey::ShareFetch if subject.client.acknowledged.contains_key(&api) => (Role::Commit, Importance::Primary),
-            ApiKey::Fetch | ApiKey::ShareFetch => (Role::Fetch, Importance::Minor),
+            ApiKey::Fetch | ApiKey::ShareFetch => (Role::Fetch, Importance::Secondary),
             ApiKey::ApiVersions | ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::ListOffsets => {
                 (Role::Other, Importance::Incidental)
             }

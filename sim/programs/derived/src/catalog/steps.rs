@@ -131,7 +131,10 @@ impl Catalog<'_> {
                     Kind::OutputFails => length >= LONGEST,
                     _ => Some(length) == beyond_timeouts,
                 };
-                let importance = if is_best_length {
+                let importance = if kind == Kind::MessageLost && point.role != Role::Fetch {
+                    // A lost write may end the program, and the faults that follow would then find no fetch to hit.
+                    Importance::Secondary
+                } else if is_best_length {
                     Importance::Primary
                 } else {
                     Importance::Minor
@@ -159,7 +162,11 @@ impl Catalog<'_> {
 
         if step == (Role::Commit, false) && point.period.is_some() {
             for number in 1..=COMMITS {
-                let kill = aim.attempt(Kind::KillAfterCommit, vec![point.after(number, TRANSIT, aim.kill(NOW))]);
+                let mut kill = aim.attempt(Kind::KillAfterCommit, vec![point.after(number, TRANSIT, aim.kill(NOW))]);
+                // A commit can cover unfinished work only if there is some.
+                if let Some(batch) = self.batch(subject, NOW) {
+                    kill = kill.with_burst(batch);
+                }
                 self.add(
                     kill.variant(format!("#{number}"))
                         .waiting(wait * number)
