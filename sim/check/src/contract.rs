@@ -73,6 +73,8 @@ pub struct Contract {
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
     #[doc(hidden)]
     pub forbidden: Vec<Check>,
+    /// Whether `allow` names `missing-output`.
+    pub(crate) allows_missing_outputs: bool,
     pub(crate) policy: Policy,
     /// After how many sends settled records are forgotten, if ever.
     #[doc(hidden)]
@@ -160,6 +162,10 @@ impl Contract {
             is_from_wire,
             has_real_brokers: false,
             pipelines: scenario.pipelines.clone(),
+            allows_missing_outputs: scenario
+                .allow
+                .iter()
+                .any(|name| Check::from_name(name) == Some(Check::MissingOutput)),
             forbidden: scenario
                 .forbid
                 .iter()

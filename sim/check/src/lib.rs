@@ -128,6 +128,8 @@ pub struct Checks {
     sightings: Sightings,
     output: Vec<Printed>,
     now: At,
+    /// When the last silence of the programs began in which a certain loss was looked for.
+    examined_silence: Option<At>,
     over_budget: Option<String>,
 }
 
@@ -230,6 +232,7 @@ impl Checks {
             },
             output: Vec::new(),
             now: At::default(),
+            examined_silence: None,
             over_budget: None,
         }
     }
@@ -378,6 +381,22 @@ impl Checks {
         linked_judge().check(&observed, &mut Reporter(scene), end)
     }
 
+    /// Ends the wait for programs that have lost a record and then fallen silent. It looks once in each silence.
+    fn look_for_certain_loss(&mut self, now: At) {
+        let external = &self.model.external;
+        if external.healed.is_none() || external.pipelines.is_empty() || self.model.contract.allows_missing_outputs {
+            return;
+        }
+        let since = external::stalls::last_progress(&self.model).max(external.healed);
+        if since != self.examined_silence
+            && since.is_some_and(|since| now.time.since(since.time) >= external::backlog::SILENCE)
+        {
+            self.examined_silence = since;
+            let observed = Observed::new(&self.model, &self.nodes, now);
+            self.model.external.is_decided |= linked_judge().has_certain_loss(&observed);
+        }
+    }
+
     /// The model for the rules of pipelines, if the scenario has any.
     fn observed_pipelines(&self) -> Option<Observed<'_>> {
         (!self.model.contract.pipelines.is_empty()).then(|| Observed::new(&self.model, &self.nodes, self.now))
@@ -455,6 +474,7 @@ impl Observer for Checks {
             self.rules.calm_tick(scene, &self.model, period);
         }
         self.rules.tick(scene, &self.model, awaited, hindered);
+        self.look_for_certain_loss(at);
         if self.model.start_forgetting() {
             self.forget_settled();
         }

@@ -20,6 +20,9 @@ const AFTER_SOURCE: Duration = Duration::from_secs(10);
 /// with the assignment as often.
 const DISCOVERY: Duration = Duration::from_secs(21 * 60);
 
+/// How long the programs must have done nothing before a certain loss ends the wait for them.
+pub(crate) const SILENCE: Duration = Duration::from_secs(90);
+
 /// Something that a client has yet to do.
 pub(super) struct Task {
     /// Who has to do it, if that is known.
@@ -29,6 +32,9 @@ pub(super) struct Task {
 
 /// What the end of a trial waits for.
 pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
+    if model.external.is_decided {
+        return Vec::new();
+    }
     let mut waits: Vec<String> = unconsumed(model, nodes, now)
         .into_iter()
         .map(|task| task.text)
@@ -65,7 +71,8 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
 /// Whether some of `settle` is left.
 pub(crate) fn has_time(model: &Model, now: At) -> bool {
     let healed = model.external.healed;
-    healed.is_none_or(|healed| now.time.since(healed.time) + slack::TIMER < model.contract.settle)
+    !model.external.is_decided
+        && healed.is_none_or(|healed| now.time.since(healed.time) + slack::TIMER < model.contract.settle)
 }
 
 /// Whether an input partition has records that no program has received. A service with a sink may keep its offsets

@@ -55,8 +55,16 @@ pub enum FailedStep {
     Reset,
     /// The record's offset was committed, and the process ended abruptly before the output was written.
     EarlyCommit,
+    /// A request was accepted while its record was only in the producer's buffer.
+    EarlyReply,
     /// The record's row was stored, and a program removed it.
     Removed,
+    /// A stalled program keeps sending requests of this API.
+    Repeats(String),
+    /// A stalled program sends no more fetches.
+    StoppedFetching,
+    /// A stalled program goes on fetching, and does nothing with the records.
+    OnlyFetches,
     /// The traffic shows none.
     Unseen,
 }
@@ -168,6 +176,9 @@ impl Deviation {
 
     /// The same with the mechanism that the traffic has shown.
     pub fn narrowed(self, step: FailedStep, time: SimTime) -> Deviation {
+        if step == self.step {
+            return self;
+        }
         Deviation {
             node: self.node,
             step,

@@ -24,7 +24,7 @@ pub use crate::model::external::routine::{AFTERMATH, Routine};
 pub use crate::model::external::wording::Wording;
 pub use crate::model::external::{
     Assignment, Call, Calls, Claim, Claims, Cursor, DISTINCTIVE, Delivery, DiskDamage, Ending, Handling, Incident,
-    ListedRequest, Operation, Pipelined, Progress, Reads, Records, Reset, Row, Shortfall, Traced, accepts,
+    ListedRequest, Operation, Pipelined, Progress, Reads, Records, Reset, Row, Shortfall, Spell, Traced, accepts,
 };
 pub use crate::model::share::Ending as ShareEnding;
 pub use crate::model::sightings::{Deviation, FailedStep, Sightings};
@@ -42,6 +42,9 @@ pub trait Judge: Sync {
 
     /// Whether a pipeline lacks outputs that may still follow.
     fn awaits_outputs(&self, trial: &Observed<'_>, now: At) -> bool;
+
+    /// Whether a pipeline has lost an input for good, so that waiting for others cannot change the verdict.
+    fn has_certain_loss(&self, trial: &Observed<'_>) -> bool;
 
     /// The servers in which inputs without an output may have ended.
     fn stores_to_search(&self, trial: &Observed<'_>) -> Vec<NodeId>;

@@ -18,6 +18,7 @@ pub mod names;
 mod pipelines;
 pub mod rows;
 mod sequence;
+mod standstill;
 
 use std::collections::BTreeMap;
 
@@ -39,6 +40,10 @@ impl Judge for Programs {
 
     fn awaits_outputs(&self, trial: &Observed<'_>, now: At) -> bool {
         pipelines::late::are_awaited(trial, now)
+    }
+
+    fn has_certain_loss(&self, trial: &Observed<'_>) -> bool {
+        pipelines::late::has_certain_loss(trial)
     }
 
     fn stores_to_search(&self, trial: &Observed<'_>) -> Vec<NodeId> {

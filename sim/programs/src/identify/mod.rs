@@ -136,6 +136,7 @@ fn words(step: &FailedStep) -> String {
             return format!("{} to {server} failed", operation.as_deref().unwrap_or("a call"));
         }
         FailedStep::Exit(Some(exception)) => return format!("exit with {exception}"),
+        FailedStep::Repeats(api) => return format!("repeats {api}"),
         FailedStep::Exit(None) => "exit",
         FailedStep::Produce => "Produce failed",
         FailedStep::AckedOutputLost => "acknowledged output lost",
@@ -153,7 +154,10 @@ fn words(step: &FailedStep) -> String {
         FailedStep::Backlog => "backlog",
         FailedStep::Reset => "skipped by a reset",
         FailedStep::EarlyCommit => "committed before its output",
+        FailedStep::EarlyReply => "accepted before its output",
         FailedStep::Removed => "stored and then removed",
+        FailedStep::StoppedFetching => "stopped fetching",
+        FailedStep::OnlyFetches => "fetches without processing",
         FailedStep::Unseen => "no step failed",
     };
     words.to_owned()

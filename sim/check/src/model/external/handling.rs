@@ -10,12 +10,14 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::calls::{Call, Calls};
+use super::spells::Spells;
 use crate::history::{At, Environment, Link, SimTime, ThreadStall};
 
 /// Every list is in the order of time.
 #[derive(Default)]
 pub struct Handling {
     pub calls: Calls,
+    pub spells: Spells,
     pub deliveries: SortedMap<TopicPartition, Vec<Delivery>>,
     /// The offsets that programs asked to commit, each with the index of its call.
     commits: SortedMap<TopicPartition, Vec<(Offset, usize)>>,
@@ -118,6 +120,7 @@ impl Handling {
     }
 
     pub(super) fn asked(&mut self, at: At, link: Link, id: RequestId, request: &Request) {
+        self.spells.asked(at.time, link.client, request.api_key());
         let Some(call) = self.calls.asked(at, link, id, request) else {
             return;
         };
@@ -136,6 +139,7 @@ impl Handling {
 
     pub(super) fn returned(&mut self, at: At, link: Link, id: RequestId, response: &Response) {
         self.calls.returned(at, link, id, response);
+        self.spells.answered(link.client, response.api_key());
         let Response::Metadata(body) = response else { return };
         for topic in &body.topics {
             if topic.error == ErrorCode::UnknownTopicOrPartition {

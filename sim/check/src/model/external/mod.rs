@@ -21,6 +21,7 @@ pub(crate) mod reads;
 mod resets;
 pub(crate) mod routine;
 mod sends;
+mod spells;
 mod transactions;
 pub(crate) mod wording;
 
@@ -48,6 +49,7 @@ pub use reads::{Cursor, Reads};
 pub use resets::Reset;
 use resets::Resets;
 pub(crate) use sends::Sends;
+pub use spells::Spell;
 use transactions::Transactions;
 
 /// What the wire implies, in the terms that every observer knows.
@@ -70,6 +72,8 @@ pub(crate) struct External {
     pub claims: Claims,
     pub handling: Handling,
     pub healed: Option<At>,
+    /// Whether a loss has decided the trial, which then waits for its programs no longer.
+    pub is_decided: bool,
     pub dependencies: Dependencies,
     pub disks: Disks,
     /// The listings of the built-in databases that were searched for missing outputs.

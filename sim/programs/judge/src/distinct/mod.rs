@@ -14,6 +14,7 @@ use sim_history::history::Printed;
 use sim_history::verdict::{Check, Findings};
 
 use crate::sequence::{self};
+use crate::standstill::Standstill;
 use mishaps::Mishaps;
 
 fn are_alike(one: &Distinct, other: &Distinct) -> bool {
@@ -115,7 +116,21 @@ fn trace(model: &Observed<'_>, mishaps: &Mishaps<'_>, check: Check, subject: &Su
             let hang = nodes
                 .iter()
                 .find_map(|node| mishaps.unsent_offsets(*node, *period.end()));
-            hang.or_else(first_mishap)
+            let mishap = first_mishap();
+            let standstill = nodes
+                .first()
+                .and_then(|node| Standstill::of(model, *node, *period.end()));
+            match (hang, mishap, standstill) {
+                (Some(hang), ..) => Some(hang),
+                // Only a dependency's protocol tells which of a program's calls it is stuck at.
+                (_, Some(mishap), _) if matches!(mishap.step, FailedStep::Call { .. }) => Some(mishap),
+                (_, mishap, Some(standstill)) => {
+                    let former = mishap.unwrap_or_else(|| unseen.clone());
+                    let time = former.time;
+                    Some(former.narrowed(standstill.step(), time))
+                }
+                (_, mishap, None) => mishap,
+            }
         }
         _ => return None,
     };

@@ -3,15 +3,18 @@
 //! The wire does not say which record a call was for. So the work on an input is taken to last until the next input
 //! that succeeded was done, and the mishaps of that period are ranked by how directly they explain the result.
 
+use core::cell::RefCell;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use broker_core::protocol::ApiKey;
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
-use sim_check::programs::{Delivery, Deviation, FailedStep, Fate, Matched, Records, Traced};
+use sim_check::programs::{Delivery, Deviation, FailedStep, Fate, Matched, Observed, Operation, Records, Traced};
 use sim_history::history::{At, SimTime, Uid};
 use sim_scenario::scenario::Listed;
 
+use super::backlogs::Backlogs;
 use super::{Input, Passed, Pipeline};
 use crate::distinct::mishaps::{Mishaps, NEVER, Period};
 
@@ -22,12 +25,24 @@ const STRAGGLING: Duration = Duration::from_secs(2);
 pub(super) struct Tracer<'a> {
     service: &'a Pipeline<'a>,
     mishaps: Mishaps<'a>,
-    /// The inputs that have a result, by partition and offset, each with when its output was sent.
-    records: BTreeMap<(usize, Offset), (Traced, Option<SimTime>)>,
+    backlogs: Backlogs,
+    /// The inputs that have a result, by partition and offset.
+    records: BTreeMap<(usize, Offset), Success>,
+    /// Remembers whether an instance was seen to commit in a partition before it had written an output.
+    early_committers: RefCell<BTreeMap<(NodeId, usize), bool>>,
     /// By their numbers, the rows of the source that have a result, each with when it was done.
     rows: BTreeMap<usize, SimTime>,
+    /// The instances that keep nothing elsewhere, and respond to a request before they send its record.
+    early_repliers: SortedSet<NodeId>,
     /// The instances that write results.
     writers: SortedSet<NodeId>,
+}
+
+/// An input that has its result. A row has no times.
+struct Success {
+    input: Traced,
+    sent: Option<SimTime>,
+    appended: Option<SimTime>,
 }
 
 /// When an instance can have worked on an input.
@@ -51,8 +66,11 @@ impl<'a> Tracer<'a> {
         let mut tracer = Tracer {
             service,
             mishaps: Mishaps::of(model),
+            backlogs: Backlogs::of(service),
             records: BTreeMap::new(),
+            early_committers: RefCell::default(),
             rows: BTreeMap::new(),
+            early_repliers: SortedSet::new(),
             writers: SortedSet::new(),
         };
         for records in pipeline.by_id.values() {
@@ -72,6 +90,10 @@ impl<'a> Tracer<'a> {
             tracer.writers.extend(model.claims.writers.values().flatten().copied());
         }
         tracer.writers.retain(|node| model.contract.is_under_test(*node));
+        if pipeline.spec.source.is_some() {
+            let writers = tracer.writers.iter().copied();
+            tracer.early_repliers = writers.filter(|node| replies_early(model, *node)).collect();
+        }
         tracer
     }
 
@@ -92,8 +114,12 @@ impl<'a> Tracer<'a> {
         }
         let sent = |index: usize| Some(service.model.sent(stored.get(index)?.uid)?.invoked.time);
         for (index, input) in records.inputs.iter().enumerate() {
-            self.records
-                .insert((input.partition, input.offset), (*input, sent(index)));
+            let success = Success {
+                input: *input,
+                sent: sent(index),
+                appended: stored.get(index).map(|output| output.at.time),
+            };
+            self.records.insert((input.partition, input.offset), success);
         }
         if let Some(&row) = records.accepted.first() {
             let answered = service
@@ -119,16 +145,82 @@ impl<'a> Tracer<'a> {
             Some((at, Passed::SkippedToEnd(_) | Passed::ExpiredToEnd(_))) => {
                 mishap.narrowed(FailedStep::Reset, at.time)
             }
-            Some((_, Passed::Commit(..)))
-                if mishap.step == FailedStep::Crash
-                    && self.is_committed_by(input, &mishap)
-                    && !self.service.may_be_removed(input, mishap.time) =>
-            {
+            Some((_, Passed::Commit(..))) if self.is_dropped_in_backlog(input, matched, &mishap) => {
+                let time = mishap.time;
+                mishap.narrowed(FailedStep::Backlog, time)
+            }
+            Some((_, Passed::Commit(..))) if self.is_committed_early(input, &mishap) => {
                 let time = mishap.time;
                 mishap.narrowed(FailedStep::EarlyCommit, time)
             }
+            None if input.record.is_none() && self.is_accepted_early(&mishap) => {
+                let time = mishap.time;
+                mishap.narrowed(FailedStep::EarlyReply, time)
+            }
             _ => mishap,
         }
+    }
+
+    /// Whether a process never sent the output of a record that came in a backlog, although it went on with later ones
+    /// and `mishap` cannot have cost it that record.
+    fn is_dropped_in_backlog(&self, input: &Input<'_>, matched: &Matched<Pipeline<'_>>, mishap: &Deviation) -> bool {
+        let (Some(record), []) = (input.record, &matched.outputs[..]) else {
+            return false;
+        };
+        let Some(delivery) = self.service.deliveries(record).last() else {
+            return false;
+        };
+        let (first, own, end) = (
+            (record.partition, Offset::ZERO),
+            (record.partition, record.offset),
+            (record.partition + 1, Offset::ZERO),
+        );
+        let previous = self.records.range(first..own).next_back().map(|(_, success)| success);
+        let next = self.records.range(own..end).next().map(|(_, success)| success);
+        let is_spared = match mishap.step {
+            // A producer gives up on its oldest records first.
+            FailedStep::Produce | FailedStep::Consume => {
+                previous.and_then(|one| one.appended).is_some_and(|at| at > mishap.time)
+            }
+            FailedStep::Crash | FailedStep::Shutdown => next
+                .and_then(|one| one.appended)
+                .is_some_and(|at| at + STRAGGLING < mishap.time),
+            FailedStep::Rebalance | FailedStep::Unseen => true,
+            _ => false,
+        };
+        let turn = previous
+            .and_then(|one| one.sent)
+            .unwrap_or_default()
+            .max(delivery.at.time);
+        is_spared && (delivery.backlog().is_some() || self.backlogs.had_backlog(delivery.node, turn))
+    }
+
+    /// Whether the record was still on its way to its output when the same process committed past it.
+    fn is_committed_early(&self, input: &Input<'_>, mishap: &Deviation) -> bool {
+        let (Some(record), Some(node)) = (input.record, mishap.node) else {
+            return false;
+        };
+        match mishap.step {
+            FailedStep::Crash => {
+                self.is_committed_by(input, mishap) && !self.service.may_be_removed(input, mishap.time)
+            }
+            // A service that waits for its outputs can lose these too, so only a record that succeeded tells.
+            FailedStep::Produce | FailedStep::Shutdown | FailedStep::Abort => *self
+                .early_committers
+                .borrow_mut()
+                .entry((node, record.partition))
+                .or_insert_with(|| self.service.early_commit(record, node).is_some()),
+            _ => false,
+        }
+    }
+
+    /// Whether an input of a source was lost in the buffer of a program that keeps nothing elsewhere.
+    fn is_accepted_early(&self, mishap: &Deviation) -> bool {
+        let is_in_buffer = matches!(
+            mishap.step,
+            FailedStep::Crash | FailedStep::Shutdown | FailedStep::Produce
+        );
+        is_in_buffer && mishap.node.is_some_and(|node| self.early_repliers.contains(&node))
     }
 
     /// Whether the process that crashed had itself sent a commit past the input. Its successor may skip it otherwise.
@@ -189,9 +281,9 @@ impl<'a> Tracer<'a> {
         let partition = self.service.partition(record);
         let own = model.handling.work_on(partition, record.offset, delivery, passed);
         let later = (record.partition, record.offset.next())..(record.partition + 1, Offset::ZERO);
-        let next_done = self.records.range(later).next().and_then(|(_, (next, sent))| {
-            sent.or_else(|| {
-                let received = self.service.deliveries(*next).last()?.at.time;
+        let next_done = self.records.range(later).next().and_then(|(_, next)| {
+            next.sent.or_else(|| {
+                let received = self.service.deliveries(next.input).last()?.at.time;
                 // Of a batch, only the commits tell when each record had its turn.
                 Some(received.max(own.end.time))
             })
@@ -346,4 +438,21 @@ impl<'a> Tracer<'a> {
         let send = self.service.model.sent(uid)?;
         Some((send.node, send.invoked.time))
     }
+}
+
+/// Whether an instance calls no other program, and sends most of its batches after it has answered its last request.
+fn replies_early(model: &Observed<'_>, node: NodeId) -> bool {
+    let mut last_reply = None;
+    let (mut batches, mut late_batches) = (0, 0);
+    for call in model.handling.calls.all() {
+        if call.server == node {
+            last_reply = Some(call.ended).filter(|_| !call.has_failed());
+        } else if call.client == node && call.is_to_dependency() {
+            return false;
+        } else if call.client == node && call.operation == Operation::Kafka(ApiKey::Produce) {
+            batches += 1;
+            late_batches += u32::from(last_reply.is_some_and(|reply| reply < call.sent));
+        }
+    }
+    2 * late_batches > batches
 }

@@ -5,8 +5,8 @@ use broker_core::protocol::ApiKey;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::numbers::counted;
 use sim_check::programs::{
-    AFTERMATH, Call, Delivery, Ending, Fate, Handling, Matched, Operation, Progress, Records, Routine, Share,
-    ShareEnding, Subject, Traced,
+    AFTERMATH, Call, Delivery, Ending, FailedStep, Fate, Handling, Matched, Operation, Progress, Records, Routine,
+    Share, ShareEnding, Subject, Traced,
 };
 use sim_history::history::{At, Environment};
 use sim_history::words::{self, Names};
@@ -104,6 +104,35 @@ impl Pipeline<'_> {
         Some(format!("the service {what} {}: {how}", self.location(record)))
     }
 
+    /// How an input was lost, where its path would name a fault that only happened nearby.
+    fn mechanism(&self, input: &Input<'_>, matched: &Matched<Self>, step: FailedStep) -> Option<String> {
+        let (record, (passed, _)) = input.record.zip(input.passed)?;
+        let delivery = self
+            .deliveries(record)
+            .take_while(|delivery| delivery.at < passed)
+            .last()?;
+        let wording = self.model.wording();
+        let (name, location) = (wording.node(delivery.node), self.location(record));
+        let has_topic = self.pipeline.spec.sink.is_none();
+        match step {
+            FailedStep::Backlog if has_topic && matched.outputs.is_empty() => Some(format!(
+                "{name} received {location} in a backlog, never sent its output, and committed past it"
+            )),
+            FailedStep::EarlyCommit if has_topic => {
+                let mut exits = self.handling().incidents_of(delivery.node, delivery.at);
+                let exit = exits.find(|exit| exit.began.0.time.since(passed.time) < AFTERMATH);
+                let then = match exit {
+                    Some(exit) => format!("then {}", wording.event(&exit.began.1)),
+                    None => "the send then failed".to_owned(),
+                };
+                Some(format!(
+                    "{name} committed past {location} before its output was acknowledged, and {then}"
+                ))
+            }
+            _ => None,
+        }
+    }
+
     pub(super) fn subject_of_input(&self, input: &Input<'_>, matched: &Matched<Self>) -> Subject {
         let mut subject = match input.record {
             Some(record) => self.subject_of(&[(input.id, record)], matched.at),
@@ -124,7 +153,11 @@ impl Pipeline<'_> {
             }
         };
         subject.is_loss = matched.count(&Fate::Stored) < matched.inputs.len();
-        subject.cause = self.bypass(input).filter(|_| subject.is_loss);
+        let step = self.last_step.take();
+        subject.cause = self
+            .bypass(input)
+            .or_else(|| self.mechanism(input, matched, step?))
+            .filter(|_| subject.is_loss);
         if let Some(wipe) = self.removal(input).filter(|_| subject.is_loss) {
             subject.cause = Some(self.explain_removal(wipe));
         }
@@ -253,7 +286,7 @@ impl Pipeline<'_> {
 
     /// Proof that `node` commits early: an input of the same partition whose output was appended after its commit.
     /// Within a transaction the order does not matter, and an output that passes through another topic may come later.
-    fn early_commit(&self, lost: Traced, node: NodeId) -> Option<String> {
+    pub(super) fn early_commit(&self, lost: Traced, node: NodeId) -> Option<String> {
         let model = self.model;
         let mut written = model
             .claims

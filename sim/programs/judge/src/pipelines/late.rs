@@ -4,10 +4,11 @@ use core::time::Duration;
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
-use sim_check::programs::{Observed, Pipelined, Records};
+use sim_check::programs::{Call, Duty, Observed, Pipelined, Records};
 use sim_history::history::At;
+use sim_scenario::scenario::Guarantee;
 
-use super::{Pipeline, Tally, aggregates, unread};
+use super::{Pipeline, Tally, aggregates, sole_input, unread, whereabouts};
 
 /// How long programs may be idle before an output that others have overtaken counts as lost.
 const IDLE: Duration = Duration::from_secs(30);
@@ -20,6 +21,18 @@ pub(crate) fn are_awaited(model: &Observed<'_>, now: At) -> bool {
     model.has_time(now)
         && model.is_any_working()
         && readable.any(|pipeline| Pipeline::new(model, pipeline).is_awaited(now))
+}
+
+/// Whether an input that a later one has overtaken is in no topic at all. A database may yet have it, so a trial with
+/// one goes on.
+pub(crate) fn has_certain_loss(model: &Observed<'_>) -> bool {
+    let has_store = model.handling.calls.all().iter().any(Call::is_to_dependency);
+    !has_store
+        && model.pipelines.iter().any(|pipeline| {
+            let spec = &pipeline.spec;
+            let is_plain = spec.aggregate.is_none() && spec.guarantee != Guarantee::AtMostOnce;
+            is_plain && unread(pipeline).is_none() && Pipeline::new(model, pipeline).has_overtaken_loss()
+        })
 }
 
 /// The servers that programs have called, if an output is missing.
@@ -57,6 +70,22 @@ impl<'a> Pipeline<'a> {
                 .any(|(id, records)| self.lacks_output(id, records)),
         };
         is_incomplete && (is_active(self.model, pipeline, now) || self.is_behind())
+    }
+
+    fn has_overtaken_loss(&self) -> bool {
+        let whereabouts = whereabouts::find(self);
+        self.pipeline.by_id.iter().any(|(id, records)| {
+            let Some(input) = sole_input(records).filter(|_| records.sent.is_empty()) else {
+                return false;
+            };
+            let is_overtaken = self
+                .answered
+                .get(&input.partition)
+                .is_some_and(|(last, _)| *last > input.offset);
+            is_overtaken
+                && !whereabouts.contains_key(id)
+                && self.matched(id, records).with_duty(Duty::Owed).next().is_some()
+        })
     }
 
     fn lacks_output(&self, id: &'a [u8], records: &Records) -> bool {

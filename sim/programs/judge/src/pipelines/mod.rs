@@ -2,6 +2,7 @@
 
 mod aggregates;
 mod assumptions;
+mod backlogs;
 mod deviations;
 mod explanations;
 mod invented;
@@ -17,7 +18,7 @@ mod sightings;
 mod vanished;
 mod whereabouts;
 
-use core::cell::OnceCell;
+use core::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -26,8 +27,8 @@ use reports::checked::Counts;
 use reports::numbers::counted;
 use sim_check::Finish;
 use sim_check::programs::{
-    Call, Comparison, Duty, Evidence, Fate, Id, Line, ListedRequest, Log, Matched, Observed, Pipelined, Records,
-    Reporter, Ruling, Service, Share, ShareEnding, Subject, Traced, is_text,
+    Call, Comparison, Duty, Evidence, FailedStep, Fate, Id, Line, ListedRequest, Log, Matched, Observed, Pipelined,
+    Records, Reporter, Ruling, Service, Share, ShareEnding, Subject, Traced, is_text,
 };
 use sim_history::history::{At, SimTime, Uid};
 use sim_history::verdict::Clause;
@@ -270,7 +271,11 @@ impl<'a> Pipeline<'a> {
                 spare.remove(index);
                 doubt = Some("an output with nothing to match by may be its own");
             }
-            let trace = |input: &Input<'a>| Some(tracer.trace(input, &matched));
+            let trace = |input: &Input<'a>| {
+                let deviation = tracer.trace(input, &matched);
+                self.last_step.set(Some(deviation.step.clone()));
+                Some(deviation)
+            };
             reporter.compare(self, self.pipeline.spec.guarantee, &matched, doubt, &trace);
         }
     }
@@ -381,6 +386,8 @@ struct Pipeline<'a> {
     answered: SortedMap<usize, (Offset, At)>,
     /// When the service was asked to stop, if it had long done nothing by then.
     idle_stop: Option<At>,
+    /// The step of the input that was traced last, for the first sentence of its finding.
+    last_step: Cell<Option<FailedStep>>,
     /// Remembers [`Pipeline::wipe`].
     wipe: OnceCell<Option<Call>>,
     /// When the service passed the first input that still has its row.
@@ -452,6 +459,7 @@ impl<'a> Pipeline<'a> {
             endings: Endings::of(&pipeline.spec),
             answered,
             idle_stop: late::idle_stop(model, pipeline),
+            last_step: Cell::new(None),
             wipe: OnceCell::new(),
             first_survivor: OnceCell::new(),
             whereabouts: BTreeMap::new(),

@@ -157,7 +157,16 @@ impl<'a> Repeat<'a> {
             if total > 1 {
                 text += &format!(", for {total} of {} inputs", service.pipeline.by_id.len());
             }
-            Evidence::from(text).about(service.subject_of(&[(self.id, self.input)], self.until))
+            let mut subject = service.subject_of(&[(self.id, self.input)], self.until);
+            subject.cause = match (self.backward_commit(service), stop, again) {
+                (Some(_), ..) => Some(format!("{name}'s group was moved back by a commit of a lower offset")),
+                (None, Some(stop), _) if committed.is_none_or(|at| at > stop) => Some(format!(
+                    "{name} shut down cleanly without committing the records that it had just processed"
+                )),
+                (None, _, None) => Some(format!("{name} received it once, and wrote it {} times", self.outputs)),
+                _ => None,
+            };
+            Evidence::from(text).about(subject)
         };
         reporter.report(
             self.until,

@@ -21,6 +21,7 @@ use sim_history::words::Names;
 
 use super::Scope;
 use super::headline::Headline;
+use crate::standstill::Standstill;
 use contrast::Usual;
 use lines::Lines;
 use path::{Event, Kind};
@@ -90,12 +91,13 @@ fn cause(case: &Case<'_>) -> Option<Cause> {
         check,
         MissingOutput | DuplicateOutput | OutputOrder | WrongAggregate | StalledConsumer | L5
     ) {
-        return None;
+        return subject.cause.clone().map(Cause::from);
     }
     subject
         .cause
         .clone()
         .map(Cause::from)
+        .or_else(|| case.standstill_cause())
         .or_else(|| case.difference())
         .or_else(|| case.disk_damage())
 }
@@ -135,6 +137,30 @@ impl<'a> Case<'a> {
     fn results(&self, records: &Records) -> usize {
         let outputs = records.outputs.iter().filter(|output| !output.is_discarded);
         outputs.filter(|output| self.model.is_committed(output)).count() + records.rows.len()
+    }
+
+    /// What a stalled instance is doing, unless it is stuck at a call to another program, which its path shows.
+    fn standstill_cause(&self) -> Option<Cause> {
+        let (subject, period) = (self.scope.subject, &self.scope.period);
+        let node = *subject.nodes.first().filter(|_| self.check == Check::StalledConsumer)?;
+        let mut calls = self.model.handling.calls.between(self.scope.onset(), period.end).iter();
+        if calls.any(|call| call.client == node && call.is_to_dependency() && call.has_failed()) {
+            return None;
+        }
+        let standstill = Standstill::of(self.model, node, period.end)?.describe(self.model, node, period.end);
+        let error = self
+            .lines
+            .during(node, self.scope.onset()..=period.end)
+            .filter(|line| line.is_error)
+            .last();
+        let printed = error.map(|line| format!("{standstill}; it printed `{}`", excerpt(&line.text)));
+        Some(Cause {
+            text: match self.difference() {
+                Some(path) => format!("{standstill}; {}", path.text),
+                None => standstill.clone(),
+            },
+            briefs: printed.into_iter().chain([standstill]).collect(),
+        })
     }
 
     fn disk_damage(&self) -> Option<Cause> {

@@ -1,0 +1,62 @@
+//! When each program was sending each kind of request. Fetches and heartbeats are too many to keep one by one.
+
+use core::time::Duration;
+
+use broker_core::protocol::ApiKey;
+use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
+
+use crate::history::SimTime;
+
+/// A longer pause ends a spell.
+const PAUSE: Duration = Duration::from_secs(6);
+
+/// A run of requests of one API.
+#[derive(Clone, Copy)]
+pub struct Spell {
+    pub first: SimTime,
+    pub last: SimTime,
+    pub count: u32,
+    /// Whether a response has arrived since the last request.
+    pub is_answered: bool,
+}
+
+#[derive(Default)]
+pub struct Spells(SortedMap<(NodeId, ApiKey), Vec<Spell>>);
+
+impl Spell {
+    pub fn lasts_at(&self, time: SimTime) -> bool {
+        time.since(self.last) <= PAUSE
+    }
+}
+
+impl Spells {
+    /// For each API, a client's last spell that began before `time`.
+    pub fn before(&self, client: NodeId, time: SimTime) -> impl Iterator<Item = (ApiKey, Spell)> {
+        let own = self.0.iter().filter(move |((node, _), _)| *node == client);
+        own.filter_map(move |((_, api), spells)| Some((*api, *spells.iter().rfind(|spell| spell.first < time)?)))
+    }
+
+    pub(super) fn asked(&mut self, time: SimTime, client: NodeId, api: ApiKey) {
+        let spells = self.0.entry((client, api)).or_default();
+        match spells.last_mut() {
+            Some(spell) if spell.lasts_at(time) => {
+                spell.last = time;
+                spell.count += 1;
+                spell.is_answered = false;
+            }
+            _ => spells.push(Spell {
+                first: time,
+                last: time,
+                count: 1,
+                is_answered: false,
+            }),
+        }
+    }
+
+    pub(super) fn answered(&mut self, client: NodeId, api: ApiKey) {
+        if let Some(spell) = self.0.get_mut(&(client, api)).and_then(|spells| spells.last_mut()) {
+            spell.is_answered = true;
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! What a stalled program is doing. That tells its bugs apart better than the fault that came before the stall.
+
+use core::time::Duration;
+
+use broker_core::protocol::ApiKey;
+use broker_core::types::NodeId;
+use sim_check::programs::{Call, Cause, FailedStep, Observed, Spell};
+use sim_history::history::SimTime;
+use sim_history::words::Names;
+
+/// So many requests in a row are a loop.
+const LOOP: u32 = 20;
+/// A request that was lost long before the last fetch has not stopped the fetching.
+const RELATED: Duration = Duration::from_secs(30);
+/// An idle client sends these too.
+const BACKGROUND: [ApiKey; 8] = [
+    ApiKey::Fetch,
+    ApiKey::ShareFetch,
+    ApiKey::Heartbeat,
+    ApiKey::ConsumerGroupHeartbeat,
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::OffsetCommit,
+    ApiKey::Metadata,
+    ApiKey::ApiVersions,
+];
+
+pub(crate) enum Standstill<'a> {
+    /// The last request of its producer failed.
+    FailedSend(&'a Call),
+    Repeats(ApiKey),
+    /// With its last fetches.
+    StoppedFetching(Spell),
+    OnlyFetches,
+}
+
+impl<'a> Standstill<'a> {
+    /// At `time`. `None` for a program that has no consumer, and whose requests all succeeded.
+    pub fn of(model: &Observed<'a>, node: NodeId, time: SimTime) -> Option<Standstill<'a>> {
+        if let Some(call) = last_send(model, node, time).filter(|call| call.has_failed()) {
+            return Some(Standstill::FailedSend(call));
+        }
+        let spells = Vec::from_iter(model.handling.spells.before(node, time));
+        let is_loop =
+            |(api, spell): &&(ApiKey, Spell)| spell.count >= LOOP && spell.lasts_at(time) && !BACKGROUND.contains(api);
+        if let Some(&(api, _)) = spells.iter().filter(is_loop).max_by_key(|(_, spell)| spell.count) {
+            return Some(Standstill::Repeats(api));
+        }
+        let (_, fetches) = spells
+            .iter()
+            .find(|(api, _)| matches!(api, ApiKey::Fetch | ApiKey::ShareFetch))?;
+        Some(if fetches.lasts_at(time) {
+            Standstill::OnlyFetches
+        } else {
+            Standstill::StoppedFetching(*fetches)
+        })
+    }
+
+    pub fn step(&self) -> FailedStep {
+        match self {
+            Standstill::FailedSend(_) => FailedStep::Produce,
+            Standstill::Repeats(api) => FailedStep::Repeats(format!("{api:?}")),
+            Standstill::StoppedFetching(_) => FailedStep::StoppedFetching,
+            Standstill::OnlyFetches => FailedStep::OnlyFetches,
+        }
+    }
+
+    /// A clause that begins with the instance's name.
+    pub fn describe(&self, model: &Observed<'_>, node: NodeId, time: SimTime) -> String {
+        let wording = model.wording();
+        let name = wording.node(node);
+        let last = last_send(model, node, time);
+        if let Some(broker) = lone_broker_down(model, time) {
+            let mut text = format!(
+                "{name} waited for {}, which was down, although others had taken over",
+                wording.node(broker)
+            );
+            let mut calls = model.handling.calls.between(SimTime::default(), time).iter();
+            if let Some(call) =
+                calls.rfind(|call| (call.client, call.server) == (node, broker) && call.is_of_producer())
+            {
+                text += &format!("; its last request there was {}", wording.operation(call));
+            }
+            return text;
+        }
+        match self {
+            Standstill::FailedSend(call) => format!(
+                "{name}'s producer sent nothing more after {} failed ({})",
+                wording.operation(call),
+                wording.result(call)
+            ),
+            Standstill::Repeats(api) => format!("{name} sends {api:?} over and over, and gets no further"),
+            Standstill::StoppedFetching(fetches) => {
+                let spells = model.handling.spells.before(node, time);
+                let unanswered = spells.filter(|(_, spell)| !spell.is_answered && spell.last + RELATED >= fetches.last);
+                match unanswered.min_by_key(|(_, spell)| spell.last) {
+                    Some((api, spell)) => format!(
+                        "{name} stopped fetching for good after its {api:?} request at {} got no response, and never sent that again",
+                        spell.last
+                    ),
+                    None => format!(
+                        "{name} stopped fetching at {}, with no request outstanding",
+                        fetches.last
+                    ),
+                }
+            }
+            Standstill::OnlyFetches => match last.and_then(|last| retry_before(model, last)) {
+                Some(failed) => format!(
+                    "{name} goes on fetching, but its producer sent nothing more once it had retried a failed {} ({})",
+                    wording.operation(failed),
+                    wording.result(failed)
+                ),
+                None => format!("{name} goes on fetching, but neither processes nor commits the remaining records"),
+            },
+        }
+    }
+}
+
+/// The last request of the producers of the process that ran at `time`.
+fn last_send<'a>(model: &Observed<'a>, node: NodeId, time: SimTime) -> Option<&'a Call> {
+    let start = model.exits_of(node).take_while(|exit| *exit < time).last();
+    let calls = model.handling.calls.between(start.unwrap_or_default(), time);
+    calls.iter().rfind(|call| call.client == node && call.is_of_producer())
+}
+
+/// The failed request that `last` repeated, if it is one of the few before it.
+fn retry_before<'a>(model: &Observed<'a>, last: &Call) -> Option<&'a Call> {
+    let earlier = model
+        .handling
+        .calls
+        .between(SimTime::default(), last.sent.time)
+        .iter()
+        .rev();
+    let mut alike = earlier.filter(|call| call.is_like(last)).take(4);
+    alike.find(|call| call.has_failed())
+}
+
+/// The broker that is down at `time`, if no other is.
+fn lone_broker_down(model: &Observed<'_>, time: SimTime) -> Option<NodeId> {
+    let mut down = Vec::new();
+    for (disturbance, _) in model.disturbances(time, time) {
+        if matches!(disturbance.cause, Cause::Down | Cause::Stopped) {
+            down.extend(
+                disturbance
+                    .nodes
+                    .iter()
+                    .flatten()
+                    .filter(|node| model.is_broker(**node)),
+            );
+        }
+    }
+    match down[..] {
+        [broker] => Some(broker),
+        _ => None,
+    }
+}
