@@ -10,8 +10,8 @@ use sim_history::words::Names;
 
 /// So many requests in a row are a loop.
 const LOOP: u32 = 20;
-/// A request that was lost long before the last fetch has not stopped the fetching.
-const RELATED: Duration = Duration::from_secs(30);
+/// A request that failed longer before the last one has not caused the standstill.
+const RELATED: Duration = Duration::from_secs(10);
 /// An idle client sends these too.
 const BACKGROUND: [ApiKey; 8] = [
     ApiKey::Fetch,
@@ -91,16 +91,13 @@ impl<'a> Standstill<'a> {
             Standstill::Repeats(api) => format!("{name} sends {api:?} over and over, and gets no further"),
             Standstill::StoppedFetching(fetches) => {
                 let spells = model.handling.spells.before(node, time);
-                let unanswered = spells.filter(|(_, spell)| !spell.is_answered && spell.last + RELATED >= fetches.last);
-                match unanswered.min_by_key(|(_, spell)| spell.last) {
-                    Some((api, spell)) => format!(
-                        "{name} stopped fetching for good after its {api:?} request at {} got no response, and never sent that again",
-                        spell.last
+                let lost = spells.filter_map(|(api, spell)| Some((spell.lost?, api)));
+                let related = lost.filter(|(lost, _)| *lost <= time && fetches.last <= *lost + RELATED);
+                match related.min() {
+                    Some((lost, api)) => format!(
+                        "{name} never fetched again after a connection was lost at {lost} with its {api:?} request in flight"
                     ),
-                    None => format!(
-                        "{name} stopped fetching at {}, with no request outstanding",
-                        fetches.last
-                    ),
+                    None => format!("{name} stopped fetching at {}", fetches.last),
                 }
             }
             Standstill::OnlyFetches => match last.and_then(|last| retry_before(model, last)) {
@@ -122,16 +119,11 @@ fn last_send<'a>(model: &Observed<'a>, node: NodeId, time: SimTime) -> Option<&'
     calls.iter().rfind(|call| call.client == node && call.is_of_producer())
 }
 
-/// The failed request that `last` repeated, if it is one of the few before it.
+/// A request like `last` that failed shortly before it.
 fn retry_before<'a>(model: &Observed<'a>, last: &Call) -> Option<&'a Call> {
-    let earlier = model
-        .handling
-        .calls
-        .between(SimTime::default(), last.sent.time)
-        .iter()
-        .rev();
-    let mut alike = earlier.filter(|call| call.is_like(last)).take(4);
-    alike.find(|call| call.has_failed())
+    let earlier = model.handling.calls.between(SimTime::default(), last.sent.time);
+    let failed = earlier.iter().rfind(|call| call.is_like(last) && call.has_failed())?;
+    (last.sent.time <= failed.ended.time + RELATED).then_some(failed)
 }
 
 /// The broker that is down at `time`, if no other is.

@@ -139,7 +139,6 @@ impl Handling {
 
     pub(super) fn returned(&mut self, at: At, link: Link, id: RequestId, response: &Response) {
         self.calls.returned(at, link, id, response);
-        self.spells.answered(link.client, response.api_key());
         let Response::Metadata(body) = response else { return };
         for topic in &body.topics {
             if topic.error == ErrorCode::UnknownTopicOrPartition {

@@ -245,7 +245,13 @@ impl Model {
 
     /// The client has closed a connection, or lost it. The broker may still read what was sent.
     pub fn wire_closed(&mut self, scene: &Scene<'_>, link: Link) {
-        self.external.connections.remove(&link.number);
+        let connection = self.external.connections.remove(&link.number);
+        for (_, request) in connection.iter().flat_map(|connection| connection.open.values()) {
+            self.external
+                .handling
+                .spells
+                .lost(scene.at.time, link.client, request.api_key());
+        }
         self.external.sends.closed(scene, link, &mut self.external.derived);
     }
 

@@ -17,8 +17,8 @@ pub struct Spell {
     pub first: SimTime,
     pub last: SimTime,
     pub count: u32,
-    /// Whether a response has arrived since the last request.
-    pub is_answered: bool,
+    /// When a connection last closed while one of them was in flight.
+    pub lost: Option<SimTime>,
 }
 
 #[derive(Default)]
@@ -43,20 +43,19 @@ impl Spells {
             Some(spell) if spell.lasts_at(time) => {
                 spell.last = time;
                 spell.count += 1;
-                spell.is_answered = false;
             }
             _ => spells.push(Spell {
                 first: time,
                 last: time,
                 count: 1,
-                is_answered: false,
+                lost: None,
             }),
         }
     }
 
-    pub(super) fn answered(&mut self, client: NodeId, api: ApiKey) {
+    pub(super) fn lost(&mut self, time: SimTime, client: NodeId, api: ApiKey) {
         if let Some(spell) = self.0.get_mut(&(client, api)).and_then(|spells| spells.last_mut()) {
-            spell.is_answered = true;
+            spell.lost = Some(time);
         }
     }
 }
