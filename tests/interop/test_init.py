@@ -55,6 +55,11 @@ def test_a_slow_service_creates_its_input_on_a_fixed_broker(tmp_path: Path) -> N
     assert_pinned(tmp_path, "slow-service")
 
 
+def test_a_topic_that_sounds_like_a_refusal_is_written_as_a_guess(tmp_path: Path) -> None:
+    scenario = init(tmp_path, ["--topic", "cancellations", "--topic", "archive"], "", "")
+    assert scenario["pipelines"] == [{**PIPELINE, "declined": ["cancellations"]}]
+
+
 @pytest.mark.parametrize("flags", [[], ["--records", "orders.jsonl"]])
 def test_ids_are_uuids(flags: list[str], tmp_path: Path) -> None:
     (tmp_path / "orders.jsonl").write_text('{"id": "3f2b8c1e-7a4d-4e6b-9c0f-5d1a2b3c4d01"}\n')

@@ -83,3 +83,21 @@ pub(crate) fn requests(id: Option<String>) -> Listed {
         id,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipeline_that_fails_is_left_out_of_further_runs_but_not_of_the_file() {
+        let proposal = Proposal {
+            title: "orders".to_owned(),
+            pipeline: listing("db"),
+            ends: Vec::new(),
+            has_failed: true,
+        };
+        let is_active = |purpose| proposal.table(purpose).contains("\n[[pipelines]]");
+        assert!(is_active(Purpose::File));
+        assert!(!is_active(Purpose::Survey));
+    }
+}

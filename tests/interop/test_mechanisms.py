@@ -1,0 +1,65 @@
+"""A finding is identified by how its records went wrong, whichever fault came before."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+from harness import HERE, TRIAL
+
+BLOCKED = '{ at = "4s", for = "4s", drop = { from = "client service/1", to = "all", api = "Produce" } }'
+FAILOVER = '{ at = "2s", for = "1s", stop = "leader of orders/0" }'
+
+
+def run(folder: Path, habits: str, faults: str = "", load: str = "rate = 4", keys: str = "") -> dict[str, Any]:
+    command = [sys.executable, str(HERE / "findings/forwarder.py"), *habits.split()]
+    (folder / "shop.toml").write_text(f"""
+duration = "12s"
+time = "virtual"
+cluster.config = {{ "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 0 }}
+topics = [{{ name = "orders" }}, {{ name = "invoices" }}, {{ name = "statuses" }}]
+producers = [{{ name = "shop", topic = "orders", value = '{{"id": ${{id}}}}', {load} }}]
+pipelines = [{{ input = "orders", outputs = ["invoices"], match = "json:id", declined = ["CANCELLED"] }}]
+programs = [{{ name = "service", command = {command}, ready = {{ request = "Fetch" }} }}]
+faults = [{faults}]
+{keys}
+""")
+    arguments = ["exec", "shop.toml", "--no-plots", "--json"]
+    done = subprocess.run([TRIAL, *arguments], cwd=folder, capture_output=True, text=True)
+    return json.loads(done.stdout.splitlines()[-1])
+
+
+def steps(trial: dict[str, Any]) -> set[str]:
+    return {finding["step"] for finding in trial.get("identities", [])}
+
+
+def test_a_send_that_was_retried_is_not_blamed_for_a_dropped_backlog(tmp_path: Path) -> None:
+    truncated = run(tmp_path, "truncates", BLOCKED, "rate = 40")
+    assert steps(truncated) == {"backlog"}
+    assert "in a backlog, never sent its output" in truncated["evidence"]
+    assert steps(run(tmp_path, "gives-up", BLOCKED, "rate = 40")) == {"Produce failed"}
+
+
+def test_a_stall_is_named_for_what_the_program_does(tmp_path: Path) -> None:
+    for fault in (BLOCKED, FAILOVER):
+        trial = run(tmp_path, "hangs-at-30", fault)
+        assert steps(trial) == {"fetches without processing"}
+        assert "service/1 goes on fetching" in trial["evidence"]
+
+
+def test_a_status_that_was_replaced_excuses_nothing(tmp_path: Path) -> None:
+    assert run(tmp_path, "cancels-5")["verdict"] == "pass"
+    reopened = run(tmp_path, "cancels-5 reopens")
+    assert reopened["verdict"] == "violation"
+    assert "which a later record replaced" in reopened["evidence"]
+
+
+def test_only_a_certain_loss_ends_the_wait_for_a_silent_program(tmp_path: Path) -> None:
+    patient = 'settle = "20m"'
+    lost = run(tmp_path, "drops-5 hangs-at-30", keys=patient)
+    assert lost["verdict"] == "violation"
+    assert lost["sim_seconds"] < 150
+    rested = run(tmp_path, "rests-at-30", keys=patient)
+    assert rested["verdict"] == "pass"
+    assert rested["sim_seconds"] > 150
