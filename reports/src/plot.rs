@@ -38,7 +38,7 @@ use reports_paint::text;
 
 use crate::capacity::Point;
 use crate::curves::Curves;
-use crate::record::{Invalid, RunRecord};
+use crate::record::{Invalid, PLOTS, RunRecord};
 use crate::run::grid::Grid;
 use crate::{escape, whole};
 
@@ -80,6 +80,14 @@ pub enum PlotError {
 /// # Errors
 /// [`PlotError::Invalid`] for a record that does not pass [`RunRecord::validate`], and what the file system says.
 pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotError> {
+    write_chosen(record, dir, PLOTS)
+}
+
+/// The same for those that `names` has, which are from [`PLOTS`]. A missed measure is always drawn.
+///
+/// # Errors
+/// As [`write_plots`].
+pub fn write_chosen(record: &RunRecord, dir: &Path, names: &[&str]) -> Result<Vec<PathBuf>, PlotError> {
     record.validate()?;
     let mut scenes = vec![
         ("throughput".to_owned(), throughput::scene(record)),
@@ -105,6 +113,10 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
     scenes.extend(operations::scenes(operations::CHARTS, record));
     scenes.extend(operations::scenes(share::CHARTS, record));
     scenes.extend(operations::scenes(requests::CHARTS, record));
+    scenes.retain(|(name, _)| {
+        assert!(PLOTS.contains(&name.as_str()), "`PLOTS` lacks {name}");
+        names.contains(&name.as_str())
+    });
     for (measured, miss) in record.misses() {
         scenes.push((
             format!("measure-{}", miss.measure + 1),

@@ -26,6 +26,29 @@ use crate::details::Details;
 use crate::latency::{Distribution, Span};
 use crate::verdict::Word;
 
+/// The plots that a record may have, other than those of missed measures.
+pub const PLOTS: &[&str] = &[
+    "throughput",
+    "lag",
+    "latency",
+    "latency-distribution",
+    "storage",
+    "last-stable-offset",
+    "group-lag",
+    "assignment",
+    "processing",
+    "network-in",
+    "network-out",
+    "reassignment",
+    "throttle-time",
+    "cross-zone",
+    "in-flight",
+    "redeliveries",
+    "dead-letters",
+    "requests",
+    "request-latency",
+];
+
 /// The version of the schema below. A reader refuses a larger one.
 pub const SCHEMA_VERSION: u32 = 1;
 

@@ -205,10 +205,9 @@ fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, voice: &mut Voice) ->
 }
 
 fn draw_skipped_plots(record: &RunRecord, folder: &Path, voice: &mut Voice) -> Exit {
-    // Every trial with plots has this one.
-    if !folder.join("throughput.svg").is_file()
-        && let Err(error) = plot::write_plots(record, folder)
-    {
+    let is_skipped = |name: &&str| !folder.join(format!("{name}.svg")).is_file();
+    let skipped = Vec::from_iter(reports::record::PLOTS.iter().copied().filter(is_skipped));
+    if let Err(error) = plot::write_chosen(record, folder, &skipped) {
         voice.report(format!("error: failed to {error}"));
         return Exit::Internal;
     }

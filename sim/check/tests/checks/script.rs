@@ -408,6 +408,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         internal_topics: Vec::new(),
         described: Default::default(),
         compare: None,
+        plots: None,
         duration: ms * 60_000,
         wait_for_timers: false,
         settle: ms * 60_000,

@@ -412,7 +412,11 @@ fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool
         save(record, &folder.join("record.json"))?;
         if with_plots {
             #[cfg(feature = "plots")]
-            plot::write_plots(record, folder)?;
+            plot::write_chosen(
+                record,
+                folder,
+                scenario.plots.as_deref().unwrap_or(reports::record::PLOTS),
+            )?;
         }
         let timeline = outcome.timeline.as_deref();
         Trial::save(folder, record, timeline)?.draw(meaning)?;

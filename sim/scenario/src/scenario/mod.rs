@@ -91,7 +91,7 @@ use sim_schemas::Registry;
 use crate::faults::PlannedFault;
 use crate::faults::registry::FAULT;
 use crate::toml_file::section::{derived, optional, section, table, tables, together, value};
-use crate::toml_file::writer::texts;
+use crate::toml_file::writer::{list, text, texts};
 
 pub use crate::faults::acl_keys::AclEntry;
 pub use aggregate::{Aggregate, Aggregation};
@@ -166,6 +166,12 @@ section! {
             "what the file assumes about the real system, in short sentences, which are printed beside its results");
     compare: Option<String>,
         key("compare", String, Words("none"), "scenarios of one run with the same value here are plotted together");
+    plots: Option<Vec<&'static str>> => value(
+        |value| value.list()?.iter().map(|name| name.word()).collect::<Option<_>>().map(Some),
+        |names: &Option<Vec<&str>>| Some(list(names.as_ref()?.iter().map(|name| text(name)))),
+    ),
+        key("plots", List(&Word(reports::record::PLOTS)), Words("all that apply"),
+            "the plots that a kept trial gets as files; `trial report` draws the others");
     duration: Duration,
         key("duration", PositiveDuration, Value("\"60s\""), "how long load and faults last, in simulated time");
     settle: Duration,

@@ -44,6 +44,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         internal_topics: Vec::new(),
         described: Default::default(),
         compare: None,
+        plots: None,
         evidence: crate::scenario::Evidence::Clients,
         wall_clock: None,
         security: None,
