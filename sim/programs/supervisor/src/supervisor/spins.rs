@@ -159,6 +159,8 @@ impl Supervisor {
         spinning.name = Status::of(caller.tracee).field("Name").to_owned();
         spinning.pausing_samples = 0;
         self.scheduler.begin_spin(caller.thread, self.now);
+        drop(stepper);
+        self.release_stalled(caller.process);
         true
     }
 

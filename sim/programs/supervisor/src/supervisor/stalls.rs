@@ -17,6 +17,7 @@ use crate::clock::{Nanos, SECOND};
 use crate::containers::Container;
 use crate::kernel::procfs::{self, Status};
 use crate::network::HostId;
+use crate::scheduler::ThreadId;
 
 /// Each thread is stalled about this often for each kind of call, however often it makes it. A fixed chance for each
 /// call would spend the stalls on polling loops.
@@ -34,7 +35,7 @@ pub struct Stall {
     pub thread: String,
     /// The call, and what it acts on.
     pub call: String,
-    /// A signal may end the stall earlier.
+    /// A signal, or another thread that spins, may end the stall earlier.
     pub length: Duration,
     /// Whether the call only waits or wakes another thread.
     pub is_wait: bool,
@@ -55,6 +56,8 @@ pub(super) struct LastCalls {
     /// These leave out `stalled`, or each stall would make the next one likelier.
     times: BTreeMap<(&'static str, Object), Nanos>,
     stalled: Nanos,
+    /// When its latest stall ends.
+    stalled_until: Nanos,
 }
 
 /// What a call acts on.
@@ -157,11 +160,24 @@ impl Supervisor {
         let id = call.caller.thread;
         let length = stall.length.as_nanos() as Nanos;
         self.scheduler.wait(id, self.now, self.now.saturating_add(length));
+        let until = self.now.saturating_add(length);
         let thread = self.thread(id);
+        thread.last_calls.stalled_until = until;
         thread.last_calls.stalled = thread.last_calls.stalled.saturating_add(length);
         thread.call = Some(call);
         self.events.push_back(Event::Stalled(stall));
         None
+    }
+
+    /// Ends the stalls in a process, one of whose threads spins. It probably waits for a stalled one, as Go's sweeper
+    /// does, and each turn of its loop can cost a second of CPU time.
+    pub(super) fn release_stalled(&mut self, process: ThreadId) {
+        for (id, thread) in &mut self.threads {
+            if thread.caller.process == process && thread.last_calls.stalled_until > self.now {
+                thread.last_calls.stalled_until = self.now;
+                self.scheduler.wake(*id);
+            }
+        }
     }
 
     fn draw_stall(&mut self, call: &Call) -> Option<Stall> {
