@@ -251,7 +251,7 @@ impl Attempt {
 
     /// Whether it begins with the trial, before anything is committed.
     pub fn is_at_start(&self) -> bool {
-        self.kind == Kind::KillAtFirstRecord
+        matches!(self.kind, Kind::KillAtFirstRecord | Kind::StopAtFirstRecord)
     }
 }
 

@@ -126,6 +126,7 @@ kinds! {
     KillAfterCall          "kill-after-call"          Service     Kill         Classic     Common;
     KillAtStep             "kill-at-step"             Service     Kill         Occasional  Common;
     KillAtFirstRecord      "kill-at-first-record"     Service     Kill         Occasional  Common;
+    StopAtFirstRecord      "stop-at-first-record"     Service     Stop         Frequent    Common;
     KillInBatch            "kill-in-batch"            Service     Kill         Classic     Common;
     KillInRewrite          "kill-in-rewrite"          Service     Kill         Classic     Common;
     ThreadsStall           "threads-stall"            Service     Delay        Classic     Common;

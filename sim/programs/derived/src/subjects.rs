@@ -11,6 +11,7 @@ use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::DatabaseKind;
 use sim_scenario::scenario::{Listed, ProgramGroup, Ready, Request, Scenario, Time, VolumeSource};
 
+use super::attempt::Importance;
 use super::prices::Prices;
 use super::seconds;
 use sim_engine::observers::observation::{Client, Observation, Step};
@@ -158,6 +159,16 @@ impl Subjects {
 }
 
 impl Subject {
+    /// How promising a fault is that is aimed at restoring state. A program has some if it keeps files, or reads what
+    /// it writes, as with a changelog.
+    pub fn importance_of_state(&self) -> Importance {
+        if self.client.state.is_some() || !self.client.reads.is_disjoint(&self.client.writes) {
+            Importance::Essential
+        } else {
+            Importance::Secondary
+        }
+    }
+
     /// Without a `group` it is the command. `None` for a job that has ended by itself, such as a migration.
     fn of(group: Option<&ProgramGroup>, scenario: &Scenario, observation: &Observation) -> Option<Subject> {
         let instances = group.map_or_else(|| vec![EXTERNAL.to_owned()], instances);

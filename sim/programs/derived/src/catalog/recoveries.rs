@@ -54,13 +54,6 @@ impl Catalog<'_> {
         let killed = Attempt::new(Kind::KillInRestore, &target, vec![restart.clone(), kill]);
         self.add(killed.waiting(away).recovering(subject.session + subject.startup));
 
-        // A program has state to restore if it keeps files, or reads what it writes, as with a changelog.
-        let has_state = subject.client.state.is_some() || !subject.client.reads.is_disjoint(&subject.client.writes);
-        let importance = if has_state {
-            Importance::Essential
-        } else {
-            Importance::Secondary
-        };
         let stall = lasting(
             away,
             subject.startup + BEYOND_RETRIES,
@@ -70,7 +63,7 @@ impl Catalog<'_> {
         let join = lasting(away - BRIEF, BRIEF * 2 + PAUSE, Stop(subject.sibling()));
         let leave = fetch.then(BRIEF, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
         for (cause, second, importance) in [
-            ("a member joins", join, importance),
+            ("a member joins", join, subject.importance_of_state()),
             ("a member leaves", leave, Importance::Minor),
         ] {
             let attempt = Attempt {

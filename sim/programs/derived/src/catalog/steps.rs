@@ -196,6 +196,13 @@ impl Catalog<'_> {
             );
             self.add(first.recovering(aim.rejoin()));
         }
+        // Another instance takes over when there is next to nothing to restore or to resume from.
+        if step == (Role::Output, false) && subject.is_member() {
+            let stop = lasting(NOW, subject.handover() * 2, Stop(subject.target()));
+            let mut first = Attempt::new(Kind::StopAtFirstRecord, &point.name, vec![point.then(NOW, stop)]);
+            first.importance = subject.importance_of_state();
+            self.add(first.doubling(&subject.name).recovering(subject.handover()));
+        }
     }
 
     /// The program ends or loses partitions while a request is stuck, or in the middle of a batch.
