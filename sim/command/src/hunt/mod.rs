@@ -12,6 +12,7 @@ mod report;
 mod search;
 mod shrink;
 
+use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use reports::escape::terminal;
@@ -50,6 +51,8 @@ use search::Search;
 
 /// A hunt with time for fewer runs without faults than this starts its programs cold.
 const FEW_RUNS: u32 = 5;
+/// Most trials have ended this long after a violation. One that waits for a backlog or a new partition may not.
+const AFTERMATH: Duration = Duration::from_secs(150);
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -181,6 +184,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         options,
     );
     hunt.ends_trials_early = args.fail_fast && !has_known;
+    hunt.aftermath = (!has_known).then_some(AFTERMATH);
     let mut exit = Exit::AsExpected;
     let budget = Budget::new(args, launched.elapsed());
     if !(has_regression && args.fail_fast) {

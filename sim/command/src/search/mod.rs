@@ -69,6 +69,8 @@ pub struct Hunt<'a> {
     options: Options,
     /// Whether a derived trial ends soon after a violation. That saves time, but hides its other findings.
     pub ends_trials_early: bool,
+    /// Otherwise, how long a derived trial goes on after a violation, to show further findings.
+    pub aftermath: Option<core::time::Duration>,
     /// What it has learned and found.
     pub corpus: Corpus,
 }
@@ -118,6 +120,7 @@ impl<'a> Hunt<'a> {
             sources: scenarios.into_iter().map(source).collect(),
             options,
             ends_trials_early: false,
+            aftermath: None,
             corpus,
         }
     }
@@ -179,7 +182,8 @@ impl<'a> Hunt<'a> {
         let seed = random.below(SEEDS);
         let mut derived = search.trial(number, &mut random);
         if !self.ends_trials_early {
-            derived.scenario.limits.after_violation = self.sources[source].scenario.limits.after_violation;
+            derived.scenario.limits.after_violation =
+                self.sources[source].scenario.limits.after_violation.or(self.aftermath);
         }
         Some(Planned {
             source,
