@@ -110,6 +110,16 @@ impl<'a> Mishaps<'a> {
         Some(self.of_call(call))
     }
 
+    /// Whether the instance repeated the last call to another program that it saw fail, and succeeded.
+    pub fn has_recovered(&self, node: NodeId, period: &Period) -> bool {
+        let failures = self.failures_during(node, period);
+        let last = failures
+            .filter(|call| call.is_to_dependency() && !self.is_cut_short(call))
+            .last();
+        let retry = last.and_then(|call| self.model.handling.calls.next_like(call));
+        retry.is_some_and(|retry| !retry.has_failed() && period.contains(&retry.ended.time))
+    }
+
     /// An earlier call that failed, if the process has sent nothing to that server since: it has not reconnected.
     pub fn broken_connection(&self, node: NodeId, period: &Period) -> Option<Deviation> {
         self.calls.get(&node)?.values().find_map(|calls| {
@@ -256,9 +266,16 @@ impl<'a> Mishaps<'a> {
         let exit = self.exit(call.client, call.sent.time);
         exit.is_some_and(|exit| match call.ending {
             Ending::Open => true,
-            Ending::Abandoned => exit.time.since(call.ended.time) < LAST_MOMENT,
+            Ending::Abandoned => exit.time.since(call.ended.time) < LAST_MOMENT && !self.commits_after(call, exit.time),
             _ => exit.time <= call.ended.time,
         })
+    }
+
+    /// Whether the client gave up a call to another program, and went on to commit offsets before it exited.
+    fn commits_after(&self, call: &Call, exit: SimTime) -> bool {
+        let mut later = self.model.handling.calls.between(call.ended.time, exit).iter();
+        call.is_to_dependency()
+            && later.any(|next| next.client == call.client && next.operation == Operation::Kafka(ApiKey::OffsetCommit))
     }
 
     fn of_call(&self, call: &Call) -> Deviation {

@@ -170,22 +170,16 @@ impl<'a> Tracer<'a> {
         let Some(delivery) = self.service.deliveries(record).last() else {
             return false;
         };
-        let (first, own, end) = (
-            (record.partition, Offset::ZERO),
-            (record.partition, record.offset),
-            (record.partition + 1, Offset::ZERO),
-        );
-        let previous = self.records.range(first..own).next_back().map(|(_, success)| success);
-        let next = self.records.range(own..end).next().map(|(_, success)| success);
+        let earlier = (record.partition, Offset::ZERO)..(record.partition, record.offset);
+        let previous = self.records.range(earlier).next_back().map(|(_, success)| success);
+        let next = self.next_success(record);
         let is_spared = match mishap.step {
             // A producer gives up on its oldest records first.
-            FailedStep::Produce | FailedStep::Consume => {
-                previous.and_then(|one| one.appended).is_some_and(|at| at > mishap.time)
-            }
+            FailedStep::Produce => previous.and_then(|one| one.appended).is_some_and(|at| at > mishap.time),
             FailedStep::Crash | FailedStep::Shutdown => next
-                .and_then(|one| one.appended)
+                .and_then(|one| self.done_by(one))
                 .is_some_and(|at| at + STRAGGLING < mishap.time),
-            FailedStep::Rebalance | FailedStep::Unseen => true,
+            FailedStep::Consume | FailedStep::Rebalance | FailedStep::Unseen => true,
             _ => false,
         };
         let turn = previous
@@ -205,13 +199,45 @@ impl<'a> Tracer<'a> {
                 self.is_committed_by(input, mishap) && !self.service.may_be_removed(input, mishap.time)
             }
             // A service that waits for its outputs can lose these too, so only a record that succeeded tells.
-            FailedStep::Produce | FailedStep::Shutdown | FailedStep::Abort => *self
+            FailedStep::Shutdown if self.was_blocked_at(node, input, mishap.time) => *self
                 .early_committers
                 .borrow_mut()
                 .entry((node, record.partition))
                 .or_insert_with(|| self.service.early_commit(record, node).is_some()),
             _ => false,
         }
+    }
+
+    fn was_blocked_at(&self, node: NodeId, input: &Input<'_>, exit: SimTime) -> bool {
+        let deliveries = input
+            .record
+            .into_iter()
+            .flat_map(|record| self.service.deliveries(record));
+        let mut own = deliveries.filter(|delivery| delivery.node == node && delivery.at.time <= exit);
+        own.any(|delivery| self.mishaps.was_waiting_at_exit(node, &(delivery.at.time..=exit)))
+    }
+
+    /// The exit that lost a record, if the process had got over the call that failed before, and stored no later record.
+    fn exit_after_retry(&self, work: &Work, record: Option<Traced>) -> Option<Deviation> {
+        let exit = self.exit(work.node, &work.period)?;
+        let next = self.next_success(record?);
+        let is_overtaken = next.is_some_and(|next| self.done_by(next).is_some_and(|done| done < exit.time));
+        let has_recovered = self
+            .mishaps
+            .has_recovered(work.node, &(*work.period.start()..=exit.time));
+        (has_recovered && !is_overtaken).then_some(exit)
+    }
+
+    fn next_success(&self, record: Traced) -> Option<&Success> {
+        let later = (record.partition, record.offset.next())..(record.partition + 1, Offset::ZERO);
+        self.records.range(later).next().map(|(_, success)| success)
+    }
+
+    /// When an input's output was appended. A row has no time, so the last delivery stands for it.
+    fn done_by(&self, success: &Success) -> Option<SimTime> {
+        success
+            .appended
+            .or_else(|| Some(self.service.deliveries(success.input).last()?.at.time))
     }
 
     /// Whether an input of a source was lost in the buffer of a program that keeps nothing elsewhere.
@@ -256,7 +282,9 @@ impl<'a> Tracer<'a> {
         let seen = if is_repeat {
             self.repeat(&works, &deliveries)
         } else {
-            self.failed_output(&works, matched).or_else(|| self.loss(&works))
+            self.failed_output(&works, matched)
+                .or_else(|| self.exit_after_retry(works.first()?, input.record))
+                .or_else(|| self.loss(&works))
         };
         seen.unwrap_or_else(|| match works.first() {
             Some(work) => Deviation::unseen(Some(work.node), work.due),
@@ -280,8 +308,7 @@ impl<'a> Tracer<'a> {
         let model = self.service.model;
         let partition = self.service.partition(record);
         let own = model.handling.work_on(partition, record.offset, delivery, passed);
-        let later = (record.partition, record.offset.next())..(record.partition + 1, Offset::ZERO);
-        let next_done = self.records.range(later).next().and_then(|(_, next)| {
+        let next_done = self.next_success(record).and_then(|next| {
             next.sent.or_else(|| {
                 let received = self.service.deliveries(next.input).last()?.at.time;
                 // Of a batch, only the commits tell when each record had its turn.

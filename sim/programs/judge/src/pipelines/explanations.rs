@@ -118,15 +118,22 @@ impl Pipeline<'_> {
             FailedStep::Backlog if has_topic && matched.outputs.is_empty() => Some(format!(
                 "{name} received {location} in a backlog, never sent its output, and committed past it"
             )),
+            FailedStep::Backlog if !has_topic => Some(format!(
+                "{name} received {location} in a backlog, and committed past it without storing it"
+            )),
             FailedStep::EarlyCommit if has_topic => {
-                let mut exits = self.handling().incidents_of(delivery.node, delivery.at);
-                let exit = exits.find(|exit| exit.began.0.time.since(passed.time) < AFTERMATH);
-                let then = match exit {
-                    Some(exit) => format!("then {}", wording.event(&exit.began.1)),
-                    None => "the send then failed".to_owned(),
+                let incidents = self.handling().incidents_of(delivery.node, delivery.at);
+                let (at, exit) = incidents
+                    .map(|incident| &incident.began)
+                    .find(|(_, event)| !matches!(event, Environment::Paused | Environment::FaultBegan(..)))?;
+                let then = if at.time.since(passed.time) < AFTERMATH {
+                    "then"
+                } else {
+                    "later"
                 };
                 Some(format!(
-                    "{name} committed past {location} before its output was acknowledged, and {then}"
+                    "{name} committed past {location} before its output was acknowledged, and {then} {}",
+                    wording.event(exit)
                 ))
             }
             _ => None,
