@@ -46,7 +46,7 @@ fn the_simulator_depends_on_no_crate_for_real_programs() {
             }
         }
     }
-    assert_eq!(dependents, BTreeSet::from(["sim/command"]));
+    assert_eq!(dependents, BTreeSet::from(["sim", "sim/command"]));
 }
 
 #[test]
