@@ -92,12 +92,7 @@ use rules::Rules;
 #[doc(hidden)]
 pub use account::LostRecord;
 pub use contract::{Contract, TopicContract};
-#[doc(hidden)]
-pub use external::log_line::{error_line, log_message};
 pub use model::external::Derived;
-#[doc(hidden)]
-pub use model::external::id_set::IdSet;
-pub use model::external::ids::{id_of, protobuf_fields};
 #[doc(hidden)]
 pub use model::sightings::FailedStep;
 #[doc(hidden)]
@@ -109,6 +104,11 @@ pub use programs::{Sequence, Step, StepKind};
 #[doc(hidden)]
 pub use real_brokers::is_checked_on_kafka;
 pub use rules::RULES;
+#[doc(hidden)]
+pub use sim_readers::id_set::IdSet;
+pub use sim_readers::ids::{id_of, protobuf_fields};
+#[doc(hidden)]
+pub use sim_readers::log_line::{error_line, log_message};
 #[doc(hidden)]
 pub use verdict::model_defect;
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use sim_readers::log_line::error_line;
+
 use super::backlog;
-use super::log_line::error_line;
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};

@@ -13,7 +13,6 @@ mod evictions;
 pub(crate) mod invariants;
 mod late_failures;
 #[doc(hidden)]
-pub mod log_line;
 mod migration;
 pub(crate) mod owners;
 pub(crate) mod producers;

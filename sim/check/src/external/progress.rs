@@ -6,6 +6,8 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use sim_readers::log_line::{error_line, log_message};
+use sim_readers::race_reports::Report;
 
 use super::availability::{self, Availability, Judgement};
 use super::backlog::{self, Task};
@@ -13,9 +15,8 @@ use super::causes::{self, Causes};
 use super::crashes::{CRASHES, CrashLoops, SHAPE};
 use super::evictions::{self, Evictions};
 use super::late_failures::LateFailures;
-use super::log_line::{error_line, log_message};
 use super::quiet::Quiet;
-use super::races::Report;
+use super::races;
 use super::refetches::{self, Refetches};
 use super::stalls::{self, Stalls, last_progress};
 use super::stuck_commits;
@@ -140,7 +141,7 @@ impl Rule for Programs {
         }
         self.note_unchecked(model);
         for race in &self.races {
-            race.judge(scene, model);
+            races::judge(race, scene, model);
         }
         if let Some(healed) = model.external.healed
             && end.cut_off.is_none()

@@ -85,7 +85,7 @@ impl Checks {
     /// Takes what the programs have printed, for `data-race` and for witnesses. Call it before [`Checks::finish`].
     pub fn set_output(&mut self, output: Vec<Printed>) {
         if let Some(programs) = &mut self.rules.programs {
-            programs.races = super::races::reports(&output);
+            programs.races = sim_readers::race_reports::reports(&output);
         }
         self.output = output;
     }

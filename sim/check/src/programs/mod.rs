@@ -17,14 +17,12 @@ use crate::history::{At, Listing, Printed};
 use crate::scenario::Pipeline;
 use crate::verdict::Findings;
 
-pub use crate::external::log_line;
 pub use crate::model::disturbances::{Cause, Disturbance, slack};
-pub use crate::model::external::ids::{Id, field_id, id_with, is_text, json_of};
 pub use crate::model::external::routine::{AFTERMATH, Routine};
 pub use crate::model::external::wording::Wording;
 pub use crate::model::external::{
-    Assignment, Call, Calls, Claim, Claims, Cursor, DISTINCTIVE, Delivery, DiskDamage, Ending, Handling, Incident,
-    ListedRequest, Operation, Pipelined, Progress, Reads, Records, Reset, Row, Shortfall, Spell, Traced, accepts,
+    Assignment, Call, Calls, Claim, Claims, Cursor, Delivery, DiskDamage, Ending, Handling, Incident, ListedRequest,
+    Operation, Pipelined, Progress, Reads, Records, Reset, Row, Shortfall, Spell, Traced,
 };
 pub use crate::model::share::Ending as ShareEnding;
 pub use crate::model::sightings::{Deviation, FailedStep, Sightings};
@@ -34,6 +32,8 @@ pub use crate::verdict::Ruling;
 pub use explained::{Distinct, Sequence, Step, StepKind};
 pub use observed::{Log, Observed, Sent, Share, Stored};
 pub use reporter::Reporter;
+pub use sim_readers::ids::{Id, field_id, id_with, is_text, json_of};
+pub use sim_readers::matcher::{DISTINCTIVE, accepts};
 
 /// Judges pipelines, and explains the findings about real programs.
 pub trait Judge: Sync {

@@ -7,16 +7,11 @@ mod calls;
 mod claims;
 mod dependencies;
 mod disks;
-mod field;
 mod handling;
-pub(crate) mod id_set;
-pub(crate) mod ids;
 mod json_lines;
-mod matcher;
 mod members;
 mod owed;
 mod pipelines;
-mod protobuf;
 pub(crate) mod reads;
 mod resets;
 pub(crate) mod routine;
@@ -30,6 +25,7 @@ use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
+use sim_readers::matcher::Matcher;
 
 use super::{Model, Scene};
 use crate::contract::Contract;
@@ -41,8 +37,6 @@ use dependencies::Dependencies;
 pub use disks::DiskDamage;
 use disks::Disks;
 pub use handling::{Assignment, Delivery, Handling, Incident};
-use matcher::Matcher;
-pub use matcher::{DISTINCTIVE, accepts};
 pub(crate) use members::Members;
 pub use pipelines::{ListedRequest, Pipelined, Records, Row, Shortfall, Traced};
 pub use reads::{Cursor, Reads};
@@ -119,7 +113,7 @@ impl External {
             pipelines: (0..contract.pipelines.len())
                 .map(|index| Pipelined::new(&contract.pipelines, index))
                 .collect(),
-            matcher: Matcher::new(contract),
+            matcher: Matcher::new(&contract.pipelines, contract.registry.clone()),
             ..External::default()
         }
     }

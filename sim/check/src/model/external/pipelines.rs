@@ -9,12 +9,12 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
 use sim_schemas::Registry;
 
-use super::ids::{Id, value_with};
-use super::matcher::{Matcher, ambiguity};
 use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};
 use crate::scenario::{Pipeline, origin_of_ids};
+use sim_readers::ids::{Id, value_with};
+use sim_readers::matcher::{Matcher, ambiguity};
 
 pub struct Pipelined {
     pub spec: Pipeline,

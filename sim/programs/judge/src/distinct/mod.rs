@@ -8,10 +8,10 @@ pub(crate) mod mishaps;
 use core::cell::LazyCell;
 
 use broker_core::types::NodeId;
-use sim_check::programs::log_line::error_line;
 use sim_check::programs::{Deviation, Distinct, Draft, FailedStep, Observed, Sightings, Subject};
 use sim_history::history::Printed;
 use sim_history::verdict::{Check, Findings};
+use sim_readers::log_line::error_line;
 
 use crate::sequence::{self};
 use crate::standstill::Standstill;

@@ -8,11 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 use reports::numbers::counted;
-use sim_check::programs::log_line::{
-    excerpt, is_error, is_of_kafka_client, is_stack_frame, log_message, names, pattern,
-};
 use sim_check::programs::{Step, StepKind};
 use sim_history::history::{At, Printed};
+use sim_readers::log_line::{excerpt, is_error, is_of_kafka_client, is_stack_frame, log_message, names, pattern};
 
 use super::Scope;
 

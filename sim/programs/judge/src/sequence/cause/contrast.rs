@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reports::numbers::counted;
 use sim_check::programs::Wording;
-use sim_check::programs::log_line::{excerpt, is_error, names};
 use sim_history::words::Names;
+use sim_readers::log_line::{excerpt, is_error, names};
 
 use super::Case;
 use super::path::{Event, Kind};

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use sim_check::programs::Routine;
-use sim_check::programs::log_line::{is_error, is_of_kafka_client, is_stack_frame, pattern};
 use sim_history::history::{Printed, SimTime};
+use sim_readers::log_line::{is_error, is_of_kafka_client, is_stack_frame, pattern};
 
 use crate::sequence::Scope;
 

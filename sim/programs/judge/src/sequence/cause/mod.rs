@@ -13,11 +13,11 @@ mod work;
 
 use core::cmp::Reverse;
 
-use sim_check::programs::log_line::{error_line, excerpt};
 use sim_check::programs::{Observed, Pipelined, Records, Routine};
 use sim_history::history::{Environment, Printed};
 use sim_history::verdict::{Check, Finding};
 use sim_history::words::Names;
+use sim_readers::log_line::{error_line, excerpt};
 
 use super::Scope;
 use super::headline::Headline;

@@ -1,38 +1,34 @@
 //! Gives the ids of a pipeline's records, by their place or by searching for those that are known.
 
 use broker_core::protocol::Record;
+use sim_history::words;
+use sim_scenario::scenario::{Filter, Listed, Match, Pipeline, origin_of_ids};
 use sim_schemas::Registry;
 
 use super::id_set::IdSet;
 use super::ids::{Id, id_with};
-use crate::contract::Contract;
-use crate::scenario::{Filter, Listed, Match, origin_of_ids};
-use crate::words;
 
 /// A shorter id may equal an amount or a part of a date.
 pub const DISTINCTIVE: usize = 8;
 
 /// What the pipelines share to read ids.
 #[derive(Default)]
-pub(crate) struct Matcher {
+pub struct Matcher {
     pub registry: Registry,
     /// By pipeline, the ids of its inputs, if any pipeline searches for them.
     known: Vec<Option<IdSet>>,
 }
 
 impl Matcher {
-    pub fn new(contract: &Contract) -> Matcher {
-        let mut known = Vec::from_iter(contract.pipelines.iter().map(|_| None));
-        for (index, spec) in contract.pipelines.iter().enumerate() {
+    pub fn new(pipelines: &[Pipeline], registry: Registry) -> Matcher {
+        let mut known = Vec::from_iter(pipelines.iter().map(|_| None));
+        for (index, spec) in pipelines.iter().enumerate() {
             if spec.matches.is_search() || spec.result_match().is_search() || matches!(spec.sink, Some(Listed::Stub(_)))
             {
-                known[origin_of_ids(&contract.pipelines, index).unwrap_or(index)] = Some(IdSet::default());
+                known[origin_of_ids(pipelines, index).unwrap_or(index)] = Some(IdSet::default());
             }
         }
-        Matcher {
-            registry: contract.registry.clone(),
-            known,
-        }
+        Matcher { registry, known }
     }
 
     pub fn learn(&mut self, origin: usize, id: &[u8]) {
@@ -94,7 +90,7 @@ pub fn accepts(filter: &Filter, parts: &[Id]) -> bool {
 }
 
 /// Why the ids that were found in one record or row cannot be trusted.
-pub(super) fn ambiguity(ids: &[Id]) -> Option<String> {
+pub fn ambiguity(ids: &[Id]) -> Option<String> {
     let short = ids.iter().find(|id| id.len() < DISTINCTIVE)?;
     let other = ids.iter().find(|id| *id != short)?;
     Some(format!(

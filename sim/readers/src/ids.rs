@@ -5,8 +5,10 @@ use serde_json::Value;
 use sim_schemas::Registry;
 
 pub use super::field::{Id, field_id};
+
+use sim_scenario::scenario::Match;
+
 use super::protobuf;
-use crate::scenario::Match;
 
 /// The part of a record that `matches` names, as text where it is JSON.
 #[must_use]
@@ -34,7 +36,7 @@ pub fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<
 }
 
 /// The part of a record that is aggregated. A whole value may be a number from one of Kafka's binary serializers.
-pub(super) fn value_with(registry: &Registry, part: &Match, record: &Record) -> Option<Id> {
+pub fn value_with(registry: &Registry, part: &Match, record: &Record) -> Option<Id> {
     let whole = record.value.as_deref().filter(|_| *part == Match::Value);
     let decoded = whole.and_then(|value| match registry.decode(value) {
         Some(json) => field_id(&json, &[]),
