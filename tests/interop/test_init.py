@@ -137,6 +137,14 @@ def test_stated_partitions_fail_a_reader_of_the_first(tmp_path: Path) -> None:
     assert {topic["partitions"] for topic in scenario["topics"]} == {3}
 
 
+def test_a_retry_topic_that_nobody_reads_is_no_output(tmp_path: Path) -> None:
+    stranded, routed = tmp_path / "stranded", tmp_path / "routed"
+    stranded.mkdir()
+    routed.mkdir()
+    assert init(stranded, [], "--divert orders-retry", "your first bug")["pipelines"] == [PIPELINE]
+    assert init(routed, [], "--divert receipts", "")["pipelines"] == [{**PIPELINE, "outputs": ["invoices", "receipts"]}]
+
+
 def test_dead_letters_are_no_output(tmp_path: Path) -> None:
     assert "pipelines" not in init(tmp_path, [], "--output orders.dlq", "Every input failed")
 

@@ -81,7 +81,13 @@ fn pipeline(places: &[Place], hop: &Hop, run: &Run, load: Option<&mut Load>) -> 
     };
     if places[first.place].kind == Kind::Topic {
         let is_uniform = hop.to.iter().all(|end| end.id == first.id);
-        pipeline.outputs = hop.to.iter().map(|end| places[end.place].name.clone()).collect();
+        // An input that waits for a retry has no result, and never gets one if nobody reads that topic.
+        let is_dead_end = |place: &&Place| place.readers.is_empty() && names::is_detour(&place.name);
+        let mut ends = Vec::from_iter(hop.to.iter().map(|end| &places[end.place]));
+        if !ends.iter().all(is_dead_end) {
+            ends.retain(|place| !is_dead_end(place));
+        }
+        pipeline.outputs = ends.iter().map(|place| place.name.clone()).collect();
         pipeline.output_match = Some(if is_uniform {
             match_of(&first.id)
         } else {

@@ -18,6 +18,7 @@ def main() -> None:
     parser.add_argument("--call", help="fetch this URL for each order")
     parser.add_argument("--delay", type=float, default=0)
     parser.add_argument("--output", default="invoices")
+    parser.add_argument("--divert", help="write every fourth order to this topic instead")
     for flag in ["--create-input", "--list-topics", "--parse-uuid", "--generate", "--first-partition"]:
         parser.add_argument(flag, action="store_true")
     args = parser.parse_args()
@@ -69,7 +70,8 @@ def main() -> None:
         elif args.list_topics and "invoices" not in producer.list_topics().topics:
             raise SystemExit("unknown topic")
         else:
-            producer.produce(args.output, json.dumps({"id": order}))
+            is_diverted = args.divert and (record.offset() or 0) % 4 == 3
+            producer.produce(args.divert if is_diverted else args.output, json.dumps({"id": order}))
             producer.flush()
         consumer.store_offsets(record)
     consumer.close()
