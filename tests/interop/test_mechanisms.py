@@ -25,6 +25,32 @@ programs = [{{ name = "service", command = {command}, ready = {{ request = "Fetc
 faults = [{faults}]
 {keys}
 """)
+    return execute(folder)
+
+
+def copy(folder: Path, pipeline: str, *programs: str, faults: str = "") -> dict[str, Any]:
+    commands = [[sys.executable, str(HERE / "findings/copier.py"), *habits.split()] for habits in programs]
+    tables = [f'{{ name = "p{index}", command = {command} }}' for index, command in enumerate(commands)]
+    (folder / "shop.toml").write_text(f"""
+duration = "12s"
+time = "virtual"
+cluster.config = {{ "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 0 }}
+topics = [{{ name = "orders" }}, {{ name = "invoices" }}, {{ name = "statuses" }}]
+pipelines = [{{ input = "orders", {pipeline} }}]
+programs = [{", ".join(tables)}]
+faults = [{faults}]
+
+[[producers]]
+name = "shop"
+topic = "orders"
+rate = 4
+keys = {{ distribution = "uniform", count = 2 }}
+value = '{{"id": ${{id}}}}'
+""")
+    return execute(folder)
+
+
+def execute(folder: Path) -> dict[str, Any]:
     arguments = ["exec", "shop.toml", "--no-plots", "--json"]
     done = subprocess.run([TRIAL, *arguments], cwd=folder, capture_output=True, text=True)
     return json.loads(done.stdout.splitlines()[-1])
@@ -43,7 +69,7 @@ def test_a_send_that_was_retried_is_not_blamed_for_a_dropped_backlog(tmp_path: P
 
 def test_a_stall_is_named_for_what_the_program_does(tmp_path: Path) -> None:
     for fault in (BLOCKED, FAILOVER):
-        trial = run(tmp_path, "hangs-at-30", fault)
+        trial = run(tmp_path, "hangs-at-20", fault)
         assert steps(trial) == {"fetches without processing"}
         assert "service/1 goes on fetching" in trial["evidence"]
 
@@ -57,9 +83,33 @@ def test_a_status_that_was_replaced_excuses_nothing(tmp_path: Path) -> None:
 
 def test_only_a_certain_loss_ends_the_wait_for_a_silent_program(tmp_path: Path) -> None:
     patient = 'settle = "20m"'
-    lost = run(tmp_path, "drops-5 hangs-at-30", keys=patient)
+    lost = run(tmp_path, "drops-5 hangs-at-20", keys=patient)
     assert lost["verdict"] == "violation"
     assert lost["sim_seconds"] < 150
-    rested = run(tmp_path, "rests-at-30", keys=patient)
+    rested = run(tmp_path, "rests-at-20", keys=patient)
     assert rested["verdict"] == "pass"
     assert rested["sim_seconds"] > 150
+
+
+def test_an_early_result_does_not_stand_for_inputs_that_were_never_received(tmp_path: Path) -> None:
+    merging = 'outputs = ["invoices"], match = "key", merges = true'
+    assert copy(tmp_path, merging, "no-group")["verdict"] == "pass"
+    for habit in ("pauses-at-15", "seeks-at-15"):
+        stuck = copy(tmp_path, merging, f"no-group {habit}")
+        assert stuck["verdict"] == "inconclusive"
+        assert "not consumed" in stuck["evidence"]
+
+
+def test_the_commits_of_another_reader_do_not_count_for_a_service_without_a_group(tmp_path: Path) -> None:
+    lossy = 'outputs = ["invoices"], match = "json:id", guarantee = "at-most-once"'
+    assert copy(tmp_path, lossy, "no-group", "audits")["verdict"] == "pass"
+    paused = copy(tmp_path, lossy, "no-group pauses-at-15", "audits")
+    assert paused["signature"].startswith("stalled-consumer")
+    assert "p1/1" not in paused["evidence"].split(". ")[0]
+
+
+def test_a_file_that_is_emptied_at_a_start_is_not_taken_for_an_early_commit(tmp_path: Path) -> None:
+    sink = """match = "json:id", sink = "cat $TRIAL_STATE/booked.txt" """
+    kill = '{ at = "6s", when = "requests(OffsetCommit, p0/1) >= 1", delay = "50ms", for = "1s", kill = "client p0/1" }'
+    assert steps(copy(tmp_path, sink, "writes-file commits-early", faults=kill)) == {"committed before its output"}
+    assert steps(copy(tmp_path, sink, "writes-file empties-file", faults=kill)) == {"crash"}

@@ -26,9 +26,9 @@ while True:
     records = consumer.consume(500, timeout=0.5)
     for record in records[: 100 if "truncates" in HABITS else None]:
         order = json.loads(record.value() or "")["id"]
-        if f"rests-at-{order}" in HABITS:
+        if f"rests-at-{record.offset()}" in HABITS:
             time.sleep(150)
-        if f"hangs-at-{order}" in HABITS:
+        if f"hangs-at-{record.offset()}" in HABITS:
             time.sleep(100_000)
         if f"cancels-{order}" in HABITS:
             for status in ["CANCELLED", "PENDING"] if "reopens" in HABITS else ["PENDING", "CANCELLED"]:

@@ -49,6 +49,7 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
             }
             // A key's first result does not show that its later inputs are done.
             _ if pipeline.spec.aggregate.is_some() => has_time && is_unread(model, pipeline),
+            _ if pipeline.merges() && has_time && is_unread(model, pipeline) => true,
             _ => {
                 has_time
                     && !pipeline.open.is_empty()
@@ -292,7 +293,7 @@ fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Cla
         let claim = claims.iter().find(|claim| {
             let is_of_service =
                 groups.contains(&claim.group) || groups.is_empty() && model.contract.is_under_test(claim.node);
-            claim.partition == partition.id && is_of_service
+            claim.partition == partition.id && is_of_service && !pipeline.is_bystander(model, &claim.group)
         });
         let owner = claim.map_or("the service".to_owned(), |claim| owner(nodes, claim));
         Some(Task {

@@ -478,17 +478,44 @@ impl Pipelined {
             .chain(sharing.map(|(id, _)| id))
             .filter(|group| match &self.spec.group {
                 Some(name) => *group.0 == **name,
-                None => model
-                    .external
-                    .claims
-                    .users(group)
-                    .any(|node| model.contract.is_under_test(node)),
+                None => {
+                    let mut users = model.external.claims.users(group);
+                    users.any(|node| model.contract.is_under_test(node)) && !self.is_bystander(model, group)
+                }
             });
         let (claims, _) = model.active_and_paused_claims();
         let (active, former): (SortedSet<_>, _) = groups.partition(|group| {
             model.shares.groups.contains_key(*group) || claims.iter().any(|claim| claim.group == **group)
         });
         if active.is_empty() { former } else { active }
+    }
+
+    /// Whether a group only happens to read the input too. Its commits then say nothing about the outputs, because a
+    /// program without a group writes those, and reads nothing that the group's members write.
+    pub(crate) fn is_bystander(&self, model: &Model, group: &GroupId) -> bool {
+        let (claims, reads) = (&model.external.claims, &model.external.reads);
+        let is_output = |topic: &TopicId| {
+            model
+                .ids
+                .get(topic)
+                .is_some_and(|index| self.writes(&model.topics[*index].name))
+        };
+        let reads_input = |node| {
+            let mut inputs = self.input_partitions(model);
+            inputs.any(|partition| reads.cursors.contains_key(&(node, partition.id)))
+        };
+        let feeds = |service| {
+            claims.writers.iter().any(|(topic, writers)| {
+                let mut cursors = reads.cursors.keys();
+                claims.users(group).any(|user| writers.contains(&user))
+                    && (is_output(topic) || cursors.any(|(node, read)| *node == service && read.topic == *topic))
+            })
+        };
+        let outputs = claims.writers.iter().filter(|(topic, _)| is_output(topic));
+        outputs.flat_map(|(_, writers)| writers.iter().copied()).any(|writer| {
+            let has_group = claims.fellow_users(writer).next().is_some();
+            !has_group && model.contract.is_under_test(writer) && reads_input(writer) && !feeds(writer)
+        })
     }
 
     /// The other topics that consuming programs write. An input may pass through them: retry and repartition topics.

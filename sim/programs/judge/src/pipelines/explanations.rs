@@ -22,6 +22,16 @@ impl Pipeline<'_> {
         self.model.log(record.partition).id
     }
 
+    /// Whether the service has received an input, and was not still fetching it over and over at the end.
+    pub(super) fn has_got_past(&self, input: Traced) -> bool {
+        const LOOP: usize = 10;
+        let Some(last) = self.deliveries(input).last() else {
+            return false;
+        };
+        let end = self.handling().stopping.unwrap_or(self.model.now);
+        self.deliveries(input).count() < LOOP || end.time.since(last.at.time) > AFTERMATH
+    }
+
     /// Other groups may read the input too.
     pub(super) fn is_of_service(&self, node: NodeId) -> bool {
         let model = self.model;

@@ -149,7 +149,11 @@ impl Checker {
             _ => "without a matching input".to_owned(),
         };
         let notes = [
-            (tally.pending, "input", "that had not been consumed when the run ended"),
+            (
+                tally.unconsumed(),
+                "input",
+                "that had not been consumed when the run ended",
+            ),
             (service.count_stored(&pipeline.without_id.inputs), "input", &without_id),
             (tally.unreadable, "output", &without_id),
             (tally.strays, "output", &stray),
@@ -193,6 +197,14 @@ impl<'a> Pipeline<'a> {
                 }
             } else {
                 tally.add(id, &matched);
+            }
+            // An earlier result of its id cannot stand for an input that the service never got to.
+            if self.pipeline.merges() && matched.count(&Fate::Stored) > 0 {
+                let pending = matched.inputs.iter().filter(|(_, duty)| *duty == Duty::Pending);
+                let unreached = pending
+                    .filter_map(|(input, _)| input.record)
+                    .filter(|record| !self.has_got_past(*record));
+                tally.unreached += unreached.count();
             }
         }
         tally
@@ -307,9 +319,9 @@ impl<'a> Pipeline<'a> {
             _ if tally.outputs > 0 && has_only_dead_letters => {
                 "was not tested: every output is a dead letter".to_owned()
             }
-            _ if tally.pending > 0 => format!(
+            _ if tally.unconsumed() > 0 => format!(
                 "had work left: the run ended with {} not consumed; keep the service running, or `stop` the producers earlier",
-                counted(tally.pending as u64, "input")
+                counted(tally.unconsumed() as u64, "input")
             ),
             _ => return None,
         };
@@ -342,6 +354,8 @@ struct Tally {
     missing: usize,
     /// Inputs without an output that the service has not passed.
     pending: usize,
+    /// With `merges`, inputs that the service never got to, although their id has an output.
+    unreached: usize,
     /// Stored outputs that match an input.
     outputs: usize,
     /// Stored outputs that may belong to any input.
@@ -351,6 +365,10 @@ struct Tally {
 }
 
 impl Tally {
+    fn unconsumed(&self) -> usize {
+        self.pending.max(self.unreached)
+    }
+
     fn add(&mut self, id: &[u8], matched: &Matched<Pipeline<'_>>) {
         let stored = matched.count(&Fate::Stored);
         *match (matched.inputs.is_empty(), is_text(id)) {
@@ -392,6 +410,8 @@ struct Pipeline<'a> {
     wipe: OnceCell<Option<Call>>,
     /// When the service passed the first input that still has its row.
     first_survivor: OnceCell<Option<SimTime>>,
+    /// When it passed any input for the first time.
+    first_passed: OnceCell<Option<SimTime>>,
     /// Of the ids without an output. It is filled only at the end of the trial.
     whereabouts: BTreeMap<Id, Whereabouts>,
 }
@@ -462,6 +482,7 @@ impl<'a> Pipeline<'a> {
             last_step: Cell::new(None),
             wipe: OnceCell::new(),
             first_survivor: OnceCell::new(),
+            first_passed: OnceCell::new(),
             whereabouts: BTreeMap::new(),
         }
     }
@@ -538,6 +559,7 @@ impl<'a> Pipeline<'a> {
                 Some((_, Passed::Finished(_, ShareEnding::BeforeStart(_)))) => Duty::Excused(Clause::ResetToLatest),
                 Some((_, Passed::Finished(_, ShareEnding::Deleted))) => Duty::Excused(Clause::DeletionIgnoresConsumers),
                 Some((_, Passed::Finished(share, _))) if share.has_dead_letter(record.offset) => Duty::Optional,
+                None | Some((_, Passed::Idle)) if self.pipeline.merges() && !self.has_got_past(record) => Duty::Pending,
                 _ if self.pipeline.merges() && !originals.is_empty() => Duty::Optional,
                 _ => match (originals.insert(original), passed) {
                     (_, None) => Duty::Pending,

@@ -1,5 +1,7 @@
 //! Rows that a program has removed together with their table, before any reading of the sink saw them.
 
+use core::time::Duration;
+
 use sim_check::programs::Call;
 use sim_history::history::SimTime;
 use sim_history::words::Names;
@@ -7,6 +9,8 @@ use sim_scenario::scenario::Listed;
 
 use super::{Input, Pipeline};
 
+/// How long a row may be on its way to the sink after its input was committed.
+const IN_FLIGHT: Duration = Duration::from_secs(2);
 /// The requests of SQL, MongoDB and Redis that remove all rows of something.
 const WIPES: [&str; 6] = ["DROP", "TRUNCATE", "drop", "dropDatabase", "FLUSHALL", "FLUSHDB"];
 pub(super) const READS: [&str; 8] = ["SELECT", "find", "GET", "HGET", "HGETALL", "EXISTS", "PING", "ping"];
@@ -23,7 +27,21 @@ impl Pipeline<'_> {
 
     /// Whether an input's row seems to have gone with all others before `time`, by a request that is not known.
     pub(super) fn may_be_removed(&self, input: &Input<'_>, time: SimTime) -> bool {
-        self.has_no_row_before(time) && self.was_stored(input)
+        self.has_no_row_before(time) && (self.was_stored(input) || self.should_have_rows_by(time))
+    }
+
+    /// Whether the service had been passing inputs for long by `time`. Nothing shows its writes to a sink that a command
+    /// reads, but an early commit alone would not have lost them all.
+    fn should_have_rows_by(&self, time: SimTime) -> bool {
+        let spec = &self.pipeline.spec;
+        if spec.sink.is_none() || matches!(spec.sink, Some(Listed::Database(_))) {
+            return false;
+        }
+        let first = self.first_passed.get_or_init(|| {
+            let inputs = self.pipeline.by_id.values().flat_map(|records| &records.inputs);
+            inputs.filter_map(|input| Some(self.passed(*input)?.0.time)).min()
+        });
+        first.is_some_and(|passed| time.since(passed) > IN_FLIGHT)
     }
 
     /// Whether the sink lacks the rows of all inputs that the service had passed by `time`.
