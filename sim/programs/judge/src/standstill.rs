@@ -12,6 +12,8 @@ use sim_history::words::Names;
 const LOOP: u32 = 20;
 /// A request that failed longer before the last one has not caused the standstill.
 const RELATED: Duration = Duration::from_secs(10);
+/// A consumer that receives records longer after a failure has got over it.
+const IN_FLIGHT: Duration = Duration::from_secs(2);
 /// An idle client sends these too.
 const BACKGROUND: [ApiKey; 8] = [
     ApiKey::Fetch,
@@ -92,7 +94,12 @@ impl<'a> Standstill<'a> {
             Standstill::StoppedFetching(fetches) => {
                 let spells = model.handling.spells.before(node, time);
                 let lost = spells.filter_map(|(api, spell)| Some((spell.lost?, api)));
-                let related = lost.filter(|(lost, _)| *lost <= time && fetches.last <= *lost + RELATED);
+                let deliveries = model.handling.deliveries.values().flatten();
+                let received = deliveries.filter(|one| one.node == node && one.at.time <= time);
+                let last_received = received.map(|one| one.at.time).max().unwrap_or_default();
+                let related = lost.filter(|(lost, _)| {
+                    *lost <= time && fetches.last <= *lost + RELATED && last_received <= *lost + IN_FLIGHT
+                });
                 match related.min() {
                     Some((lost, api)) => format!(
                         "{name} never fetched again after a connection was lost at {lost} with its {api:?} request in flight"

@@ -23,7 +23,11 @@ impl<'a> Case<'a> {
         let index = pipelines.position(|other| core::ptr::eq(other, pipeline))?;
         let sink = names::results(&self.model.contract.pipelines, index);
         if self.check == Check::StalledConsumer {
-            return Some(format!("records stopped reaching {sink}"));
+            // The program that has stalled may only read the same input.
+            let spec = &pipeline.spec;
+            let is_one_to_one = spec.sink.is_none() && spec.aggregate.is_none() && !pipeline.merges();
+            let is_complete = is_one_to_one && pipeline.open.is_empty();
+            return (!is_complete).then(|| format!("records stopped reaching {sink}"));
         }
         let (_, id) = self.scope.subject.traced.as_ref()?;
         // A whole value may serve as an id.
@@ -49,12 +53,13 @@ impl<'a> Case<'a> {
     /// A pipeline whose input is assigned to the failing program, which may have stalled without receiving a record.
     fn claimed_pipeline(&self) -> Option<&'a Pipelined> {
         let model = self.model;
-        let claims = model
-            .claims
-            .all()
-            .filter(|claim| self.scope.subject.nodes.contains(&claim.node));
-        let claimed = SortedSet::from_iter(claims.map(|claim| claim.partition));
         model.pipelines.iter().find(|pipeline| {
+            let groups = model.groups_of(pipeline);
+            let claims = model.claims.all().filter(|claim| {
+                let may_be_own = groups.contains(&claim.group) || groups.is_empty() && pipeline.spec.group.is_none();
+                may_be_own && self.scope.subject.nodes.contains(&claim.node)
+            });
+            let claimed = SortedSet::from_iter(claims.map(|claim| claim.partition));
             let mut inputs = pipeline.by_id.values().flat_map(|records| &records.inputs);
             inputs.any(|input| claimed.contains(&self.model.log(input.partition).id))
         })
