@@ -165,7 +165,7 @@ impl Causes {
         let mut topics: BTreeMap<String, BTreeMap<_, Vec<u32>>> = BTreeMap::new();
         for (partition, (_, replicas)) in changes {
             if let Some(name) = self.topics.get(&partition.topic) {
-                let brokers = replicas.iter().map(|node| node.0 as u32).collect();
+                let brokers = replicas.iter().map(|node| node.0).collect();
                 topics
                     .entry(name.to_string())
                     .or_default()

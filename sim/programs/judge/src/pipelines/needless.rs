@@ -89,7 +89,7 @@ impl<'a> Repeat<'a> {
         // Rebalances are not recorded in the final shutdown, and a share group redelivers whenever a lock ends.
         let last = deliveries.last()?;
         let is_unknown = model.handling.stopping.is_some_and(|stop| stop < last.at)
-            || service.groups.iter().any(|group| model.is_share_group(*group));
+            || service.groups.iter().any(|group| model.is_share_group(group));
         (deliveries.len() == 1 || !is_unknown).then_some(Repeat {
             id,
             input,
