@@ -166,5 +166,6 @@ impl TrialLine {
 fn without_histograms(mut details: Details) -> Details {
     details.steady_latencies.clear();
     details.account.marks.clear();
+    details.replicas.clear();
     details
 }
