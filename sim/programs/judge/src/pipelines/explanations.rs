@@ -24,12 +24,21 @@ impl Pipeline<'_> {
 
     /// Whether the service has received an input, and was not still fetching it over and over at the end.
     pub(super) fn has_got_past(&self, input: Traced) -> bool {
-        const LOOP: usize = 10;
+        /// A process that receives a record this often is in a loop. A restart or one retry repeats it only once.
+        const LOOP: usize = 3;
         let Some(last) = self.deliveries(input).last() else {
             return false;
         };
         let end = self.handling().stopping.unwrap_or(self.model.now);
-        self.deliveries(input).count() < LOOP || end.time.since(last.at.time) > AFTERMATH
+        let started = self
+            .model
+            .exits_of(last.node)
+            .take_while(|exit| *exit < last.at.time)
+            .last();
+        let of_last_process = self
+            .deliveries(input)
+            .filter(|delivery| delivery.node == last.node && Some(delivery.at.time) > started);
+        of_last_process.count() < LOOP || end.time.since(last.at.time) > AFTERMATH
     }
 
     /// Other groups may read the input too.
@@ -424,7 +433,7 @@ impl Pipeline<'_> {
         let state = if is_committed { "was past it" } else { "was not past it" };
         let state = if self.groups.is_empty() {
             String::new()
-        } else if self.groups.iter().any(|group| self.model.is_share_group(*group)) {
+        } else if self.groups.iter().any(|group| self.model.is_share_group(group)) {
             format!(
                 ", {} its acknowledgement was stored",
                 if is_committed { "after" } else { "before" }
