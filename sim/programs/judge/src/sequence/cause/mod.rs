@@ -65,7 +65,9 @@ pub(super) fn sentences<'a>(
     let symptom = subject.summary.clone().or_else(|| case.symptom());
     let headline = Headline::new(symptom.as_ref().unwrap_or(&finding.shape));
     let Some(cause) = cause(&case) else {
-        let line = error_line(subject.last_lines.iter().map(String::as_str));
+        // The last lines of a race report are stack frames, and the evidence names both accesses.
+        let line =
+            error_line(subject.last_lines.iter().map(String::as_str)).filter(|_| finding.check != Check::DataRace);
         return (
             headline.because(line.map(|line| format!("it printed `{}`", excerpt(line)))),
             None,
@@ -153,7 +155,7 @@ impl<'a> Case<'a> {
             .during(node, self.scope.onset()..=period.end)
             .filter(|line| line.is_error)
             .last();
-        let printed = error.map(|line| format!("{standstill}; it printed `{}`", excerpt(&line.text)));
+        let printed = error.map(|line| format!("{standstill}; it printed `{}`", excerpt(line.text)));
         Some(Cause {
             text: match self.difference() {
                 Some(path) => format!("{standstill}; {}", path.text),
