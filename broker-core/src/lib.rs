@@ -30,6 +30,8 @@ pub mod group;
 mod idle;
 pub mod log;
 pub mod machine;
+#[doc(hidden)]
+pub mod packed_vec;
 pub mod protocol;
 pub mod quorum;
 pub mod random;

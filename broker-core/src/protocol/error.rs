@@ -1,12 +1,24 @@
 //! Kafka's error codes, as far as the protocol here uses them (4.1.1, `Errors.java`).
 
+use alloc::vec::Vec;
+
 use crate::types::acl::ResourceType;
 
-/// The result of a request, for the peer. `None` is success.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
-#[repr(i16)]
-#[allow(missing_docs)] // the names are Kafka's, and their meaning is documented there
-pub enum ErrorCode {
+macro_rules! error_codes {
+    ($($name:ident = $code:literal,)*) => {
+        /// The result of a request, for the peer. `None` is success.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+        #[repr(i16)]
+        #[allow(missing_docs)] // the names are Kafka's, and their meaning is documented there
+        pub enum ErrorCode {
+            $($name = $code,)*
+        }
+
+        crate::row!(enum ErrorCode { $($name),* });
+    };
+}
+
+error_codes! {
     UnknownServerError = -1,
     None = 0,
     OffsetOutOfRange = 1,
