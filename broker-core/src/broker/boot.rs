@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
-use crate::log::{LogFiles, PackedSegments, Runs, SegmentIndex};
+use crate::log::{LogFiles, PackedSegment, PackedSegments, SegmentIndex};
 use crate::machine::Context;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{Offset, TopicPartition};
@@ -142,8 +142,8 @@ impl Disk {
                 base_offset,
             } => self.metadata_segments.push((base_offset, bytes)),
             FileName::Segment { partition, base_offset } => {
-                if let Some(runs) = Runs::pack(&bytes) {
-                    self.packed.entry(partition).or_default().insert(base_offset, runs);
+                if let Some(segment) = PackedSegment::pack(&bytes) {
+                    self.packed.entry(partition).or_default().insert(base_offset, segment);
                     bytes = Bytes::new();
                 }
                 let log = self.logs.entry(partition).or_default();

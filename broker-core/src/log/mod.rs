@@ -46,7 +46,7 @@ pub use epoch_cache::EpochCache;
 use flush::SyncInFlight;
 pub use index::SegmentIndex;
 use memory::OpenIndex;
-pub(crate) use packed::{PackedSegments, Runs};
+pub(crate) use packed::{PackedSegment, PackedSegments};
 pub use producer_state::ProducerStates;
 pub use recovery::{LogFiles, Recovered};
 use retention::Deleted;
@@ -57,7 +57,7 @@ use transactions::Transactions;
 pub use verification::VerificationGuard;
 use verification::Verifications;
 
-/// [`LogConfig::max_batches`] of a topic's log: 288 KiB.
+/// [`LogConfig::max_batches`] of a topic's log.
 const MAX_BATCHES: usize = 4096;
 
 /// The settings of a log.

@@ -1,9 +1,10 @@
 //! Keeps a restart from holding all of a large disk in memory at once.
 //!
 //! A broker reads its segments at its start, but recovers a log only once it knows the topic's configs. Large segments
-//! wait for that in a run-length encoding, which suits generated records, and are unpacked one log at a time.
+//! wait for that in compressed form, and are unpacked one log at a time.
 
 use alloc::boxed::Box;
+use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -16,56 +17,53 @@ use crate::types::{Offset, TopicPartition};
 
 /// Smaller segments are not worth the time.
 const MIN_BYTES: usize = 8 << 20;
+/// A segment is compressed in blocks of this size, so that compressing it needs little memory.
+const BLOCK_BYTES: usize = 1 << 20;
 
 /// The segments of one log that are packed, by base offset. Its [`LogFiles`] list them as empty.
 #[derive(Default)]
-pub(crate) struct PackedSegments(SortedMap<Offset, Runs>);
+pub(crate) struct PackedSegments(SortedMap<Offset, PackedSegment>);
 
-/// Bytes as runs of equal words.
-pub(crate) struct Runs {
-    /// Each word, and how often it occurs in a row.
-    runs: Vec<([u8; 8], u8)>,
-    /// What follows the last whole word.
-    rest: Vec<u8>,
+/// The content of a segment, compressed with LZ4.
+pub(crate) struct PackedSegment {
+    blocks: Vec<Box<[u8]>>,
     len: usize,
 }
 
-impl Runs {
-    /// `None` unless the segment is large, and this halves it.
-    pub fn pack(bytes: &[u8]) -> Option<Runs> {
+impl PackedSegment {
+    /// `None` unless the segment is large, and compression halves it.
+    pub fn pack(bytes: &[u8]) -> Option<PackedSegment> {
         if bytes.len() < MIN_BYTES {
             return None;
         }
-        let (words, rest) = bytes.as_chunks();
-        let mut runs = Vec::new();
-        for run in words.chunk_by(|word, next| word == next) {
-            for part in run.chunks(u8::MAX.into()) {
-                runs.push((part[0], part.len() as u8));
-            }
-            if size_of_val(&runs[..]) > bytes.len() / 2 {
+        let mut buffer = vec![0; lz4_flex::block::get_maximum_output_size(BLOCK_BYTES)];
+        let mut blocks = Vec::new();
+        let mut packed_len = 0;
+        for block in bytes.chunks(BLOCK_BYTES) {
+            let len = lz4_flex::compress_into(block, &mut buffer).ok()?;
+            blocks.push(buffer[..len].into());
+            packed_len += len;
+            if packed_len > blocks.len() * BLOCK_BYTES / 2 {
                 return None;
             }
         }
-        Some(Runs {
-            runs,
-            rest: rest.to_vec(),
+        Some(PackedSegment {
+            blocks,
             len: bytes.len(),
         })
     }
 
     fn unpack(&self) -> Bytes {
-        let mut words = Vec::with_capacity(self.len.div_ceil(8));
-        for (word, count) in &self.runs {
-            words.resize(words.len() + usize::from(*count), *word);
+        let mut bytes = vec![0; self.len];
+        for (block, plain) in self.blocks.iter().zip(bytes.chunks_mut(BLOCK_BYTES)) {
+            lz4_flex::decompress_into(block, plain).expect("it was compressed here");
         }
-        let mut bytes = words.into_flattened();
-        bytes.extend_from_slice(&self.rest);
         bytes.into()
     }
 }
 
 impl PackedSegments {
-    pub fn insert(&mut self, base_offset: Offset, segment: Runs) {
+    pub fn insert(&mut self, base_offset: Offset, segment: PackedSegment) {
         self.0.insert(base_offset, segment);
     }
 
@@ -100,7 +98,7 @@ impl PackedSegments {
 
 #[cfg(test)]
 mod tests {
-    use alloc::{format, vec};
+    use alloc::format;
 
     use super::*;
     use crate::config::{Quirks, TopicConfig};
@@ -118,14 +116,14 @@ mod tests {
             segment.extend_from_slice(builder.build().stamped(Offset(offset), LeaderEpoch(0)).bytes());
         }
         segment.truncate(MIN_BYTES + 3);
-        let runs = Runs::pack(&segment).unwrap();
-        assert!(runs.unpack() == segment);
+        let compressed = PackedSegment::pack(&segment).unwrap();
+        assert!(compressed.unpack() == segment);
 
         let partition = TopicPartition::new(TopicId(7), 0);
         let config = LogConfig::of_topic(&TopicConfig::default(), 1 << 20, Quirks::default());
         let files = |bytes| LogFiles::from(vec![(Offset::ZERO, bytes)]);
         let mut packed = PackedSegments::default();
-        packed.insert(Offset::ZERO, runs);
+        packed.insert(Offset::ZERO, compressed);
         assert_eq!(
             outputs(|ctx| packed.recover(ctx, partition, config, files(Bytes::new()))),
             outputs(|ctx| Log::recover(partition, config, files(segment.into())).repair(ctx)),
