@@ -101,7 +101,7 @@ impl Log {
             segment.indexed_end = segment.end;
             let written = ctx.out.disk(DiskOp::Replace {
                 file: file(self.partition, segment.base_offset),
-                bytes: checksummed::encode(&segment.batches),
+                bytes: checksummed::encode(&Vec::from_iter(segment.batches.iter())),
             });
             self.indexing.push(written);
         }
@@ -207,7 +207,7 @@ mod tests {
         for batch in batches {
             segment.push(batch);
         }
-        segment.batches
+        segment.batches.iter().collect()
     }
 
     #[test]

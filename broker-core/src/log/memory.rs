@@ -1,10 +1,8 @@
 //! Bounded memory: a log drops the batch positions of older segments, and reloads them from the index files to read or
 //! truncate there.
 
-use alloc::vec::Vec;
-
 use super::producer_state::ProducerStates;
-use super::segment::{BatchEntry, Segment};
+use super::segment::{BatchEntries, Segment};
 use super::{FileRead, Log, SegmentIndex, index};
 use crate::disk::{DiskError, DiskReply, FileName};
 use crate::protocol::ErrorCode;
@@ -18,7 +16,7 @@ const OPEN_INDEXES: usize = 4;
 pub(super) struct OpenIndex {
     /// The base offset of its segment.
     segment: Offset,
-    batches: Vec<BatchEntry>,
+    batches: BatchEntries,
 }
 
 impl FileRead {
@@ -48,7 +46,7 @@ impl Log {
                 let mut producers = self.producers_behind(at + 1);
                 producers.retain(&wrote);
                 let segment = &mut self.segments[at];
-                segment.batches = Vec::new();
+                segment.batches = BatchEntries::new();
                 segment.forgotten = Some(producers);
             }
         }
@@ -64,7 +62,7 @@ impl Log {
     }
 
     /// The batches of a segment; `None` if its index has to be read first.
-    pub(super) fn batches_in<'a>(&'a self, segment: &'a Segment) -> Option<&'a [BatchEntry]> {
+    pub(super) fn batches_in<'a>(&'a self, segment: &'a Segment) -> Option<&'a BatchEntries> {
         if segment.forgotten.is_none() {
             return Some(&segment.batches);
         }
@@ -72,7 +70,7 @@ impl Log {
             .open_indexes
             .iter()
             .find(|open| open.segment == segment.base_offset);
-        open.map(|open| &open.batches[..])
+        open.map(|open| &open.batches)
     }
 
     /// The index of a segment is needed, for a read of `from..limit`.
@@ -119,7 +117,7 @@ impl Log {
             }
             self.open_indexes.push(OpenIndex {
                 segment: base_offset,
-                batches,
+                batches: batches.into_iter().collect(),
             });
         }
         match self.read_files(read.from, read.limit, read.max_bytes) {

@@ -49,7 +49,7 @@ impl Log {
         for segment in &self.segments[self.segment_of(from)..] {
             bytes += match self.batches_in(segment) {
                 Some(batches) => {
-                    let wanted = batches[index_of(batches, from)..].iter();
+                    let wanted = batches.range(index_of(batches, from)..batches.len());
                     let sizes = wanted.map(|entry| (entry.last_offset, u64::from(entry.size)));
                     count(sizes, limit, enough.saturating_sub(bytes))
                 }
@@ -86,20 +86,21 @@ impl Log {
         let Some(batches) = self.batches_in(segment) else {
             return Ok(Read::OnDisk(self.read_of_index(segment, from, limit, max_bytes)));
         };
-        let wanted = &batches[index_of(batches, from)..];
-        let below_limit = &wanted[..wanted.partition_point(|entry| entry.last_offset < limit)];
-        let Some(first) = below_limit.first() else {
+        let wanted = index_of(batches, from)..index_of(batches, limit);
+        if wanted.is_empty() {
             return nothing;
-        };
+        }
+        let first = batches.at(wanted.start);
         let room = first.position.saturating_add(max_bytes);
-        let fitting = below_limit.partition_point(|entry| entry.end_position() <= room).max(1);
+        let fitting = batches.partition_point(|entry| entry.end_position() <= room);
+        let last = batches.at(fitting.clamp(wanted.start + 1, wanted.end) - 1);
         Ok(Read::OnDisk(FileRead {
             file: segment.file(self.partition),
             at: first.position,
-            len: below_limit[fitting - 1].end_position() - first.position,
+            len: last.end_position() - first.position,
             from,
             limit,
-            end: below_limit[fitting - 1].last_offset.next(),
+            end: last.last_offset.next(),
             max_bytes,
             partial_len: 0,
             cuts: self.cuts,

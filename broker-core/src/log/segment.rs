@@ -1,6 +1,6 @@
 //! One segment of a log: its file's name and length, and where each batch stands in it.
 //!
-//! The list of batches is exact (72 bytes a batch). Everything that a log must know about its older batches comes from it:
+//! The list of batches is exact. Everything that a log must know about its older batches comes from it:
 //! positions, cuts, timestamps, and producers. On the disk it is the segment's [index](super::index), from which it is read again
 //! if it is not in [memory](super::memory) any more.
 
@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::producer_state::{ProducerBatch, ProducerStates};
 use crate::disk::FileName;
+use crate::packed_vec::{PackedVec, Row, Values};
 use crate::protocol::{EndTxnMarker, RecordBatch};
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
 
 /// Where a batch stands, and its header as far as the log needs it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct BatchEntry {
     pub(super) base_offset: Offset,
     pub(super) last_offset: Offset,
@@ -41,6 +42,36 @@ enum BatchKind {
     Marker(EndTxnMarker),
     /// A marker whose record the cleaner has removed.
     EmptyMarker,
+}
+
+/// The batches of a segment, in order.
+pub(super) type BatchEntries = PackedVec<BatchEntry>;
+
+crate::row!(struct BatchEntry {
+    base_offset, last_offset, position, max_timestamp, producer_id, size, crc, leader_epoch, base_sequence, producer_epoch, kind,
+});
+
+impl Row for BatchKind {
+    fn write(self, values: &mut Vec<i64>) {
+        let row = match self {
+            BatchKind::Data => (0u8, None),
+            BatchKind::Control => (1, None),
+            BatchKind::TransactionalData => (2, None),
+            BatchKind::Marker(marker) => (3, Some(marker)),
+            BatchKind::EmptyMarker => (3, None),
+        };
+        row.write(values);
+    }
+
+    fn read(values: &mut Values<'_>) -> BatchKind {
+        match Row::read(values) {
+            (0u8, _) => BatchKind::Data,
+            (1, _) => BatchKind::Control,
+            (2, _) => BatchKind::TransactionalData,
+            (_, Some(marker)) => BatchKind::Marker(marker),
+            (_, None) => BatchKind::EmptyMarker,
+        }
+    }
 }
 
 impl BatchEntry {
@@ -139,7 +170,7 @@ pub(super) struct Segment {
     /// The length of the file in bytes.
     pub(super) size: u64,
     /// Empty if they are forgotten.
-    pub(super) batches: Vec<BatchEntry>,
+    pub(super) batches: BatchEntries,
     /// If only the index says where its batches stand: the producers that wrote them, as the segment leaves these.
     pub(super) forgotten: Option<ProducerStates>,
     /// That of its first batch, if it has one, or when that was written.
@@ -170,7 +201,7 @@ impl Segment {
             base_offset,
             end: base_offset,
             size: 0,
-            batches: Vec::new(),
+            batches: BatchEntries::new(),
             forgotten: None,
             first_timestamp: None,
             last_epoch: LeaderEpoch::NONE,
@@ -235,7 +266,7 @@ impl Segment {
     }
 
     /// Drops the batches from the one that holds `to` on, and returns them.
-    pub(super) fn cut(&mut self, to: Offset) -> Vec<BatchEntry> {
+    pub(super) fn cut(&mut self, to: Offset) -> BatchEntries {
         let cut = self.batches.split_off(index_of(&self.batches, to));
         if let Some(first) = cut.first() {
             self.size = first.position;
@@ -243,7 +274,7 @@ impl Segment {
             self.flushed_end = self.flushed_end.min(self.end);
             self.asked_end = self.asked_end.min(self.end);
             self.may_have_cut_bytes = true;
-            self.first_timestamp = self.batches.first().and_then(BatchEntry::timestamp);
+            self.first_timestamp = self.batches.first().and_then(|first| first.timestamp());
             self.last_epoch = self.batches.last().map_or(LeaderEpoch::NONE, |last| last.leader_epoch);
             let timestamps = self.batches.iter().map(|entry| entry.max_timestamp);
             self.max_timestamp = timestamps.max().unwrap_or(Timestamp::NONE);
@@ -256,13 +287,13 @@ impl Segment {
         if let Some(forgotten) = &self.forgotten {
             producers.overwrite(forgotten);
         }
-        for batch in self.batches.iter().filter_map(BatchEntry::producer_batch) {
+        for batch in self.batches.iter().filter_map(|entry| entry.producer_batch()) {
             producers.update(&batch);
         }
     }
 }
 
 /// The index of the first of these batches that ends at `offset` or later.
-pub(super) fn index_of(batches: &[BatchEntry], offset: Offset) -> usize {
+pub(super) fn index_of(batches: &BatchEntries, offset: Offset) -> usize {
     batches.partition_point(|entry| entry.last_offset < offset)
 }

@@ -1,7 +1,7 @@
 //! Truncating a log, and removing it.
 
 use super::producer_state::ProducerStates;
-use super::segment::{BatchEntry, index_of};
+use super::segment::index_of;
 use super::{FileRead, Log};
 use crate::disk::DiskOp;
 use crate::machine::Context;
@@ -63,8 +63,8 @@ impl Log {
     /// Where a truncation to `to` would end the log. That is `to` itself while the index of its segment is not read.
     pub(crate) fn end_after_truncation(&self, to: Offset) -> Offset {
         let segment = &self.segments[self.segment_of(to.max(self.start))];
-        let batches = self.batches_in(segment).unwrap_or_default();
-        let holder = batches.get(index_of(batches, to));
+        let batches = self.batches_in(segment);
+        let holder = batches.and_then(|batches| batches.get(index_of(batches, to)));
         holder.map_or(to, |batch| batch.base_offset.min(to))
     }
 
@@ -136,7 +136,7 @@ impl Log {
         let active = self.segments.last_mut().expect("a log has an active segment");
         let cut = active.cut(to);
         let is_cut = !cut.is_empty();
-        let had_producers = dropped != ProducerStates::default() || cut.iter().any(BatchEntry::has_producer);
+        let had_producers = dropped != ProducerStates::default() || cut.iter().any(|entry| entry.has_producer());
         let end = self.log_end_offset();
         self.forget_flushes_behind(end);
         self.unsynced_cut = Some(end);

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use batches::{Aborted, Cleaning, Latest};
 
 use super::producer_state::ProducerStates;
-use super::segment::{BatchEntry, Segment};
+use super::segment::{BatchEntries, Segment};
 use super::{FileRead, Log};
 use crate::config::Ratio;
 use crate::disk::{DiskOp, OpId};
@@ -189,7 +189,7 @@ struct Group {
     end: Offset,
     batches: Vec<RecordBatch>,
     /// The index of the first of them before it was cleaned.
-    first_entries: Vec<BatchEntry>,
+    first_entries: BatchEntries,
     /// Of its batches, in bytes.
     size: u64,
     /// Whether it is more or less than one of them.
