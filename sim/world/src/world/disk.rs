@@ -17,6 +17,8 @@ use super::rope::Rope;
 
 /// A disk that holds more than this compresses its segments. Smaller trials keep the time that this takes.
 const LARGE_DISK: u64 = 128 << 20;
+/// So does a disk that has had more operations than this, since small writes take more memory than their bytes.
+const MANY_OPERATIONS: u64 = 100_000;
 /// A segment is compressed each time that it has grown by this much. By default, brokers keep as much in memory anyway.
 const COMPRESSION_INTERVAL: u64 = 4 << 20;
 
@@ -47,7 +49,7 @@ struct File {
     dirty: u64,
     /// The point of the latest sync that has begun.
     last_sync: u64,
-    /// Bytes written since it was last compressed.
+    /// The memory that its writes have taken since it was last compressed.
     uncompressed: u64,
 }
 
@@ -161,10 +163,10 @@ impl Disk {
         cache.write(at, bytes.clone().into());
         self.size += cache.len() - before;
         file.dirty += bytes.len() as u64;
-        file.uncompressed += bytes.len() as u64;
+        file.uncompressed += (bytes.len() + piece::PIECE_OVERHEAD) as u64;
         let piece = bytes.into();
         file.pending.push_back((self.sequence, Pending::Write { at, piece }));
-        if self.size > LARGE_DISK && file.uncompressed > COMPRESSION_INTERVAL {
+        if file.uncompressed > COMPRESSION_INTERVAL && is_large(self.size, self.sequence) {
             file.compress();
         }
     }
@@ -293,7 +295,7 @@ impl Disk {
         let mut lost = 0;
         for file in self.files.values_mut() {
             lost += file.lose_power(random);
-            if self.size > LARGE_DISK {
+            if is_large(self.size, self.sequence) {
                 file.compress();
             }
         }
@@ -362,6 +364,10 @@ impl Disk {
     }
 }
 
+fn is_large(size: u64, operations: u64) -> bool {
+    size > LARGE_DISK || operations > MANY_OPERATIONS
+}
+
 /// 1 if a file of this name is a segment.
 fn is_segment(name: FileName) -> u64 {
     u64::from(matches!(name, FileName::Segment { .. }))
@@ -376,6 +382,7 @@ impl File {
             self.durable = Some(compressed);
         }
         self.compress_appends();
+        self.pending.shrink_to_fit();
         // The cached image would keep the plain pieces alive.
         self.cache.clone_from(&self.durable);
         for (_, change) in &self.pending {
@@ -398,7 +405,7 @@ impl File {
         }
         let first = self.pending.len() - appends.len();
         if let Some(&(sequence, _)) = self.pending.get(first)
-            && let Some(pieces) = piece::compress(appends.into_iter().rev())
+            && let Some(pieces) = piece::compress(start, appends.into_iter().rev())
         {
             self.pending.truncate(first);
             for piece in pieces {

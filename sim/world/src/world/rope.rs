@@ -88,7 +88,7 @@ impl Rope {
     /// The same bytes in less memory, or `None` if they do not compress well.
     pub(super) fn compressed(&self) -> Option<Rope> {
         let mut rope = Rope::default();
-        for piece in piece::compress(self.pieces.iter().map(|(_, piece)| piece))? {
+        for piece in piece::compress(0, self.pieces.iter().map(|(_, piece)| piece))? {
             rope.append(piece);
         }
         Some(rope)
