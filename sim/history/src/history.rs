@@ -117,6 +117,9 @@ pub struct At {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Uid(pub u64);
 
+broker_core::row!(newtype SimTime, Uid);
+broker_core::row!(struct At { step, time });
+
 /// One line of the history.
 #[derive(Clone, Debug)]
 pub struct Entry {

@@ -1,30 +1,30 @@
 //! A list whose older items can be dropped without changing the index of any other.
 
-use core::ops::{Index, IndexMut};
+use broker_core::packed_vec::{PackedVec, Row};
 
-/// A `Vec` with gaps. The items that [`SparseVec::retain_below`] has not reached are as cheap to access as in a `Vec`.
+/// A [`PackedVec`] with gaps. The items that [`SparseVec::retain_below`] has not reached are accessed in constant time.
 #[derive(Clone, Debug)]
 pub struct SparseVec<T> {
     /// The items below `tail_start`, sorted by index.
     head: Vec<(usize, T)>,
     tail_start: usize,
-    tail: Vec<T>,
+    tail: PackedVec<T>,
 }
 
-impl<T> Default for SparseVec<T> {
+impl<T: Row> Default for SparseVec<T> {
     fn default() -> SparseVec<T> {
         SparseVec::starting_at(0)
     }
 }
 
-impl<T> SparseVec<T> {
+impl<T: Row> SparseVec<T> {
     /// An empty list whose first item gets the index `start`.
     #[must_use]
     pub fn starting_at(start: usize) -> SparseVec<T> {
         SparseVec {
             head: Vec::new(),
             tail_start: start,
-            tail: Vec::new(),
+            tail: PackedVec::new(),
         }
     }
 
@@ -44,12 +44,13 @@ impl<T> SparseVec<T> {
     /// How many bytes they take.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        size_of_val(&self.head[..]) + size_of_val(&self.tail[..])
+        size_of_val(&self.head[..]) + self.tail.bytes()
     }
 
-    /// The items after the last gap, to append to them.
+    /// The newest items, to append to them.
+    #[inline]
     pub fn tail_mut(&mut self) -> &mut Vec<T> {
-        &mut self.tail
+        self.tail.tail_mut()
     }
 
     /// Appends an item.
@@ -61,10 +62,10 @@ impl<T> SparseVec<T> {
     /// The item at `index`.
     #[inline]
     #[must_use]
-    pub fn get(&self, index: usize) -> Option<&T> {
+    pub fn get(&self, index: usize) -> Option<T> {
         match index.checked_sub(self.tail_start) {
             Some(position) => self.tail.get(position),
-            None => Some(&self.head[self.search(index).ok()?].1),
+            None => Some(self.head[self.search(index).ok()?].1),
         }
     }
 
@@ -77,20 +78,31 @@ impl<T> SparseVec<T> {
         }
     }
 
+    /// The item at `index`, which must be there.
+    #[inline]
+    #[must_use]
+    pub fn at(&self, index: usize) -> T {
+        self.get(index).expect("an item that is referred to is not dropped")
+    }
+
+    /// The item at `index`, which must be there.
+    #[inline]
+    pub fn at_mut(&mut self, index: usize) -> &mut T {
+        self.get_mut(index).expect("an item that is referred to is not dropped")
+    }
+
     /// The item at `index`. If there is none, `filler` is put there, and at each index between the end and it.
     #[inline]
-    pub fn get_or_fill(&mut self, index: usize, filler: T) -> &mut T
-    where
-        T: Clone,
-    {
-        if index >= self.end() {
-            self.tail.resize(index + 1 - self.tail_start, filler);
-        } else if index < self.tail_start
+    pub fn get_or_fill(&mut self, index: usize, filler: T) -> &mut T {
+        while index >= self.end() {
+            self.tail.push(filler);
+        }
+        if index < self.tail_start
             && let Err(position) = self.search(index)
         {
             self.head.insert(position, (index, filler));
         }
-        &mut self[index]
+        self.at_mut(index)
     }
 
     /// Whether `index` is below the end and has no item.
@@ -101,27 +113,34 @@ impl<T> SparseVec<T> {
     }
 
     /// The items with their indexes, in order.
-    pub fn iter(&self) -> impl Iterator<Item = (usize, &T)> {
-        let head = self.head.iter().map(|(index, item)| (*index, item));
-        head.chain((self.tail_start..).zip(&self.tail))
+    pub fn iter(&self) -> impl Iterator<Item = (usize, T)> {
+        let tail = (self.tail_start..).zip(self.tail.iter());
+        self.head.iter().copied().chain(tail)
     }
 
     /// The items, in order.
-    pub fn values(&self) -> impl Iterator<Item = &T> {
-        self.head.iter().map(|(_, item)| item).chain(&self.tail)
+    pub fn values(&self) -> impl Iterator<Item = T> {
+        self.head.iter().map(|(_, item)| *item).chain(self.tail.iter())
     }
 
-    /// The items, in order.
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.head.iter_mut().map(|(_, item)| item).chain(&mut self.tail)
+    /// Changes each item, in order.
+    pub fn update_all(&mut self, mut update: impl FnMut(T) -> T) {
+        for (_, item) in &mut self.head {
+            *item = update(*item);
+        }
+        self.tail = self.tail.iter().map(update).collect();
     }
 
     /// Drops the items below the index `end` for which `keep` returns false.
     pub fn retain_below(&mut self, end: usize, mut keep: impl FnMut(usize, &T) -> bool) {
         self.head.retain(|(index, item)| *index >= end || keep(*index, item));
         let count = end.saturating_sub(self.tail_start).min(self.tail.len());
-        let visited = (self.tail_start..).zip(self.tail.drain(..count));
+        if count == 0 {
+            return;
+        }
+        let visited = (self.tail_start..).zip(self.tail.range(0..count));
         self.head.extend(visited.filter(|(index, item)| keep(*index, item)));
+        self.tail = self.tail.split_off(count);
         self.tail_start += count;
     }
 
@@ -145,22 +164,6 @@ impl<T> SparseVec<T> {
     }
 }
 
-impl<T> Index<usize> for SparseVec<T> {
-    type Output = T;
-
-    #[inline]
-    fn index(&self, index: usize) -> &T {
-        self.get(index).expect("an item that is referred to is not dropped")
-    }
-}
-
-impl<T> IndexMut<usize> for SparseVec<T> {
-    #[inline]
-    fn index_mut(&mut self, index: usize) -> &mut T {
-        self.get_mut(index).expect("an item that is referred to is not dropped")
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -174,8 +177,11 @@ mod tests {
     }
 
     fn indexes(list: &SparseVec<usize>) -> Vec<usize> {
-        assert!(list.iter().all(|(index, item)| index == *item && list[index] == index));
-        list.values().copied().collect()
+        assert!(
+            list.iter()
+                .all(|(index, item)| index == item && list.at(index) == index)
+        );
+        list.values().collect()
     }
 
     #[test]

@@ -184,7 +184,7 @@ impl Readers {
                 if let (Some(uid), Some(send)) = (placed.record.uid, placed.send)
                     && !work.is_some_and(|work| work.processed.contains(uid))
                 {
-                    let cause = skips.cause(omissions, &model.sends.sends[send]);
+                    let cause = skips.cause(omissions, model.sends.sends.at(send));
                     omissions.forgotten.insert(uid, cause);
                 }
             }
@@ -305,7 +305,7 @@ impl Readers {
                 copies.insert(copy.uid);
             }
             if model.is_standing(copy.uid)
-                && let Some((index, offset)) = model.sends.find(copy.uid).and_then(Send::location)
+                && let Some((index, offset)) = model.sends.find(copy.uid).and_then(|send| send.location())
             {
                 if copy.hop.dead_letter {
                     dead_letters.insert(copy.input);
@@ -327,7 +327,7 @@ impl Readers {
             isolation: group.work.isolation,
             omissions: self.omissions.entry(group.id.clone()).or_default(),
         };
-        let forwarded = |send: &Send| {
+        let forwarded = |send: Send| {
             if copies.contains(send.uid) {
                 Some(Fate::Copy)
             } else if dead_letters.contains(send.uid) {
@@ -348,7 +348,7 @@ impl Readers {
             omissions: self.omissions.entry(id.clone()).or_default(),
         };
         let work = self.share_groups.entry(id.clone()).or_default();
-        let forwarded = |send: &Send| {
+        let forwarded = |send: Send| {
             let (index, offset) = send.location()?;
             let share = model.shares.find(id, model.partitions[index].id)?;
             share.has_dead_letter(model, offset).then_some(Fate::DeadLettered)
@@ -417,7 +417,7 @@ impl Work {
         inputs: &Inputs<'_>,
         mut skips: Skips<'a>,
         marks: &mut Marks,
-        forwarded: &dyn Fn(&Send) -> Option<Fate>,
+        forwarded: &dyn Fn(Send) -> Option<Fate>,
         is_over: &dyn Fn(Uid, &Partition, Offset) -> bool,
     ) -> account::Group {
         let topics = Vec::from_iter(inputs.topics.iter().copied());
@@ -435,14 +435,14 @@ impl Work {
                 counts.causes.add(Count::Skipped, cause, 1);
             }
         }
-        let is_input = |record: &Committed| record.is_for_programs(inputs.isolation);
+        let is_input = |record: Committed| record.is_for_programs(inputs.isolation);
         let mut unprocessed = Vec::new();
         for topic in topics.iter().filter_map(|topic| model.sends.topic_index(topic)) {
             let indexes = inputs.sends[topic as usize].iter().copied();
-            unprocessed.extend(indexes.filter(|index| !self.processed.contains(model.sends.sends[*index].uid)));
+            unprocessed.extend(indexes.filter(|index| !self.processed.contains(model.sends.sends.at(*index).uid)));
         }
         unprocessed.sort_unstable();
-        for send in unprocessed.into_iter().map(|index| &model.sends.sends[index]) {
+        for send in unprocessed.into_iter().map(|index| model.sends.sends.at(index)) {
             let stored = send
                 .location()
                 .map(|(index, offset)| (&model.partitions[index], offset));

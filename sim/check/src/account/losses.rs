@@ -11,7 +11,7 @@ use crate::model::sends::{Ack, Send};
 use crate::model::{Ledger, Model, Nodes};
 use crate::verdict::{Clause, Ruling};
 
-pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: &Send, ack: Ack) -> Cause {
+pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: Send, ack: Ack) -> Cause {
     if let Some((index, offset)) = send.location() {
         return cause_of_abort(&model.partitions[index].ledger, send, offset);
     }
@@ -45,7 +45,7 @@ pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: &Send, ack: Ack)
 
 /// The record is in the log, but was aborted although its transaction counts as committed. That happens when the log
 /// loses the commit marker, and the producer's next marker is an abort.
-fn cause_of_abort(ledger: &Ledger, send: &Send, offset: Offset) -> Cause {
+fn cause_of_abort(ledger: &Ledger, send: Send, offset: Offset) -> Cause {
     let producer = ledger.producer_at(offset);
     for version in &ledger.versions {
         if version.at >= send.invoked
@@ -59,7 +59,7 @@ fn cause_of_abort(ledger: &Ledger, send: &Send, offset: Offset) -> Cause {
 }
 
 /// The record was acknowledged under `acks=all`, but never committed.
-fn cause_of_false_ack(model: &Model, nodes: &Nodes, send: &Send, ack: Ack) -> Cause {
+fn cause_of_false_ack(model: &Model, nodes: &Nodes, send: Send, ack: Ack) -> Cause {
     match model.ruling_of_false_duplicate(send) {
         Some(Ruling::Allowed(Clause::ReusedSequence | Clause::ReturnedSequence, _)) => Cause::ReusedSequence,
         Some(Ruling::Allowed(..)) => Cause::LostTransactionState,

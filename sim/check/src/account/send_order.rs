@@ -120,7 +120,7 @@ impl SendOrder {
     pub fn processed(&mut self, model: &Model, senders: &Senders, record: &Processed) {
         let (sends, uid, (partition, offset)) = (&model.sends, record.uid, record.location);
         let Some(index) = sends.place_of(uid) else { return };
-        let send = &sends.sends[index];
+        let send = sends.sends.at(index);
         let node = sends.nodes[send.program as usize];
         let Some(&sender) = senders.get(&node).filter(|_| send.has_key) else {
             return;

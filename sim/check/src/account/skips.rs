@@ -56,13 +56,13 @@ pub(super) struct Skips<'a> {
     nodes: &'a Nodes,
     reader: Reader<'a>,
     /// The last copy that the group made of each record. They are listed for the first record that needs them.
-    last_copies: Option<BTreeMap<Uid, &'a Send>>,
+    last_copies: Option<BTreeMap<Uid, Send>>,
 }
 
 /// A record and where it is, or was when it was deleted.
 #[derive(Clone, Copy)]
 struct Stored<'a> {
-    send: &'a Send,
+    send: Send,
     log: &'a Partition,
     offset: Offset,
 }
@@ -103,7 +103,7 @@ impl<'a> Skips<'a> {
         }
     }
 
-    pub fn cause(&mut self, omissions: &Omissions, original: &'a Send) -> Cause {
+    pub fn cause(&mut self, omissions: &Omissions, original: Send) -> Cause {
         if omissions.given_up.contains(original.uid) {
             return Cause::GaveUp;
         }
@@ -195,7 +195,7 @@ impl<'a> Skips<'a> {
     }
 
     /// The last copy of a record that the group could rely on: it was acknowledged, and not aborted.
-    fn last_copy(&mut self, original: Uid) -> Option<&'a Send> {
+    fn last_copy(&mut self, original: Uid) -> Option<Send> {
         let (model, Reader::Group(group)) = (self.model, self.reader) else {
             return None;
         };

@@ -45,7 +45,7 @@ enum Absence {
 impl Topics {
     pub fn batch_placed(&mut self, model: &Model, batch: &PlacedBatch) {
         let ledger = &model.partitions[batch.partition].ledger;
-        let committed = ledger.commits[batch.batch].at;
+        let committed = ledger.commits.at(batch.batch).at;
         // A real process may have several producers.
         let producer = if model.contract.is_from_wire {
             ledger.batches[batch.batch].producer()
@@ -57,7 +57,7 @@ impl Topics {
             if placed.record.is_probe || !placed.record.status.is_effective() {
                 continue;
             }
-            let send = &model.sends.sends[index];
+            let send = model.sends.sends.at(index);
             let uid = first_attempt(model, send.uid);
             let latest = grown(&mut self.latest, batch.partition)
                 .entry((send.program, producer))
@@ -124,7 +124,7 @@ impl Topics {
         self.lost
     }
 
-    fn count(&mut self, model: &Model, nodes: &Nodes, send: &Send, is_drained: bool) {
+    fn count(&mut self, model: &Model, nodes: &Nodes, send: Send, is_drained: bool) {
         let is_stored = self.stored.contains(first_attempt(model, send.uid));
         if matches!(send.outcome, Outcome::Failed(_) | Outcome::Unknown)
             && let Some(cause) = self.failures.cause(send.uid)
@@ -216,7 +216,7 @@ fn are_concurrent(model: &Model, earlier: Uid, later: Uid) -> bool {
 }
 
 /// The record, if retention or compaction had removed it before its log was lost.
-pub(super) fn removed_before_loss(model: &Model, uid: Uid) -> Option<&Committed> {
+pub(super) fn removed_before_loss(model: &Model, uid: Uid) -> Option<Committed> {
     let &(index, version, offset) = model.sends.lost.get(&uid)?;
     let version = &model.partitions[index].ledger.versions[version];
     version
@@ -225,7 +225,7 @@ pub(super) fn removed_before_loss(model: &Model, uid: Uid) -> Option<&Committed>
 }
 
 /// `None` if the record waits for the end of its transaction, or was no longer needed.
-fn absence(model: &Model, send: &Send, ack: Ack, is_drained: bool) -> Option<Absence> {
+fn absence(model: &Model, send: Send, ack: Ack, is_drained: bool) -> Option<Absence> {
     let record = send
         .location()
         .and_then(|(index, offset)| model.partitions[index].ledger.at(offset));

@@ -63,7 +63,7 @@ impl Rule for Retries {
             let Some(config) = model.wire.clients.producer(node) else {
                 continue;
             };
-            let send = &model.sends.sends[oldest];
+            let send = model.sends.sends.at(oldest);
             let timeout = metadata_timeout(config) + longest_delivery(config);
             check_expiry(scene, model, node, send.invoked, timeout, || {
                 model.sends.record(send).to_string()

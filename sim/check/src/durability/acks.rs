@@ -70,7 +70,7 @@ impl Rule for SendOutcomes {
     }
 }
 
-fn check_ack(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_drained: bool) {
+fn check_ack(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack, is_drained: bool) {
     let (partition, uid) = (&model.partitions[ack.partition], Some(send.uid));
     let there = ack.offset.and_then(|offset| partition.ledger.at(offset));
     if there.is_some_and(|there| there.uid == uid) {
@@ -112,13 +112,13 @@ fn check_ack(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_dra
         ))
         .and(other_site.into_iter().flat_map(|other| other.history(nodes)))
     });
-    if let Some(other) = other.filter(|other| was_observed(site, other)) {
+    if let Some(other) = other.filter(|other| was_observed(site, *other)) {
         report_inconsistent(scene, site, other.uid, ack.at, ruling);
     }
 }
 
 /// An acks=all send that succeeds without an offset was committed by then.
-fn check_commit_before_ack(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack) {
+fn check_commit_before_ack(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack) {
     let is_unique = model.sends.promise(send).is_some_and(|promise| !promise.may_double);
     let Some((index, offset)) = send
         .location()
@@ -127,7 +127,7 @@ fn check_commit_before_ack(scene: &mut Scene<'_>, model: &Model, send: &Send, ac
         return;
     };
     let partition = &model.partitions[index];
-    let committed = partition.ledger.commits[partition.ledger.count_below(offset)].at;
+    let committed = partition.ledger.commits.at(partition.ledger.count_below(offset)).at;
     if committed.step > ack.at.step {
         let shape = "a producer reported a record as stored before it was committed";
         Site {
@@ -191,7 +191,7 @@ impl Rule for ObservedOffsets {
                 .partition
                 .ledger
                 .at(offset)
-                .filter(|other| other.uid != uid && was_observed(site, other))
+                .filter(|other| other.uid != uid && was_observed(site, *other))
             {
                 report_inconsistent(scene, site, other.uid, at, Ruling::Violation);
             }
@@ -220,7 +220,7 @@ impl Rule for ObservedOffsets {
 }
 
 /// Whether a consumer received this record at the site's offset, or its producer was told that offset.
-fn was_observed(site: Site<'_>, record: &Committed) -> bool {
+fn was_observed(site: Site<'_>, record: Committed) -> bool {
     let (sends, partitions) = (&site.model.sends, &site.model.partitions);
     let ack = record.uid.and_then(|uid| sends.ack(sends.find(uid)?));
     record.observed

@@ -34,20 +34,20 @@ impl Rule for Content {
         let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
         let (batch, at) = (
             &partition.ledger.batches[placed.batch],
-            partition.ledger.commits[placed.batch].at,
+            partition.ledger.commits.at(placed.batch).at,
         );
         let topic = partition
             .topic
             .and_then(|topic| sends.topic_index(&model.topics[topic].name));
         for record in &placed.records {
-            let (send, fingerprint) = (record.send.map(|send| &sends.sends[send]), record.record.fingerprint);
+            let (send, fingerprint) = (record.send.map(|send| sends.sends.at(send)), record.record.fingerprint);
             let site = Site {
                 model,
                 partition,
                 offset: record.offset,
                 uid: record.record.uid,
             };
-            let is_as_acked = |send: &Send| {
+            let is_as_acked = |send: Send| {
                 (send.fingerprint, Some(send.topic)) == (fingerprint, topic)
                     && sends.ack(send).is_some_and(|ack| ack.partition == placed.partition)
             };
@@ -55,7 +55,7 @@ impl Rule for Content {
                 check_record(scene, site, at, fingerprint, "committed");
             }
             if let Some(last) = send.filter(|_| record.offset.next() == batch.next) {
-                let first = placed.records[0].send.map_or(last, |first| &sends.sends[first]);
+                let first = placed.records[0].send.map_or(last, |first| sends.sends.at(first));
                 check_timestamp(scene, site, at, (first, last), batch.timestamp);
             }
         }
@@ -131,7 +131,7 @@ fn check_timestamp(
     scene: &mut Scene<'_>,
     site: Site<'_>,
     committed: At,
-    (first, last): (&Send, &Send),
+    (first, last): (Send, Send),
     largest: Timestamp,
 ) {
     let sends = &site.model.sends;

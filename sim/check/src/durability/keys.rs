@@ -44,7 +44,7 @@ impl Rule for KeyPlacement {
         }));
         self.homes.resize(sends.topic_count(), Vec::new());
         for record in placed.records.iter().filter(|record| record.earlier.is_none()) {
-            let Some((index, send)) = record.send.map(|index| (index, &sends.sends[index])) else {
+            let Some((index, send)) = record.send.map(|index| (index, sends.sends.at(index))) else {
                 continue;
             };
             if !send.has_key {
@@ -71,7 +71,7 @@ impl Rule for KeyPlacement {
                     uid: Some(send.uid),
                 };
                 let (at, count) = (
-                    partition.ledger.commits[placed.batch].at,
+                    partition.ledger.commits.at(placed.batch).at,
                     Count::id(u64::from(send.topic) << 32 | u64::from(key)),
                 );
                 site.report_counting(scene, at, kind, count, || {
@@ -80,7 +80,7 @@ impl Rule for KeyPlacement {
             };
             // A producer may go by any number of partitions that the topic has had.
             let fits = |home: &Partition| {
-                let counts = model.partition_counts(home, partition.ledger.commits[placed.batch].at.time);
+                let counts = model.partition_counts(home, partition.ledger.commits.at(placed.batch).at.time);
                 let choice = |count: &u32| partitioners::partition(partitioner, sends.keys.get(index), *count) as i32;
                 counts.iter().any(|count| choice(count) == home.id.partition.0)
             };
@@ -141,7 +141,7 @@ impl KeyPlacement {
         index: usize,
     ) {
         let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
-        let send = &sends.sends[index];
+        let send = sends.sends.at(index);
         let Some((name, config)) = model.groups.workers.producer(sends.nodes[send.program as usize]) else {
             return;
         };
@@ -169,7 +169,7 @@ impl KeyPlacement {
             "records of one key are in two partitions",
         );
         let count = Count::id(u64::from(send.topic) << 32 | u64::from(key));
-        site.report_counting(scene, partition.ledger.commits[placed.batch].at, kind, count, || {
+        site.report_counting(scene, partition.ledger.commits.at(placed.batch).at, kind, count, || {
             let (library, (_, hint)) = (title(config.trial_client), ignored_keys((name, config)));
             let (record, label) = (sends.record(send), &home.label);
             format!("the key of {record}, from `{name}` ({library}), also has records in {label}; {hint}")

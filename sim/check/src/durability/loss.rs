@@ -14,13 +14,13 @@ use crate::verdict::{Check, Clause, Count, Description, Ruling};
 use crate::words;
 
 /// The ruling on an acknowledged send that was never committed where its ack says.
-pub(super) fn ruling_of_uncommitted(model: &Model, send: &Send, ack: Ack) -> Ruling {
+pub(super) fn ruling_of_uncommitted(model: &Model, send: Send, ack: Ack) -> Ruling {
     let of_partition = || blame::uncommitted_loss(&model.partitions[ack.partition], send.uid, ack);
     model.ruling_of_false_duplicate(send).unwrap_or_else(of_partition)
 }
 
 /// The ruling on an acknowledged send that is not in the committed log.
-pub(crate) fn ruling_of_lost(model: &Model, send: &Send, ack: Ack) -> Ruling {
+pub(crate) fn ruling_of_lost(model: &Model, send: Send, ack: Ack) -> Ruling {
     match model.sends.lost.get(&send.uid) {
         Some(_) if ack.acks == Acks::None => Clause::AcksZero.into(),
         Some(&(log, version, offset)) => model.partitions[log].ledger.versions[version].ruling(offset).clone(),
@@ -29,7 +29,7 @@ pub(crate) fn ruling_of_lost(model: &Model, send: &Send, ack: Ack) -> Ruling {
 }
 
 /// Reports an acknowledged send that is not in the committed log.
-pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_drained: bool) {
+pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack, is_drained: bool) {
     let lost = model.sends.lost.get(&send.uid);
     let partition = &model.partitions[lost.map_or(ack.partition, |lost| lost.0)];
     let lost = lost.map(|&(_, version, offset)| (&partition.ledger.versions[version], offset));
@@ -107,7 +107,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
 /// What happened to the logs that had a lost record.
 struct Loss<'a> {
     site: Site<'a>,
-    append: Option<&'a LeaderAppend>,
+    append: Option<LeaderAppend>,
     /// From the append on. What happened at this offset before that happened to another record.
     notes: Vec<&'a Note>,
     /// The leader that started without it.
@@ -115,7 +115,7 @@ struct Loss<'a> {
 }
 
 impl<'a> Loss<'a> {
-    fn of(site: Site<'a>, send: &Send, ack: Ack, version: Option<&'a Version>) -> Loss<'a> {
+    fn of(site: Site<'a>, send: Send, ack: Ack, version: Option<&'a Version>) -> Loss<'a> {
         let (partition, offset) = (site.partition, site.offset);
         let until = (ack.acks != Acks::None).then_some(ack.at);
         let append = partition.append_of_record(send.uid, offset, until);
@@ -152,7 +152,7 @@ impl<'a> Loss<'a> {
     }
 
     /// The most informative first: the append, the successor, the removals, and the commit or the end of its leader.
-    fn causes(&self, send: &Send, nodes: &Nodes) -> Vec<Line> {
+    fn causes(&self, send: Send, nodes: &Nodes) -> Vec<Line> {
         let (site, partition, offset) = (self.site, self.site.partition, self.site.offset);
         let successor = self.successor.and_then(|note| {
             let Noted::BecameLeader { epoch, end, .. } = note.what else {

@@ -47,7 +47,7 @@ impl Site<'_> {
     }
 
     /// How it was committed, also if it was lost later.
-    fn committed(&self) -> Option<&Commit> {
+    fn committed(&self) -> Option<Commit> {
         let (ledger, offset) = (&self.partition.ledger, self.offset);
         let lost = ledger
             .versions
@@ -130,7 +130,7 @@ impl Site<'_> {
     }
 }
 
-fn send_line(model: &Model, send: &Send, nodes: &Nodes) -> Line {
+fn send_line(model: &Model, send: Send, nodes: &Nodes) -> Line {
     let (sender, record, topic) = (
         model.sends.sender(send, nodes),
         model.sends.record(send),

@@ -75,12 +75,12 @@ impl Rule for SendOrder {
 
     fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
         let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
-        let commit = &partition.ledger.commits[placed.batch];
+        let commit = partition.ledger.commits.at(placed.batch);
         grown(&mut self.latest, placed.partition).resize(sends.nodes.len(), 0);
         for record in &placed.records {
             let Some(index) = record.send else { continue };
             let (send, site) = (
-                &sends.sends[index],
+                sends.sends.at(index),
                 Site {
                     model,
                     partition,
@@ -93,7 +93,7 @@ impl Rule for SendOrder {
                 (Some((of, first)), _) if of == placed.partition => self.duplicate(scene, site, send, first, commit),
                 // A copy in another partition is corruption.
                 (Some(_), _) => {}
-                (None, later) if later > index => self.overtaken(scene, site, send, &sends.sends[later], commit),
+                (None, later) if later > index => self.overtaken(scene, site, send, sends.sends.at(later), commit),
                 (None, _) => *latest = index,
             }
         }
@@ -106,7 +106,7 @@ impl SendOrder {
     }
 
     /// A producer renumbers its batches only after a setback. Any other `cause` stands as it is.
-    fn confirm(&self, cause: Ruling, site: Site<'_>, send: &Send, commit: &Commit) -> Ruling {
+    fn confirm(&self, cause: Ruling, site: Site<'_>, send: Send, commit: Commit) -> Ruling {
         let node = site.model.sends.nodes[send.program as usize];
         let mut setbacks = self.setbacks.get(&(node, site.partition.id)).into_iter().flatten();
         if cause == Clause::RenumberedBatch.into()
@@ -118,7 +118,7 @@ impl SendOrder {
     }
 
     /// Whether the producer may have retried the send before `until`, and its last retry for that partition.
-    fn retry(&self, scene: &Scene<'_>, site: Site<'_>, send: &Send, until: At) -> (bool, Option<Line>) {
+    fn retry(&self, scene: &Scene<'_>, site: Site<'_>, send: Send, until: At) -> (bool, Option<Line>) {
         let node = site.model.sends.nodes[send.program as usize];
         let Some(retries) = self.retries.get(&node) else {
             return (true, None);
@@ -138,7 +138,7 @@ impl SendOrder {
     }
 
     #[cold]
-    fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, first: Offset, commit: &Commit) {
+    fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: Send, first: Offset, commit: Commit) {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
         let ruling = if may_be_retry {
@@ -164,7 +164,7 @@ impl SendOrder {
     }
 
     #[cold]
-    fn overtaken(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, later: &Send, commit: &Commit) {
+    fn overtaken(&self, scene: &mut Scene<'_>, site: Site<'_>, send: Send, later: Send, commit: Commit) {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
         let may_reorder = sends.promise(send).is_some_and(|promise| {
@@ -230,7 +230,7 @@ pub(crate) fn cause_of_duplicate(
     model: &Model,
     nodes: &Nodes,
     partition: &Partition,
-    send: &Send,
+    send: Send,
     first: Offset,
     second: Offset,
 ) -> Ruling {
@@ -241,7 +241,7 @@ pub(crate) fn cause_of_duplicate(
     if ledger.producer_at(second).is_some() && model.sends.returns_sequences(send) {
         return Clause::ReturnedSequence.into();
     }
-    let committed = ledger.commits[ledger.count_below(second)].at;
+    let committed = ledger.commits.at(ledger.count_below(second)).at;
     forgotten_producer(nodes, partition, send, first, second, committed)
         .or_else(|| lost_or_renumbered(model, partition, send, Some(first), second))
 }
@@ -250,11 +250,11 @@ pub(crate) fn cause_of_duplicate(
 fn lost_or_renumbered(
     model: &Model,
     partition: &Partition,
-    send: &Send,
+    send: Send,
     other: Option<Offset>,
     offset: Offset,
 ) -> Ruling {
-    let committed = partition.ledger.commits[partition.ledger.count_below(offset)].at;
+    let committed = partition.ledger.commits.at(partition.ledger.count_below(offset)).at;
     let since = other.and_then(|other| renumbered_since(partition, other, offset));
     let start = since.map_or(send.invoked, |since| since.min(send.invoked));
     // With a producer's batches, a leader loses what it needs to recognise one that comes again or late.
@@ -272,7 +272,7 @@ fn lost_or_renumbered(
 
 /// Whether the producer of the record at `site` has expired since a `later` send overtook it. A leader then takes any
 /// sequence number, and those that follow it.
-fn has_expired_since(nodes: &Nodes, site: Site<'_>, later: &Send) -> bool {
+fn has_expired_since(nodes: &Nodes, site: Site<'_>, later: Send) -> bool {
     let partition = site.partition;
     let ledger = &partition.ledger;
     let Some((_, overtaking)) = later.location().filter(|(index, _)| *index == partition.index) else {
@@ -291,7 +291,7 @@ fn has_expired_since(nodes: &Nodes, site: Site<'_>, later: &Send) -> bool {
 pub(crate) fn forgotten_producer(
     nodes: &Nodes,
     partition: &Partition,
-    send: &Send,
+    send: Send,
     first: Offset,
     second: Offset,
     committed: At,

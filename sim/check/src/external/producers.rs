@@ -35,7 +35,7 @@ impl Rule for Retried {
         }
         let (partition, sends) = (&model.partitions[placed.partition], &model.external.sends);
         let (scene, label) = (
-            &mut scene.earlier(partition.ledger.commits[placed.batch].at),
+            &mut scene.earlier(partition.ledger.commits.at(placed.batch).at),
             &partition.label,
         );
         let nodes = scene.nodes;
@@ -44,7 +44,7 @@ impl Rule for Retried {
             .get_or_insert_with(|| sends.repeats.values().copied().collect());
         // An application may send the records of an aborted transaction again.
         for record in placed.records.iter().filter(|of| of.record.status.is_effective()) {
-            let Some(send) = record.send.map(|send| &model.sends.sends[send]) else {
+            let Some(send) = record.send.map(|send| model.sends.sends.at(send)) else {
                 continue;
             };
             let (offset, root) = (record.offset, sends.repeats.get(&send.uid).copied().unwrap_or(send.uid));
@@ -58,7 +58,7 @@ impl Rule for Retried {
             };
             if let Some((_, first)) = record.earlier.filter(|(of, _)| *of == placed.partition) {
                 // The same batch of an idempotent producer.
-                let until = partition.ledger.commits[placed.batch].at;
+                let until = partition.ledger.commits.at(placed.batch).at;
                 let lost = Harm::LostBatches.during(send.invoked.time, until.time);
                 let ruling = forgotten_producer(nodes, partition, send, first, offset, until)
                     .or_else(|| partition.excuse(lost.producer(partition.ledger.producer_at(offset))))

@@ -47,7 +47,7 @@ impl Rule for KeyOrder {
             return;
         };
         let (original, (partition, offset)) = copies.input(group.index, uid, (processing.partition, processing.offset));
-        let Some(index) = sends.place_of(original).filter(|index| sends.sends[*index].has_key) else {
+        let Some(index) = sends.place_of(original).filter(|index| sends.sends.at(*index).has_key) else {
             return;
         };
         let mut flags = group.work.flags(processing.partition, processing.offset, uid);
@@ -59,7 +59,7 @@ impl Rule for KeyOrder {
             return;
         }
         let (send, stint) = (
-            &sends.sends[index],
+            sends.sends.at(index),
             group.work.of(partition).map_or(0, |progress| progress.stint),
         );
         let this = Latest {

@@ -57,7 +57,7 @@ impl Rule for Reprocessing {
 
 impl Reprocessing {
     #[cold]
-    fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing, first: &Mark) {
+    fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing, first: Mark) {
         let (
             Processing {
                 partition, offset, uid, ..
@@ -195,7 +195,7 @@ impl<'a> Between<'a> {
     fn new(
         group: &'a Group,
         partition: TopicPartition,
-        first: &Mark,
+        first: Mark,
         second: NodeId,
         moved: Option<Clause>,
     ) -> Between<'a> {

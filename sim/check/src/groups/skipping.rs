@@ -246,7 +246,7 @@ impl Rule for TerminalOutcomes {
             if let (Some(index), Some((log, first))) = (record.send, record.earlier)
                 && log == placed.partition
             {
-                let send = &model.sends.sends[index];
+                let send = model.sends.sends.at(index);
                 let cause = cause_of_duplicate(model, scene.nodes, partition, send, first, record.offset);
                 self.duplicates
                     .insert(send.uid, cause.or_else(|| partition.excuse_mixed_log(record.offset)));

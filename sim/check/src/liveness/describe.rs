@@ -55,7 +55,7 @@ impl<'a> Settling<'a> {
             On::Transaction(_) => "its coordinator to complete the transaction".to_owned(),
             On::Reader(index) => format!("a poll that returns the last record of {}", label(index)),
             On::Send(index) => {
-                let send = &model.sends.sends[*index];
+                let send = model.sends.sends.at(*index);
                 format!(
                     "an acknowledgement to {} from {}",
                     model.sends.sender(send, nodes),
@@ -91,7 +91,7 @@ impl<'a> Settling<'a> {
                 )
             }
             On::Send(index) => {
-                let send = &model.sends.sends[*index];
+                let send = model.sends.sends.at(*index);
                 (
                     model.partitions_of(&model.sends.topic(send).0).collect(),
                     vec![model.sends.nodes[send.program as usize]],
@@ -153,7 +153,7 @@ impl<'a> Settling<'a> {
             On::Transaction(id) => shown(model.transactions.ids[id].lines(nodes, now).collect()),
             On::Partition(index) | On::Reader(index) => of(&model.partitions[*index].notes),
             On::Send(index) => {
-                let send = &model.sends.sends[*index];
+                let send = model.sends.sends.at(*index);
                 let (sender, record, topic) = (
                     model.sends.sender(send, nodes),
                     model.sends.record(send),

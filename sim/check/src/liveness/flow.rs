@@ -79,7 +79,7 @@ pub(crate) fn may_be_one_turn(partition: &Partition, records: u64, fetch_bytes: 
 /// When each batch for programs was committed, and how many records it has.
 fn batches(partition: &Partition) -> impl Iterator<Item = (At, u64)> + '_ {
     let ledger = &partition.ledger;
-    let batches = ledger.batches.iter().zip(&ledger.commits).map(|(batch, commit)| {
+    let batches = ledger.batches.iter().zip(ledger.commits.iter()).map(|(batch, commit)| {
         let records = ledger.records.between(batch.base, batch.next);
         let count = records
             .filter(|record| record.visible && !record.is_probe && record.status.is_effective())

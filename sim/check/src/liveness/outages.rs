@@ -222,7 +222,7 @@ fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Opti
     let is_written = model
         .sends
         .oldest_of_each()
-        .any(|(_, send)| *model.sends.topic(&model.sends.sends[send]).0 == **topic);
+        .any(|(_, send)| *model.sends.topic(model.sends.sends.at(send)).0 == **topic);
     (is_read || is_written).then(|| match reason {
         Unavailable::UnderMinIsr | Unavailable::FollowerAway => "no record could be committed".to_owned(),
         Unavailable::NoLeader | Unavailable::LeaderAway => "clients could neither produce nor consume".to_owned(),

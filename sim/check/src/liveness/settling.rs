@@ -41,7 +41,7 @@ impl<'a> Settling<'a> {
         if let Some(oldest) = model.sends.oldest_pending().filter(|_| !model.contract.is_from_wire) {
             let text = format!("{} sends have not completed", model.sends.pending());
             waits.push(Wait {
-                since: model.sends.sends[oldest].invoked,
+                since: model.sends.sends.at(oldest).invoked,
                 ..Wait::new(Check::L5, On::Send(oldest), text)
             });
         }
@@ -54,7 +54,7 @@ impl<'a> Settling<'a> {
                     !model
                         .transactions
                         .fenced
-                        .contains(&model.sends.nodes[model.sends.sends[*send].program as usize])
+                        .contains(&model.sends.nodes[model.sends.sends.at(*send).program as usize])
                 })
                 .map(|(text, send)| Wait::new(Check::L5, On::Send(send), text)),
         );

@@ -18,7 +18,7 @@ impl Settling<'_> {
             On::Transaction(id) => self.blocks_transactions(&model.transactions.ids[id]),
             On::Group(id, partition) => self.blocks_group(id, *partition),
             On::Send(index) => {
-                let send = &model.sends.sends[*index];
+                let send = model.sends.sends.at(*index);
                 model.is_topic_stranded(&model.sends.topic(send).0)
                     || self.blocks_program(model.sends.nodes[send.program as usize])
             }

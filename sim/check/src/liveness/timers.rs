@@ -157,7 +157,7 @@ impl Settling<'_> {
     /// A producer retries a batch until it expires if its partition is gone, or if the leader refuses its sequence number.
     fn undeliverable_send(self, index: usize, healed: SimTime) -> Option<Timer> {
         let model = self.model;
-        let send = &model.sends.sends[index];
+        let send = model.sends.sends.at(index);
         let producer = model.sends.nodes[send.program as usize];
         let topic = &model.sends.topic(send).0;
         let sent = send.invoked.time.min(healed);

@@ -119,7 +119,7 @@ fn is_young(scene: &Scene<'_>, partition: &Partition, index: usize) -> bool {
     let (ledger, now) = (&partition.ledger, scene.at.time);
     // Another replica's cleaner may have set the delete horizon.
     let replicas = partition.replicas.iter().map(|of| of.node);
-    let committed = ledger.commits[index].at.time;
+    let committed = ledger.commits.at(index).at.time;
     let age = scene.nodes.wall(now).0 - scene.nodes.wall(committed).0
         + CLOCKS
         + scene.nodes.clocks.error(replicas, committed, now).spread();

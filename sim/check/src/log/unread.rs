@@ -82,7 +82,7 @@ fn old_timestamps(nodes: &Nodes, partition: &Partition, offset: Offset) -> Optio
     let (ledger, keeps) = (&partition.ledger, partition.promise.retention_ms.get()?);
     let index = ledger.count_below(offset);
     let timestamp = ledger.batches[index].timestamp.0;
-    let age = u64::try_from(nodes.wall(ledger.commits[index].at.time).0 - timestamp).ok()?;
+    let age = u64::try_from(nodes.wall(ledger.commits.at(index).at.time).0 - timestamp).ok()?;
     (timestamp >= 0 && age > (keeps / 2).max(CLOCKS as u64)).then(|| {
         let unit = if age < 3_600_000 { 1_000 } else { 60_000 };
         let age = show_duration(millis((age + unit / 2) / unit * unit));

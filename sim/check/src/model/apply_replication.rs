@@ -133,14 +133,15 @@ impl<'a> Partition {
         let held = self.replicas[slot].mirror.common(&self.ledger.batches);
         let first_lost = self.ledger.batches.get(held).map(|batch| batch.base);
         if let Some(from) = first_lost {
-            let lost = self.ledger.batches[held..].iter().zip(&self.ledger.commits[held..]);
+            let commits = self.ledger.commits.range(held..self.ledger.commits.len());
+            let lost = self.ledger.batches[held..].iter().zip(commits);
             let blame = lost.map(|(batch, commit)| {
                 let ruling = blame::committed_loss(self, scene.nodes, slot, batch, commit);
                 let cause = blame::cause_of_committed_loss(self, scene.nodes, slot, (batch, commit), &ruling);
                 (ruling, cause)
             });
             let blame = blame.collect();
-            let notes = self.notes.since(self.ledger.commits[held].at).cloned().collect();
+            let notes = self.notes.since(self.ledger.commits.at(held).at).cloned().collect();
             self.ledger.lose(held, blame, scene.at, notes, epoch);
             for replica in &mut self.replicas {
                 let still_committed = replica.mirror.lost.take().map(|lost| lost.start..lost.end.min(from));

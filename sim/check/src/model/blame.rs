@@ -20,7 +20,7 @@ pub(crate) fn committed_loss(
     nodes: &Nodes,
     leader: usize,
     batch: &Batch,
-    commit: &Commit,
+    commit: Commit,
 ) -> Ruling {
     if partition.unclean_pending && partition.promise.may_elect_unclean {
         return partition.unclean_clause.into();
@@ -41,7 +41,7 @@ pub(crate) fn cause_of_committed_loss(
     partition: &Partition,
     nodes: &Nodes,
     leader: usize,
-    (batch, commit): (&Batch, &Commit),
+    (batch, commit): (&Batch, Commit),
     ruling: &Ruling,
 ) -> Cause {
     match ruling {
@@ -53,7 +53,7 @@ pub(crate) fn cause_of_committed_loss(
     let is_gone = keepers
         .isr
         .iter()
-        .all(|slot| partition.has_lost(nodes, slot, batch, &keepers));
+        .all(|slot| partition.has_lost(nodes, slot, batch, keepers));
     let is_due_to_disk = if is_gone {
         keepers
             .isr
@@ -72,8 +72,8 @@ pub(crate) fn cause_of_committed_loss(
 }
 
 /// Whether power losses and damaged disks explain that `leader` lacks a committed batch.
-fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Batch, commit: &Commit) -> Ruling {
-    let commit = &partition.keepers(commit);
+fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Batch, commit: Commit) -> Ruling {
+    let commit = partition.keepers(commit);
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
     let has_lost = |slot: usize| partition.has_lost(nodes, slot, batch, commit);
@@ -123,7 +123,7 @@ fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Ba
 
 impl Partition {
     /// Whether a power loss or a bad disk has taken a committed batch from a replica.
-    fn has_lost(&self, nodes: &Nodes, slot: usize, batch: &Batch, commit: &Commit) -> bool {
+    fn has_lost(&self, nodes: &Nodes, slot: usize, batch: &Batch, commit: Commit) -> bool {
         if self.has_bad_disk(nodes, slot, batch) {
             return true;
         }
@@ -154,7 +154,7 @@ impl Partition {
     }
 
     /// Whether a replica of the commit should have flushed a record long before the power loss that took it: `flush.ms`.
-    fn was_due(&self, nodes: &Nodes, slot: usize, offset: Offset, commit: &Commit) -> bool {
+    fn was_due(&self, nodes: &Nodes, slot: usize, offset: Offset, commit: Commit) -> bool {
         let Some(within) = self.promise.flushes_within.filter(|_| commit.isr.contains(slot)) else {
             return false;
         };

@@ -200,7 +200,7 @@ impl Model {
     }
 
     /// Whether a placed send succeeded, and is where its ack says. With `acks=0`, that names no offset.
-    fn is_as_acknowledged(&self, send: &Send) -> bool {
+    fn is_as_acknowledged(&self, send: Send) -> bool {
         self.sends.ack(send).is_some_and(|ack| match ack.offset {
             Some(offset) => send.location() == Some((ack.partition, offset)),
             None => ack.acks == Acks::None,
@@ -212,7 +212,7 @@ impl Model {
         /// For each record of a compacted partition or a share group, each copy, and each output.
         const DETAILS: usize = 128;
         /// A batch's outline, its append and its commit.
-        const BATCH: usize = 184;
+        const BATCH: usize = 120;
         let partitions = self.partitions.iter().map(|partition| {
             let ledger = &partition.ledger;
             let shares = self

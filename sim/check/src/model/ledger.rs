@@ -4,7 +4,9 @@
 //! leader begins without it, the batch moves to a [`Version`] together with the ruling on that loss, and what is
 //! committed from then on is compared with what is true then.
 
+use broker_core::packed_vec::PackedVec;
 use broker_core::protocol::RecordBatch;
+use broker_core::row;
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use codecs::CODECS;
 use reports::account::Cause;
@@ -25,7 +27,7 @@ pub(crate) struct Ledger {
     /// The committed batches, oldest first.
     pub batches: Vec<Batch>,
     /// How each of them was committed.
-    pub commits: Vec<Commit>,
+    pub commits: PackedVec<Commit>,
     pub records: Records,
     /// How many of the batches have been matched with their sends.
     pub placed: usize,
@@ -68,6 +70,8 @@ pub(crate) struct Commit {
     pub isr: ReplicaSet,
 }
 
+row!(struct Commit { at, isr });
+
 /// Batches that were committed and then lost.
 pub(crate) struct Version {
     /// How many batches of the ledger came before its first.
@@ -84,7 +88,7 @@ pub(crate) struct Version {
     causes: Vec<Cause>,
     pub records: Records,
     /// How the first of them were committed; later ones only by a leader that was deposed already.
-    pub commits: Vec<Commit>,
+    pub commits: PackedVec<Commit>,
     /// When it was lost: a leader began without it.
     pub at: At,
     /// The epoch of that leader.
@@ -114,7 +118,7 @@ impl Ledger {
     }
 
     /// Every record that was ever committed at `offset`, newest first, with the version that has it if it was lost.
-    pub fn ever_at(&self, offset: Offset) -> impl Iterator<Item = (&Committed, Option<&Version>)> {
+    pub fn ever_at(&self, offset: Offset) -> impl Iterator<Item = (Committed, Option<&Version>)> {
         let lost = self
             .versions
             .iter()
@@ -130,7 +134,7 @@ impl Ledger {
     }
 
     /// The committed record at `offset`.
-    pub fn at(&self, offset: Offset) -> Option<&Committed> {
+    pub fn at(&self, offset: Offset) -> Option<Committed> {
         self.records.at(offset)
     }
 
@@ -280,7 +284,7 @@ impl Ledger {
             rulings: Vec::new(),
             causes: Vec::new(),
             records: Records::starting_at(self.end()),
-            commits: Vec::new(),
+            commits: PackedVec::new(),
             at,
             epoch,
             notes: Vec::new(),
@@ -373,7 +377,7 @@ impl Ledger {
 
 impl Version {
     /// The record that it had at `offset`.
-    pub fn at(&self, offset: Offset) -> Option<&Committed> {
+    pub fn at(&self, offset: Offset) -> Option<Committed> {
         self.records.at(offset)
     }
 
@@ -383,7 +387,7 @@ impl Version {
     }
 
     /// How the record that it had at `offset` was committed.
-    pub fn commit(&self, offset: Offset) -> Option<&Commit> {
+    pub fn commit(&self, offset: Offset) -> Option<Commit> {
         self.commits.get(count_below(&self.batches, offset))
     }
 

@@ -63,7 +63,7 @@ impl Outline {
 impl Batch {
     /// `batch` behind a batch with the chain `before`.
     pub fn behind(before: u64, batch: &RecordBatch) -> Batch {
-        let mut outline = Outline {
+        let outline = Outline {
             base: batch.base_offset(),
             next: batch.next_offset(),
             epoch: batch.leader_epoch(),
@@ -73,8 +73,7 @@ impl Batch {
             size: batch.size() as u32,
             chain: 0,
         };
-        outline.chain = outline.chain_behind(before);
-        Batch(Arc::new(outline))
+        Batch::of(outline, before)
     }
 
     /// The same batch behind another.
@@ -85,6 +84,20 @@ impl Batch {
             return self;
         }
         Batch(Arc::new(Outline { chain, ..*self.0 }))
+    }
+
+    /// A batch with this outline behind a batch with the chain `before`.
+    pub(super) fn of(outline: Outline, before: u64) -> Batch {
+        let chain = outline.chain_behind(before);
+        Batch(Arc::new(Outline { chain, ..outline }))
+    }
+
+    /// One batch that stands for a log from its start up to the end of this one.
+    pub(super) fn as_prefix(&self) -> Batch {
+        Batch(Arc::new(Outline {
+            base: Offset::ZERO,
+            ..*self.0
+        }))
     }
 
     /// Its idempotent producer.
@@ -491,6 +504,20 @@ impl Mirror {
             flushed: self.flushed,
             to,
         });
+    }
+
+    /// Replaces its first `count` batches, which no truncation may have touched.
+    pub(super) fn replace_prefix(&mut self, count: usize, prefix: &[Batch]) {
+        let earlier_logs = self.uncut.iter_mut().map(|uncut| &mut uncut.batches);
+        for batches in earlier_logs.chain([&mut self.batches]) {
+            batches.splice(..count, prefix.iter().cloned());
+        }
+    }
+
+    /// How many first batches it has in common with `others`, whichever of its truncations a power loss undoes.
+    pub(super) fn lasting_common(&mut self, others: &[Batch]) -> usize {
+        self.forget_durable_cuts();
+        if self.uncut.is_empty() { self.common(others) } else { 0 }
     }
 
     /// Its log start offset and its batches before its last truncation.

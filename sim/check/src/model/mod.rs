@@ -37,6 +37,7 @@ pub(crate) mod places;
 mod positions;
 pub(crate) mod promise;
 pub(crate) mod quorum;
+mod quorum_archive;
 pub(crate) mod reads;
 mod reassignments;
 pub(crate) mod records;

@@ -4,7 +4,9 @@ use core::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::machine::RequestId;
+use broker_core::packed_vec::PackedVec;
 use broker_core::protocol::OffsetSpec;
+use broker_core::row;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
 
@@ -71,7 +73,7 @@ pub(crate) struct Partition {
     /// The successful responses to `acks=1`.
     pub leader_acks: Vec<LeaderAck>,
     /// Every append by a leader, oldest first.
-    pub leader_appends: Vec<LeaderAppend>,
+    pub leader_appends: PackedVec<LeaderAppend>,
     /// The records of the uncommitted batches that replicas had when they truncated or restarted, or at the end. By leader
     /// epoch and base offset. They are decoded once, since every lost record is looked up.
     pub uncommitted: SortedMap<(LeaderEpoch, Offset), Vec<Option<Uid>>>,
@@ -164,6 +166,8 @@ pub(crate) struct LeaderAppend {
     pub next: Offset,
 }
 
+row!(struct LeaderAppend { at, slot, epoch, base, next });
+
 /// A crash took records from one replica.
 #[derive(Clone, Copy)]
 pub(crate) struct Loss {
@@ -236,7 +240,7 @@ impl Partition {
             ledger: Ledger::default(),
             losses: Vec::new(),
             leader_acks: Vec::new(),
-            leader_appends: Vec::new(),
+            leader_appends: PackedVec::new(),
             uncommitted: SortedMap::new(),
             listed: Vec::new(),
             deleted_below: Offset::ZERO,
@@ -328,15 +332,15 @@ impl Partition {
     }
 
     /// The appends by leaders at `offset` up to `until`, newest first. Each leader epoch may put another record there.
-    pub fn appends_at(&self, offset: Offset, until: Option<At>) -> impl Iterator<Item = &LeaderAppend> {
+    pub fn appends_at(&self, offset: Offset, until: Option<At>) -> impl Iterator<Item = LeaderAppend> {
         let appends = &self.leader_appends;
         let count = appends.partition_point(|append| until.is_none_or(|until| append.at <= until));
-        let appends = appends[..count].iter().rev();
+        let appends = appends.range(0..count).rev();
         appends.filter(move |append| append.base <= offset && offset < append.next)
     }
 
     /// The newest append at `offset` up to `until`, whichever record it was.
-    pub fn append_of(&self, offset: Offset, until: At) -> Option<&LeaderAppend> {
+    pub fn append_of(&self, offset: Offset, until: At) -> Option<LeaderAppend> {
         self.appends_at(offset, Some(until)).next()
     }
 
@@ -349,13 +353,13 @@ impl Partition {
     }
 
     /// The newest append up to `until` that put the record `uid` at `offset`.
-    pub fn append_of_record(&self, uid: Uid, offset: Offset, until: Option<At>) -> Option<&LeaderAppend> {
+    pub fn append_of_record(&self, uid: Uid, offset: Offset, until: Option<At>) -> Option<LeaderAppend> {
         self.appends_at(offset, until)
-            .find(|append| self.uid_in(append, offset) == Some(uid))
+            .find(|append| self.uid_in(*append, offset) == Some(uid))
     }
 
     /// The record that an append put at `offset`, whether or not it was committed.
-    fn uid_in(&self, append: &LeaderAppend, offset: Offset) -> Option<Uid> {
+    fn uid_in(&self, append: LeaderAppend, offset: Offset) -> Option<Uid> {
         if let Some((record, _)) = self
             .ledger
             .ever_at(offset)

@@ -37,11 +37,8 @@ impl Model {
             .enumerate()
             .filter(|(_, partition)| !partition.is_internal);
         let batches = partitions.flat_map(|(index, partition)| {
-            let commits = partition.ledger.commits[..end(partition)]
-                .iter()
-                .enumerate()
-                .skip(partition.ledger.placed);
-            commits.map(move |(batch, commit)| (commit.at.step, index, batch))
+            let unplaced = partition.ledger.placed..end(partition);
+            unplaced.map(move |batch| (partition.ledger.commits.at(batch).at.step, index, batch))
         });
         let mut batches: Vec<_> = batches.collect();
         if !self.shares.dead_letter_batches.is_empty() {
@@ -84,7 +81,7 @@ impl Model {
                         .is_none_or(|copy| copy.uid != record.uid)
             };
             let lacks_earlier_copy = match send {
-                Some(send) => sends.sends[send].location().is_some_and(is_gone),
+                Some(send) => sends.sends.at(send).location().is_some_and(is_gone),
                 None => record.uid.is_some_and(|uid| sends.has_forgotten(uid)),
             };
             if lacks_earlier_copy {
@@ -92,7 +89,7 @@ impl Model {
                 continue;
             }
             let mut earlier = None;
-            if let Some(send) = send.map(|send| &mut sends.sends[send]) {
+            if let Some(send) = send.map(|send| sends.sends.at_mut(send)) {
                 // If the ack was lost with a deleted topic, the producer sent the record again to its successor.
                 earlier = send
                     .location()

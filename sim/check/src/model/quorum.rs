@@ -7,15 +7,20 @@ use core::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::digest::digest_of;
+use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogRecovered, QuorumRole, QuorumRoleChanged, ReplicaRole};
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
 use super::change::{Append, Change, QuorumRoleChange, QuorumUpdate, Truncation, Watermark};
+use super::quorum_archive::Archive;
 use super::{Batch, Log, Mirror, Nodes, Noted, Notes, Scene, count_below, recovery};
 use crate::contract::Contract;
 use crate::history::SimTime;
 use crate::verdict::Check;
+
+/// Once this many committed batches are outside the archive, all but the newest quarter are archived.
+const ARCHIVE_AT: usize = 4_096;
 
 pub(crate) struct Quorum {
     /// Voters and observers.
@@ -27,8 +32,10 @@ pub(crate) struct Quorum {
     /// The leader of each epoch, as first reported.
     pub leaders: SortedMap<LeaderEpoch, NodeId>,
     pub committed: Vec<Batch>,
-    /// The epoch in which each of them was committed.
-    committed_in: Vec<LeaderEpoch>,
+    /// The epoch in which each record was committed, by offset.
+    committed_in: PackedVec<LeaderEpoch>,
+    /// Unless it is empty, the first batch of `committed` and of each node's mirror stands for it.
+    archive: Archive,
     pub notes: Notes,
     /// The digest of each metadata record, as first applied.
     records: SortedMap<Offset, u64>,
@@ -114,7 +121,8 @@ impl Quorum {
             check_quorum: millis(contract.config.controller_quorum_fetch_timeout_ms) * 3 / 2,
             leaders: SortedMap::new(),
             committed: Vec::new(),
-            committed_in: Vec::new(),
+            committed_in: PackedVec::new(),
+            archive: Archive::default(),
             notes: Notes::about("__cluster_metadata/0"),
             records: SortedMap::new(),
         }
@@ -200,6 +208,7 @@ impl Quorum {
 
     /// A new run of the node opened its metadata log; without a fact it has no files.
     pub(super) fn restart<'a>(&mut self, scene: &Scene<'_>, fact: Option<&'a LogRecovered>) -> Change<'a> {
+        self.restore_archive();
         let voter = self.nodes.entry(scene.node).or_insert_with(|| Voter::new(0));
         let log = recovery::recover(scene, &mut voter.mirror, &mut self.notes, fact);
         if log.is_new_disk {
@@ -213,6 +222,7 @@ impl Quorum {
     /// Applies any other fact about the node's metadata log or role.
     pub(super) fn apply<'a>(&mut self, scene: &Scene<'_>, event: &'a Event) -> Change<'a> {
         let life = scene.nodes.life(scene.node);
+        self.update_archive(scene.node, event);
         let voter = self.nodes.entry(scene.node).or_insert_with(|| Voter::new(life));
         if voter.mirror.life != life {
             return self.restart(scene, None);
@@ -252,8 +262,7 @@ impl Quorum {
             Event::HighWatermarkChanged(fact) => {
                 let before = replace(&mut voter.high_watermark, fact.to).max(fact.from);
                 if fact.role == ReplicaRole::Leader && fact.to != before {
-                    commit(&mut self.committed, mirror, fact.to);
-                    self.committed_in.resize(self.committed.len(), voter.epoch);
+                    commit(&mut self.committed, &mut self.committed_in, voter, fact.to);
                 }
                 QuorumUpdate::HighWatermark(Watermark {
                     fact,
@@ -262,14 +271,57 @@ impl Quorum {
                 })
             }
             Event::MetadataApplied(fact) => {
-                commit(&mut self.committed, mirror, fact.end);
-                self.committed_in.resize(self.committed.len(), voter.epoch);
+                commit(&mut self.committed, &mut self.committed_in, voter, fact.end);
                 QuorumUpdate::Applied(fact)
             }
             Event::VoteStored(fact) => QuorumUpdate::VoteStored(fact, replace(&mut voter.durable_epoch, fact.epoch)),
             Event::QuorumRoleChanged(fact) => QuorumUpdate::Role(self.set_role(scene, fact)),
             _ => return Change::None,
         })
+    }
+
+    /// Restores the archived batches if the event may refer to one, and otherwise archives more when that is due.
+    fn update_archive(&mut self, node: NodeId, event: &Event) {
+        let lowest_offset = match event {
+            _ if !self.nodes.contains_key(&node) => Offset::ZERO,
+            Event::Appended(fact) => fact.batch.base_offset(),
+            Event::Truncated(fact) => fact.to,
+            Event::HighWatermarkChanged(fact) => fact.to,
+            Event::MetadataApplied(fact) => fact.end,
+            _ => return,
+        };
+        if lowest_offset <= self.archive.end() {
+            self.restore_archive();
+        } else if self.committed.len() >= ARCHIVE_AT && matches!(event, Event::Appended(_)) {
+            self.extend_archive(lowest_offset);
+        }
+    }
+
+    /// Archives batches below `limit` that every node has applied.
+    fn extend_archive(&mut self, limit: Offset) {
+        let mut count = count_below(&self.committed, limit);
+        for voter in self.nodes.values_mut() {
+            let applied = count_below(&self.committed, voter.high_watermark);
+            count = count.min(applied).min(voter.mirror.lasting_common(&self.committed));
+        }
+        let count = count.saturating_sub(ARCHIVE_AT / 4);
+        if count >= ARCHIVE_AT / 2 && self.archive.extend(&self.committed[..count]) {
+            self.replace_prefix(count, &[self.committed[count - 1].as_prefix()]);
+        }
+    }
+
+    fn restore_archive(&mut self) {
+        let batches = self.archive.restore();
+        if !batches.is_empty() {
+            self.replace_prefix(1, &batches);
+        }
+    }
+
+    fn replace_prefix(&mut self, count: usize, prefix: &[Batch]) {
+        self.committed.splice(..count, prefix.iter().cloned());
+        for voter in self.nodes.values_mut() {
+            voter.mirror.replace_prefix(count, prefix);
+        }
     }
 
     fn set_role<'a>(&mut self, scene: &Scene<'_>, fact: &'a QuorumRoleChanged) -> QuorumRoleChange<'a> {
@@ -293,9 +345,12 @@ impl Quorum {
             scene.note(&mut self.notes, noted);
             // From now on its log decides what is committed, unless it counted its votes after a later epoch had committed.
             let held = voter.mirror.common(&self.committed);
-            if self.committed_in.get(held).is_some_and(|of| *of <= epoch) {
-                self.committed_in.truncate(held);
-                missing = self.committed.drain(held..).next().map(|batch| batch.base);
+            if let Some(first) = self.committed.get(held).map(|batch| batch.base)
+                && self.committed_in.at(first.0 as usize) <= epoch
+            {
+                self.committed_in.truncate(first.0 as usize);
+                self.committed.truncate(held);
+                missing = Some(first);
             }
         } else if let Some(leader) = leader {
             self.leaders.entry(epoch).or_insert(leader);
@@ -308,13 +363,15 @@ impl Quorum {
     }
 }
 
-/// Extends what is committed with the batches of `log` below `to`, if it continues them.
-fn commit(committed: &mut Vec<Batch>, log: &Mirror, to: Offset) {
-    if log.shares(committed, committed.len()) {
-        committed.extend_from_slice(
-            log.batches()
-                .get(committed.len()..count_below(log.batches(), to))
-                .unwrap_or(&[]),
-        );
+/// Extends what is committed with the voter's batches below `to`, if its log continues it.
+fn commit(committed: &mut Vec<Batch>, committed_in: &mut PackedVec<LeaderEpoch>, voter: &Voter, to: Offset) {
+    let log = voter.mirror.batches();
+    if voter.mirror.shares(committed, committed.len()) {
+        for batch in log.get(committed.len()..count_below(log, to)).unwrap_or(&[]) {
+            committed.push(batch.clone());
+            while committed_in.len() < batch.next.0 as usize {
+                committed_in.push(voter.epoch);
+            }
+        }
     }
 }

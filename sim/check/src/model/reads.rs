@@ -284,7 +284,7 @@ fn observe(ledger: &mut Ledger, record: &PolledRecord) -> bool {
 
 impl Partition {
     /// The committed records between two offsets that a consumer must receive.
-    pub fn due(&self, from: Offset, to: Offset, isolation: IsolationLevel) -> impl Iterator<Item = &Committed> {
+    pub fn due(&self, from: Offset, to: Offset, isolation: IsolationLevel) -> impl Iterator<Item = Committed> {
         let ledger = &self.ledger;
         let may_be_aborted = move |offset: Offset| {
             isolation == IsolationLevel::ReadCommitted
@@ -325,7 +325,7 @@ impl Partition {
     }
 
     /// What a consumer at this position has still to get, and can get now.
-    fn rest(&self, position: Offset, isolation: IsolationLevel) -> impl Iterator<Item = &Committed> {
+    fn rest(&self, position: Offset, isolation: IsolationLevel) -> impl Iterator<Item = Committed> {
         let (ledger, next) = (&self.ledger, position.max(self.deleted_below));
         let end = match isolation {
             IsolationLevel::ReadUncommitted => ledger.end(),

@@ -157,7 +157,7 @@ impl Partition {
     }
 
     /// Which replicas answer for a committed batch, and since when. Once some have been dropped, those that were left do.
-    pub fn keepers(&self, commit: &Commit) -> Commit {
+    pub fn keepers(&self, commit: Commit) -> Commit {
         match (self.moves.handover, &self.state) {
             (Some(handover), _) if commit.at < handover.at => handover,
             // Its leader may not have known yet.
@@ -165,7 +165,7 @@ impl Partition {
                 at: commit.at,
                 isr: commit.isr.within(state.replicas),
             },
-            _ => *commit,
+            _ => commit,
         }
     }
 }

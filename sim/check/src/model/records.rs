@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::RecordBatch;
+use broker_core::row;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
 use sim_history::sparse::SparseVec;
@@ -52,6 +53,15 @@ pub(crate) struct Committed {
     pub stage: Stage,
 }
 
+row!(struct Committed { uid, fingerprint, epoch, visible, is_probe, is_removed, observed, status, stage });
+row!(
+    enum Stage {
+        Committed,
+        Placed,
+        Forgotten,
+    }
+);
+
 /// How far the checks have got with a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
@@ -80,9 +90,9 @@ impl Records {
     }
 
     #[inline]
-    pub fn at(&self, offset: Offset) -> Option<&Committed> {
+    pub fn at(&self, offset: Offset) -> Option<Committed> {
         let is_within = self.start <= offset && offset < self.end();
-        is_within.then(|| self.kept.get(offset.0 as usize).unwrap_or(&FORGOTTEN))
+        is_within.then(|| self.kept.get(offset.0 as usize).unwrap_or(FORGOTTEN))
     }
 
     /// The record at `offset`, unless it was forgotten.
@@ -92,12 +102,12 @@ impl Records {
     }
 
     /// The records from the offset `from` up to `to`.
-    pub fn between(&self, from: Offset, to: Offset) -> impl Iterator<Item = &Committed> + Clone {
+    pub fn between(&self, from: Offset, to: Offset) -> impl Iterator<Item = Committed> + Clone {
         (from.0..to.0).map_while(|offset| self.at(Offset(offset)))
     }
 
     /// The records that were not forgotten, with their offsets.
-    pub fn kept(&self) -> impl Iterator<Item = (Offset, &Committed)> {
+    pub fn kept(&self) -> impl Iterator<Item = (Offset, Committed)> {
         self.kept.iter().map(|(offset, record)| (Offset(offset as i64), record))
     }
 
@@ -163,7 +173,7 @@ impl Committed {
 
 /// The number of these records, without probes, and how a finding counts them. Forgotten records cannot be told apart,
 /// so they count again in each finding.
-pub(crate) fn tally<'a>(records: impl Iterator<Item = &'a Committed>) -> (u64, Count) {
+pub(crate) fn tally(records: impl Iterator<Item = Committed>) -> (u64, Count) {
     let mut uids = Vec::new();
     let mut forgotten = 0;
     for record in records.filter(|record| !record.is_probe) {

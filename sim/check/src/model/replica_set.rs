@@ -1,8 +1,12 @@
 //! Sets of the replicas of one partition.
 
+use broker_core::row;
+
 /// Some replicas of one partition, by their place in [`Partition::replicas`](crate::model::Partition::replicas).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ReplicaSet(u64);
+
+row!(newtype ReplicaSet);
 
 impl FromIterator<usize> for ReplicaSet {
     fn from_iter<I: IntoIterator<Item = usize>>(slots: I) -> ReplicaSet {

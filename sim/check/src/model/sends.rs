@@ -5,7 +5,9 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker_core::config::{Library, ProducerConfig};
+use broker_core::packed_vec::{Row, Values};
 use broker_core::protocol::{Acks, ErrorCode};
+use broker_core::row;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicName};
 use reports::record::Totals;
@@ -86,7 +88,8 @@ struct Topic {
     forgotten: u64,
 }
 
-/// One send. It fits in a cache line: a long trial has millions, and reads them again at its end.
+/// One send.
+#[derive(Clone, Copy)]
 pub(crate) struct Send {
     /// Its record.
     pub uid: Uid,
@@ -110,7 +113,10 @@ pub(crate) struct Send {
     location: Option<(NonZeroU32, u32)>,
 }
 
-const _: () = assert!(size_of::<Send>() <= 64);
+// The records of one batch can lie far apart, so a large window of sends changes at a time.
+row!(struct Send {
+    uid, program, topic, fingerprint, payload, has_key, is_probe, invoked, outcome, location,
+}, plain_rows = 1 << 16);
 
 impl Send {
     /// The partition's index and the offset at which it is committed at the end.
@@ -146,6 +152,30 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
+impl Row for Outcome {
+    #[inline]
+    fn write(self, values: &mut Vec<i64>) {
+        let row = match self {
+            Outcome::Pending => (0u8, ((0, 0), ErrorCode::None)),
+            Outcome::Ok(ack, nth) => (1, ((ack, nth), ErrorCode::None)),
+            Outcome::Failed(error) => (2, ((0, 0), error)),
+            Outcome::Unknown => (3, ((0, 0), ErrorCode::None)),
+        };
+        row.write(values);
+    }
+
+    #[inline]
+    fn read(values: &mut Values<'_>) -> Outcome {
+        let (variant, ((ack, nth), error)) = Row::read(values);
+        match variant {
+            0u8 => Outcome::Pending,
+            1 => Outcome::Ok(ack, nth),
+            2 => Outcome::Failed(error),
+            _ => Outcome::Unknown,
+        }
+    }
+}
+
 /// What a program got for a send that took effect.
 #[derive(Clone, Copy)]
 pub(crate) struct Ack {
@@ -159,6 +189,8 @@ pub(crate) struct Ack {
     pub acks: Acks,
 }
 
+row!(struct Ack { at, partition, offset, acks });
+
 impl Sends {
     /// No sends yet.
     pub fn new(contract: &Contract) -> Sends {
@@ -168,11 +200,9 @@ impl Sends {
             is_recreated: false,
             forgotten: 0,
         });
-        let mut sends = SparseVec::default();
-        sends.tail_mut().reserve(expected(contract));
         Sends {
             by_uid: SparseVec::default(),
-            sends,
+            sends: SparseVec::default(),
             last_forgotten: None,
             acks: SparseVec::default(),
             totals: Totals::default(),
@@ -223,7 +253,7 @@ impl Sends {
     }
 
     /// Whether the producer of a send takes the sequence numbers of failed attempts back.
-    pub fn returns_sequences(&self, send: &Send) -> bool {
+    pub fn returns_sequences(&self, send: Send) -> bool {
         Habit::ReturnsSequences.is_of(self.library_of(self.nodes[send.program as usize]))
             && !self.transactions.contains_key(&send.uid)
     }
@@ -300,11 +330,11 @@ impl Sends {
     }
 
     /// What the program got for a send, if that took effect.
-    pub fn ack(&self, send: &Send) -> Option<Ack> {
+    pub fn ack(&self, send: Send) -> Option<Ack> {
         let Outcome::Ok(ack, nth) = send.outcome else {
             return None;
         };
-        let ack = self.acks[ack as usize];
+        let ack = self.acks.at(ack as usize);
         let offset = ack.offset.map(|base| base.plus(nth.into()));
         Some(Ack { offset, ..ack })
     }
@@ -341,20 +371,21 @@ impl Sends {
 
     /// A send ended; `add` counts it for its client.
     #[inline]
-    fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, &Send)) {
+    fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, Send)) {
         let Some(place) = self.place_of(uid) else { return };
-        let send = &mut self.sends[place];
+        let send = self.sends.at_mut(place);
         if !matches!(send.outcome, Outcome::Pending) {
             return;
         }
         self.pending -= 1;
         send.outcome = outcome;
+        let send = *send;
         let is_healed = self.healed.is_some_and(|healed| send.invoked >= healed);
         if !send.is_probe {
             match outcome {
                 Outcome::Ok(ack, _) => {
                     self.totals.acked += 1;
-                    self.promised += u64::from(self.acks[ack as usize].acks != Acks::None);
+                    self.promised += u64::from(self.acks.at(ack as usize).acks != Acks::None);
                 }
                 Outcome::Failed(_) => self.totals.failed += 1,
                 Outcome::Unknown => self.totals.unknown += 1,
@@ -382,14 +413,14 @@ impl Sends {
     /// A send ended that began after the heal.
     #[cold]
     fn ended_after_heal(&mut self, place: usize) {
-        let send = &self.sends[place];
+        let send = self.sends.at(place);
         let node = self.nodes[send.program as usize];
         if self.loads.contains_key(&node) {
             // Where a failed send went to is not known: each partition must be reached then.
             let (at, topic) = ((node, send.topic), &self.topics[send.topic as usize]);
             if let Outcome::Ok(ack, _) = send.outcome {
                 let reached = self.reached.entry(at).or_default();
-                reached.insert(self.acks[ack as usize].partition);
+                reached.insert(self.acks.at(ack as usize).partition);
                 if reached.len() >= topic.partitions {
                     self.unreached.remove(&at);
                 }
@@ -407,16 +438,16 @@ impl Sends {
     /// The place in [`Sends::sends`] of the send of this name.
     pub fn place_of(&self, uid: Uid) -> Option<usize> {
         let place = self.by_uid.get(usize::try_from(uid.0).ok()?)?;
-        (*place as usize).checked_sub(1)
+        (place as usize).checked_sub(1)
     }
 
     /// The send of this name.
-    pub fn find(&self, uid: Uid) -> Option<&Send> {
-        Some(&self.sends[self.place_of(uid)?])
+    pub fn find(&self, uid: Uid) -> Option<Send> {
+        Some(self.sends.at(self.place_of(uid)?))
     }
 
     /// When the record of a send was offered.
-    pub fn offered(&self, send: &Send) -> SimTime {
+    pub fn offered(&self, send: Send) -> SimTime {
         self.overdue.get(&send.uid).copied().unwrap_or(send.invoked.time)
     }
 
@@ -430,12 +461,12 @@ impl Sends {
             move |index| forgotten.next_if_eq(&index).is_none()
         };
         self.keys.retain_below(last + 1, others());
-        let acks_end = self.sends[*last].ack_index().unwrap_or(0);
+        let acks_end = self.sends.at(*last).ack_index().unwrap_or(0);
         let mut is_other = others();
         self.sends.retain_below(last + 1, |index, send| {
             let is_kept = is_other(index);
             if !is_kept {
-                self.by_uid[send.uid.0 as usize] = u32::MAX;
+                *self.by_uid.at_mut(send.uid.0 as usize) = u32::MAX;
                 self.topics[send.topic as usize].forgotten += 1;
                 self.last_forgotten = self.last_forgotten.max(Some(send.uid));
             }
@@ -450,7 +481,7 @@ impl Sends {
 
     /// Forgets the acks below the index `end` whose sends are all forgotten.
     fn forget_acks(&mut self, end: usize) {
-        let acks = self.sends.values().filter_map(Send::ack_index);
+        let acks = self.sends.values().filter_map(|send| send.ack_index());
         let used = BTreeSet::from_iter(acks.filter(|ack| *ack < end));
         self.acks.retain_below(end, |ack, _| used.contains(&ack));
     }
@@ -476,7 +507,7 @@ impl Sends {
     }
 
     /// Every send to these topics.
-    pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = &Send> {
+    pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = Send> {
         let wanted: Vec<u32> = topics.iter().filter_map(|topic| self.topic_index(topic)).collect();
         let sends = (!wanted.is_empty()).then(|| self.sends.values());
         sends
@@ -506,7 +537,7 @@ impl Sends {
     }
 
     /// The name of a topic that something was sent to.
-    pub fn topic(&self, send: &Send) -> &TopicName {
+    pub fn topic(&self, send: Send) -> &TopicName {
         self.topic_at(send.topic)
     }
 
@@ -521,7 +552,7 @@ impl Sends {
     }
 
     /// The record of a send, for people: its uid, its key if it has one, how its payload begins if that is text.
-    pub fn record(&self, send: &Send) -> String {
+    pub fn record(&self, send: Send) -> String {
         let uid = send.uid.0;
         let key = self
             .place_of(send.uid)
@@ -537,7 +568,7 @@ impl Sends {
     }
 
     /// Who made a send, for people.
-    pub fn sender<'a>(&self, send: &Send, nodes: &'a Nodes) -> Named<'a> {
+    pub fn sender<'a>(&self, send: Send, nodes: &'a Nodes) -> Named<'a> {
         nodes.named(self.nodes[send.program as usize])
     }
 
@@ -553,7 +584,7 @@ impl Sends {
     }
 
     /// The sends that have not ended, of one node or of all.
-    pub fn pending_sends(&self, node: Option<NodeId>) -> impl Iterator<Item = &Send> {
+    pub fn pending_sends(&self, node: Option<NodeId>) -> impl Iterator<Item = Send> {
         let programs = self.nodes.iter().zip(&self.open);
         let programs = programs.filter(move |(of, _)| node.is_none_or(|node| node == **of));
         let sends = programs.flat_map(|(_, open)| open.iter().filter_map(|index| self.sends.get(*index as usize)));
@@ -561,12 +592,12 @@ impl Sends {
     }
 
     /// Whether its program does nothing but send, and leaves partitions to its producer.
-    pub fn is_of_load(&self, send: &Send) -> bool {
+    pub fn is_of_load(&self, send: Send) -> bool {
         self.loads.contains_key(&self.nodes[send.program as usize])
     }
 
     /// How far its timestamp may be behind its sender's clock, if that is a load.
-    pub fn behind(&self, send: &Send) -> Option<Duration> {
+    pub fn behind(&self, send: Send) -> Option<Duration> {
         self.loads.get(&self.nodes[send.program as usize]).copied()
     }
 
@@ -575,13 +606,13 @@ impl Sends {
         let Some((healed, oldest)) = self.healed.zip(self.oldest_pending()) else {
             return false;
         };
-        let send = &self.sends[oldest];
+        let send = self.sends.at(oldest);
         let since = send.invoked.time.0.saturating_sub(healed.time.0);
         since > by.as_nanos() as u64 && self.is_of_load(send)
     }
 
     /// What the configuration of its producer promises of a send.
-    pub fn promise(&self, send: &Send) -> Option<SendPromise> {
+    pub fn promise(&self, send: Send) -> Option<SendPromise> {
         self.promise_of(self.nodes[send.program as usize])
     }
 
@@ -603,7 +634,7 @@ impl Sends {
     /// The loads that cannot send although everything is healed, for people.
     pub fn unreached<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (String, usize)> + 'a {
         self.unreached.iter().map(move |((node, _), place)| {
-            let send = &self.sends[*place];
+            let send = self.sends.at(*place);
             let how = match send.outcome {
                 Outcome::Failed(error) => format!("failed with {}", error_text(error)),
                 _ => "ended with an unknown outcome".to_owned(),
@@ -648,13 +679,6 @@ fn loads(contract: &Contract, names: &SortedMap<NodeId, String>) -> SortedMap<No
         .iter()
         .filter_map(|(node, name)| Some((*node, behind(name)?)))
         .collect()
-}
-
-/// About how many records the producers will send, so that the list of them need not be moved as it grows.
-fn expected(contract: &Contract) -> usize {
-    let of_group = |group: &ProducerGroup| group.records(core::time::Duration::ZERO, contract.duration);
-    let records: f64 = contract.producers.iter().map(of_group).sum();
-    (records * 1.1).min(1e6) as usize
 }
 
 #[cfg(test)]

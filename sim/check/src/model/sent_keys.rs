@@ -1,7 +1,5 @@
 //! The key of every send.
 
-use core::ops::Range;
-
 use sim_history::sparse::SparseVec;
 
 /// Keys side by side, by the indexes of their sends; a send without one has no bytes. Equal keys are not shared: a
@@ -9,20 +7,22 @@ use sim_history::sparse::SparseVec;
 #[derive(Default)]
 pub(crate) struct SentKeys {
     bytes: Vec<u8>,
-    ranges: SparseVec<Range<usize>>,
+    /// The position and the length of each key.
+    ranges: SparseVec<(usize, usize)>,
 }
 
 impl SentKeys {
     /// Adds the key of the next send.
     pub fn push(&mut self, key: &[u8]) {
-        self.ranges.push(self.bytes.len()..self.bytes.len() + key.len());
+        self.ranges.push((self.bytes.len(), key.len()));
         self.bytes.extend_from_slice(key);
     }
 
     /// The key of the send with this index.
     #[inline]
     pub fn get(&self, send: usize) -> &[u8] {
-        &self.bytes[self.ranges[send].clone()]
+        let (start, len) = self.ranges.at(send);
+        &self.bytes[start..start + len]
     }
 
     pub fn bytes(&self) -> usize {
@@ -33,11 +33,11 @@ impl SentKeys {
     pub fn retain_below(&mut self, end: usize, mut keep: impl FnMut(usize) -> bool) {
         self.ranges.retain_below(end, |send, _| keep(send));
         let mut used = 0;
-        for range in self.ranges.values_mut() {
-            self.bytes.copy_within(range.clone(), used);
-            *range = used..used + range.len();
-            used = range.end;
-        }
+        self.ranges.update_all(|(start, len)| {
+            self.bytes.copy_within(start..start + len, used);
+            used += len;
+            (used - len, len)
+        });
         self.bytes.truncate(used);
     }
 }

@@ -92,7 +92,7 @@ impl Model {
 impl Model {
     /// Whether a send was acknowledged with the offset of another record of its producer, whose library reuses sequence
     /// numbers.
-    pub fn took_returned_sequence(&self, send: &Send) -> bool {
+    pub fn took_returned_sequence(&self, send: Send) -> bool {
         let Some(ack) = self.sends.ack(send).filter(|_| self.sends.returns_sequences(send)) else {
             return false;
         };

@@ -1,5 +1,6 @@
 //! The transactions of one committed log, as its batches and markers show them.
 
+use broker_core::packed_vec::{Row, Values};
 use broker_core::sorted::{SortedMap, partition_point_near_end};
 use broker_core::types::{Offset, ProducerEpoch, ProducerId};
 
@@ -23,6 +24,23 @@ impl Status {
     /// Whether the record has taken effect.
     pub fn is_effective(self) -> bool {
         matches!(self, Status::Plain | Status::COMMITTED)
+    }
+}
+
+impl Row for Status {
+    #[inline]
+    fn write(self, values: &mut Vec<i64>) {
+        values.push(match self {
+            Status::Plain => 0,
+            Status::Open => 1,
+            Status::COMMITTED => 2,
+            Status::ABORTED => 3,
+        });
+    }
+
+    #[inline]
+    fn read(values: &mut Values<'_>) -> Status {
+        [Status::Plain, Status::Open, Status::COMMITTED, Status::ABORTED][values.number() as usize]
     }
 }
 

@@ -3,6 +3,7 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{MetadataApplied, QuorumRole, ReplicaRole};
 use broker_core::types::{LeaderEpoch, Offset};
+use sim_history::sparse::SparseVec;
 
 use crate::model::{
     Append, Model, Quorum, QuorumRoleChange, Scene, Truncation, Voter, Watermark, chain, count_below, span,
@@ -15,7 +16,7 @@ use crate::verdict::Check;
 #[derive(Default)]
 pub(crate) struct LogMatching {
     /// The chain up to each entry that any log ever had.
-    chains: SortedMap<(LeaderEpoch, Offset), u64>,
+    chains: SortedMap<LeaderEpoch, SparseVec<Option<u64>>>,
 }
 
 impl Rule for LogMatching {
@@ -35,9 +36,13 @@ impl Rule for LogMatching {
             }
             _ => {}
         }
-        let entry = (batch.leader_epoch(), batch.base_offset());
+        let offset = batch.base_offset().0 as usize;
+        let chains = self.chains.entry(batch.leader_epoch());
+        let first = chains
+            .or_insert_with(|| SparseVec::starting_at(offset))
+            .get_or_fill(offset, None);
         let chain = chain(voter.mirror.batches());
-        if *self.chains.entry(entry).or_insert(chain) != chain {
+        if *first.get_or_insert(chain) != chain {
             violation!(scene, quorum, Check::Q3 => "logs differ below an entry that they share",
                 "appended {}, but another node has a different log up to there", span(batch));
         }

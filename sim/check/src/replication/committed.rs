@@ -168,7 +168,7 @@ impl IsrCompleteness {
             return;
         }
         let index = replica.mirror.common(&partition.ledger.batches);
-        let (missing, commit) = (&partition.ledger.batches[index], &partition.ledger.commits[index]);
+        let (missing, commit) = (&partition.ledger.batches[index], partition.ledger.commits.at(index));
         if replica.mirror.has_lost(missing.base) {
             return;
         }

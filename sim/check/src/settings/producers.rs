@@ -95,9 +95,9 @@ impl Rule for ProducerRetries {
             && partition.deleted.is_none()
             && let Some(config) = clients.producer(node).filter(|config| batch.attempts <= config.retries)
             && let Some((_, oldest)) = model.sends.oldest_of_each().find(|(producer, _)| *producer == node)
-            && !partition.is_damaged(Harm::SplitBatch.since(model.sends.sends[oldest].invoked.time))
+            && !partition.is_damaged(Harm::SplitBatch.since(model.sends.sends.at(oldest).invoked.time))
         {
-            let since = model.sends.sends[oldest].invoked.time;
+            let since = model.sends.sends.at(oldest).invoked.time;
             scene.observe_timer(DELIVERY, (node, since), shortest_delivery(config, batch.error), node);
         }
     }

@@ -94,7 +94,7 @@ impl ShareProcessing {
         let Some(send) = processing
             .uid
             .and_then(|uid| sends.place_of(uid))
-            .filter(|send| sends.sends[*send].has_key)
+            .filter(|send| sends.sends.at(*send).has_key)
         else {
             return;
         };
@@ -110,7 +110,7 @@ impl ShareProcessing {
             return;
         }
         let late = self.late.entry(share.group.clone()).or_default();
-        late.insert(sends.sends[send].uid, Cause::ShareGroup);
+        late.insert(sends.sends.at(send).uid, Cause::ShareGroup);
         let name = scene.name();
         let flaw = (Check::RetryKeyOrder, "records of one key were processed out of order");
         share.report(scene, model, offset, flaw, Clause::SharedPartition.into(), || {

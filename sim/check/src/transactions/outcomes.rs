@@ -89,7 +89,7 @@ fn check(scene: &mut Scene<'_>, model: &Model, transaction: &Transaction) {
 /// Whether a part is in no log, and that is not a lost write. On the wire, a refused batch may be sent again as another.
 fn is_missing(model: &Model, part: &Part<'_>) -> bool {
     let is_unacked = match part.content {
-        Content::Record(send) => !matches!(model.sends.sends[send].outcome, Outcome::Ok(..)),
+        Content::Record(send) => !matches!(model.sends.sends.at(send).outcome, Outcome::Ok(..)),
         Content::Offset(sent) => {
             model.find(sent.partition).is_some() && !model.may_be_confused(sent.partition, sent.at.time)
         }

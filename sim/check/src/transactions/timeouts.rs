@@ -80,7 +80,7 @@ fn report(scene: &mut Scene<'_>, model: &Model, expired: &[(&Transaction, &Write
         .earlier(abort.at)
         .rule_counting(check, ruling, shape, &Notes::default(), Count::Plus(count), || {
             let sends = expired.iter().flat_map(|(transaction, _)| &transaction.sends);
-            let acked = sends.filter(|send| model.sends.ack(&model.sends.sends[**send]).is_some());
+            let acked = sends.filter(|send| model.sends.ack(model.sends.sends.at(**send)).is_some());
             let text = format!(
                 "{count} of the {} of {} outlasted transaction.timeout.ms ({}), and the coordinator aborted {}",
                 counted(own().count() as u64, "transaction"),

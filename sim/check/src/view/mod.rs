@@ -118,7 +118,7 @@ impl<'a> View<'a> {
         open
     }
 
-    fn if_open(self, send: &'a Send) -> Option<OpenSend<'a>> {
+    fn if_open(self, send: Send) -> Option<OpenSend<'a>> {
         if send.outcome != Outcome::Pending || send.is_probe {
             return None;
         }

@@ -6,8 +6,18 @@ use std::path::Path;
 use broker_core::config::TOPIC_SYNONYMS;
 use sim_check::inspect::topic_key;
 
-/// The modules of the core that define what the checks observe. The others are its behaviour.
-const DATA_MODULES: [&str; 7] = ["config", "digest", "machine", "protocol", "sorted", "trace", "types"];
+/// The modules of the core that define what the checks observe, or hold data. The others are its behaviour.
+const DATA_MODULES: [&str; 9] = [
+    "config",
+    "digest",
+    "machine",
+    "packed_vec",
+    "protocol",
+    "row",
+    "sorted",
+    "trace",
+    "types",
+];
 
 /// The parts of those modules that decide something for a broker or a client.
 const DECISIONS: [&str; 15] = [

@@ -46,7 +46,7 @@ impl Stall for Owed {
                     Check::StalledProducer,
                     "a send waits although its topic has all of its leaders",
                 );
-                let send = &model.sends.sends[send];
+                let send = model.sends.sends.at(send);
                 let (record, topic) = (model.sends.record(send), model.sends.topic(send));
                 (kind, node, None, format!("the acknowledgement of {record} by {topic}"))
             }
@@ -149,7 +149,7 @@ impl Rule for ClientStalls {
 
 impl Survey<'_, '_, Owed> {
     fn producer(&mut self, node: NodeId, oldest: usize) {
-        let (model, send) = (self.model, &self.model.sends.sends[oldest]);
+        let (model, send) = (self.model, self.model.sends.sends.at(oldest));
         let (Some(config), Some(client)) = (model.wire.clients.producer(node), model.wire.clients.get(node)) else {
             return;
         };

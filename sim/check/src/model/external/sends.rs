@@ -182,7 +182,7 @@ impl Model {
     }
 
     /// Says so if a send was acknowledged as the duplicate of another batch with the same sequence number.
-    pub fn reused_sequence(&self, nodes: &Nodes, send: &Send, ack: Ack) -> Option<Line> {
+    pub fn reused_sequence(&self, nodes: &Nodes, send: Send, ack: Ack) -> Option<Line> {
         let sends = Some(&self.external.sends).filter(|sends| !sends.batches.is_empty())?;
         let stored = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid?;
         let (batch, other) = (sends.batch_of(send.uid), sends.batch_of(stored));

@@ -3,6 +3,7 @@
 use core::ops::Range;
 
 use broker_core::config::IsolationLevel;
+use broker_core::row;
 use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_history::sparse::SparseVec;
@@ -62,6 +63,9 @@ pub(crate) struct Mark {
     /// The last attempt failed, and its worker has said that it will try again.
     awaits_retry: bool,
 }
+
+row!(struct Mark { uid, node, stint, attempt, ended, flags, awaits_retry });
+row!(newtype Flags);
 
 impl Mark {
     /// Whether this attempt follows the failed one, so that the record need not have been delivered again.
@@ -127,7 +131,7 @@ impl Progress {
         (self.jumps.last()?.end == position).then_some(position)
     }
 
-    pub fn marks(&self) -> impl Iterator<Item = &Mark> {
+    pub fn marks(&self) -> impl Iterator<Item = Mark> {
         self.marks.values()
     }
 
@@ -150,7 +154,7 @@ impl Progress {
     }
 
     /// The mark at an offset, whichever record it is of.
-    pub fn mark(&self, offset: Offset) -> Option<&Mark> {
+    pub fn mark(&self, offset: Offset) -> Option<Mark> {
         self.marks.get(usize::try_from(offset.0).ok()?)
     }
 
@@ -269,7 +273,7 @@ impl Work {
 
     /// The mark of this very record.
     #[inline]
-    pub fn mark(&self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Option<&Mark> {
+    pub fn mark(&self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Option<Mark> {
         self.of(partition)?.mark(offset).filter(|mark| mark.uid == uid)
     }
 

@@ -56,7 +56,7 @@ impl Part<'_> {
     pub fn describe(&self, model: &Model) -> String {
         match (&self.content, self.stored) {
             (Content::Record(send), stored) => {
-                let record = model.sends.record(&model.sends.sends[*send]);
+                let record = model.sends.record(model.sends.sends.at(*send));
                 let at =
                     stored.map(|(log, offset, _)| format!(" at offset {offset} of {}", model.partitions[log].label));
                 record + &at.unwrap_or_default()
@@ -86,7 +86,7 @@ impl Transaction {
             |(log, offset): (usize, Offset)| Some((log, offset, model.partitions[log].ledger.at(offset)?.status));
         let records = self.sends.iter().map(move |send| Part {
             content: Content::Record(*send),
-            stored: model.sends.sends[*send].location().and_then(stored),
+            stored: model.sends.sends.at(*send).location().and_then(stored),
         });
         let offsets = self.offsets.iter().map(move |sent| {
             // Under version 1 the next transaction may send the same offset with the same epoch.

@@ -142,7 +142,7 @@ impl Model {
         let sends = transaction
             .sends
             .iter()
-            .filter_map(|send| self.sends.lost.get(&self.sends.sends[*send].uid));
+            .filter_map(|send| self.sends.lost.get(&self.sends.sends.at(*send).uid));
         let offsets = self
             .offset_writes_by(transaction)
             .filter(|write| !write.is_committed(self));
@@ -190,7 +190,11 @@ impl Model {
 
     /// A producer requests a commit only after all of its sends have succeeded.
     fn may_have_requested(&self, transaction: &Transaction, decision: Decision, by: At) -> bool {
-        let is_acked = |send: &usize| self.sends.ack(&self.sends.sends[*send]).is_some_and(|ack| ack.at <= by);
+        let is_acked = |send: &usize| {
+            self.sends
+                .ack(self.sends.sends.at(*send))
+                .is_some_and(|ack| ack.at <= by)
+        };
         transaction.invoked(decision).is_some_and(|invoked| invoked <= by)
             && (decision == Decision::Abort || transaction.sends.iter().all(is_acked))
     }

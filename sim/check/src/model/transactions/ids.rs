@@ -61,7 +61,7 @@ impl Write {
     }
 
     /// How it was committed, if it is in the ledger.
-    pub fn commit<'a>(&self, log: &'a Partition) -> Option<&'a Commit> {
+    pub fn commit(&self, log: &Partition) -> Option<Commit> {
         let ledger = &log.ledger;
         let record = ledger.at(self.offset);
         record.filter(|record| record.epoch == self.coordinator_epoch)?;

@@ -93,7 +93,7 @@ impl Partition {
     /// When a leader appended the committed record at `offset`.
     pub fn appended_at(&self, offset: Offset) -> At {
         let index = self.ledger.count_below(offset);
-        let (epoch, committed) = (self.ledger.batches[index].epoch, self.ledger.commits[index].at);
+        let (epoch, committed) = (self.ledger.batches[index].epoch, self.ledger.commits.at(index).at);
         let append = self
             .appends_at(offset, Some(committed))
             .find(|append| append.epoch == epoch);

@@ -15,7 +15,7 @@ use crate::verdict::{Clause, Ruling};
 impl Model {
     /// Whether a transaction has sent records to a topic with a stranded partition.
     pub fn sends_to_stranded(&self, transaction: &Transaction) -> bool {
-        let mut sends = transaction.sends.iter().map(|send| &self.sends.sends[*send]);
+        let mut sends = transaction.sends.iter().map(|send| self.sends.sends.at(*send));
         sends.any(|send| self.is_topic_stranded(&self.sends.topic(send).0))
     }
 
@@ -64,7 +64,7 @@ impl Model {
     /// Java's producer gives the sequence numbers of a failed batch to later ones, even if that batch may be in the log.
     fn has_unknown_send(&self, transaction: &Transaction) -> bool {
         let mut sends = transaction.sends.iter();
-        sends.any(|send| self.sends.sends[*send].outcome == Outcome::Unknown)
+        sends.any(|send| self.sends.sends.at(*send).outcome == Outcome::Unknown)
     }
 
     /// Whether the producer of a transaction has kept its epoch after such a send. Under version 1 it does if the send fails
@@ -76,7 +76,7 @@ impl Model {
     }
 
     /// The ruling on a send that its leader took for a duplicate of an earlier batch with the same sequence numbers.
-    pub fn ruling_of_false_duplicate(&self, send: &Send) -> Option<Ruling> {
+    pub fn ruling_of_false_duplicate(&self, send: Send) -> Option<Ruling> {
         if self.took_returned_sequence(send) {
             return Some(Clause::ReturnedSequence.into());
         }
@@ -111,7 +111,11 @@ impl Model {
         let refused = Outcome::Failed(ErrorCode::OutOfOrderSequenceNumber);
         let all = self.transactions.begun.values().rev();
         all.filter(move |of| of.ended.is_some() && seen.insert(&of.id))
-            .filter(move |of| of.sends.iter().any(|send| self.sends.sends[*send].outcome == refused))
+            .filter(move |of| {
+                of.sends
+                    .iter()
+                    .any(|send| self.sends.sends.at(*send).outcome == refused)
+            })
             .filter(|of| self.may_reuse_sequences(of))
     }
 
