@@ -1,12 +1,11 @@
 //! G1: each leader epoch of the offsets topic has one coordinator, which replays its log before it responds.
 
-use std::collections::BTreeMap;
-
-use broker_core::protocol::{Compacted, RecordBatch};
+use broker_core::protocol::Compacted;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{CoordinatorLoaded, Event, ReplicaRole};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition};
 
+use super::written::Written;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::mirror::count_below;
@@ -17,8 +16,8 @@ use crate::verdict::Check;
 #[derive(Default)]
 pub(crate) struct Coordinators {
     of_epoch: SortedMap<(TopicPartition, LeaderEpoch), NodeId>,
-    /// What leaders wrote to the offsets topic, by partition, base offset and CRC.
-    written: BTreeMap<(PartitionIndex, Offset, u32), RecordBatch>,
+    /// What leaders wrote to the offsets topic.
+    written: SortedMap<PartitionIndex, Written>,
 }
 
 impl Rule for Coordinators {
@@ -27,9 +26,10 @@ impl Rule for Coordinators {
     #[inline]
     fn appended(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         if replica.partition.is_offsets_log() && append.role == ReplicaRole::Leader {
-            let (partition, batch) = (replica.partition.id.partition, append.batch);
             self.written
-                .insert((partition, batch.base_offset(), batch.crc()), batch.clone());
+                .entry(replica.partition.id.partition)
+                .or_default()
+                .insert(append.batch);
         }
     }
 
@@ -99,10 +99,9 @@ impl Coordinators {
         let batches = replica.map_or(&[][..], |replica| replica.mirror.batches());
         let batches = &batches[..count_below(batches, fact.end)];
         let mut state = Compacted::default();
+        let mut written = self.written.get(&fact.partition.partition).map(Written::reader);
         for batch in batches {
-            state
-                .take_in(self.written.get(&(fact.partition.partition, batch.base, batch.crc))?)
-                .ok()?;
+            state.take_in(&written.as_mut()?.get(batch.base, batch.crc)?).ok()?;
         }
         (batches.last().map_or(Offset::ZERO, |last| last.next) == fact.end).then(|| state.digest())
     }

@@ -31,6 +31,7 @@ pub(crate) mod removals;
 pub(crate) mod reprocessing;
 pub(crate) mod resets;
 pub(crate) mod skipping;
+mod written;
 
 use broker_core::types::{Offset, TopicPartition};
 
