@@ -488,6 +488,10 @@ impl Observer for Checks {
         self.nodes.disks.read(node, segments);
     }
 
+    fn wall_clock(&mut self, node: NodeId, period: history::ClockPeriod) {
+        self.nodes.clocks.observe(node, period.rate);
+    }
+
     fn overdue(&mut self, uid: history::Uid, due: history::SimTime) {
         self.model.sends.overdue.insert(uid, due);
     }

@@ -1,15 +1,23 @@
-//! What faults did to the clocks of each node.
+//! How the clocks of each node drift, and what faults did to them.
 
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
+use sim_history::clocks::FRACTION_BITS;
 
 use crate::history::{ClockChange, SimTime};
 
-/// The changes of each node's clocks, oldest first. Most trials have none.
+/// The margins of the rules cover this much of a clock's own drift, in milliseconds.
+const COVERED_DRIFT: i64 = 50;
+
 #[derive(Default)]
-pub(crate) struct Clocks(SortedMap<NodeId, Vec<Period>>);
+pub(crate) struct Clocks {
+    /// The changes of each node's clocks, oldest first. Most trials have none.
+    changes: SortedMap<NodeId, Vec<Period>>,
+    /// What each node's clocks gain without a fault, as a fraction with [`FRACTION_BITS`] bits.
+    own_drifts: SortedMap<NodeId, i64>,
+}
 
 /// The time from one change to the next. Errors are in nanoseconds, rates in parts per million.
 #[derive(Clone, Copy, Default)]
@@ -33,7 +41,7 @@ impl Drift {
     }
 }
 
-/// How far faults have put a wall clock ahead and behind at most, in milliseconds. Neither is negative.
+/// How far faults, or the drift of a long trial, have put a wall clock ahead and behind at most, in milliseconds. Neither is negative.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ClockError {
     pub ahead: i64,
@@ -50,8 +58,15 @@ impl ClockError {
 }
 
 impl Clocks {
+    /// A node's wall clock runs at this rate from now on. Only its first rate is free of faults.
+    pub fn observe(&mut self, node: NodeId, rate: u64) {
+        self.own_drifts
+            .entry(node)
+            .or_insert(rate as i64 - (1 << FRACTION_BITS));
+    }
+
     pub fn changed(&mut self, now: SimTime, node: NodeId, change: ClockChange) {
-        let periods = self.0.entry(node).or_default();
+        let periods = self.changes.entry(node).or_default();
         let last = periods.last().copied().unwrap_or_default();
         let mut next = Period { from: now, ..last };
         next.wall.error = last.wall.error_after(now.since(last.from));
@@ -66,7 +81,7 @@ impl Clocks {
 
     /// How much time passed between two moments on the monotonic clock of `node`.
     pub fn elapsed(&self, node: NodeId, from: SimTime, until: SimTime) -> Duration {
-        let Some(periods) = self.0.get(&node).filter(|_| from < until) else {
+        let Some(periods) = self.changes.get(&node).filter(|_| from < until) else {
             return until.since(from);
         };
         let shown = |time: SimTime| {
@@ -80,7 +95,14 @@ impl Clocks {
     /// The largest errors of the wall clocks of `nodes` between two moments.
     pub fn error(&self, nodes: impl IntoIterator<Item = NodeId>, from: SimTime, until: SimTime) -> ClockError {
         let (mut ahead, mut behind) = (0, 0);
-        for periods in nodes.into_iter().filter_map(|node| self.0.get(&node)) {
+        let (mut gained, mut lost) = (0, 0);
+        for node in nodes {
+            // Nothing synchronises the clocks, so each can be off by seconds after a day.
+            let own_drift = self.own_drifts.get(&node).copied().unwrap_or(0);
+            let error = ((i128::from(until.0 / 1_000_000) * i128::from(own_drift)) >> FRACTION_BITS) as i64;
+            (gained, lost) = (gained.max(error - COVERED_DRIFT), lost.max(-error - COVERED_DRIFT));
+
+            let periods = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
             let ends = periods.iter().skip(1).map(|next| next.from).chain([until]);
             for (period, end) in periods.iter().zip(ends) {
                 if period.from > until || end < from {
@@ -92,6 +114,35 @@ impl Clocks {
                 }
             }
         }
-        ClockError { ahead, behind }
+        ClockError {
+            ahead: ahead + gained,
+            behind: behind + lost,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_is_off_by_its_own_drift_and_no_more() {
+        let mut clocks = Clocks::default();
+        // About 30 ppm, or 2,636 ms a day.
+        for (node, drift) in [(1, 1 << (FRACTION_BITS - 15)), (2, -1 << (FRACTION_BITS - 15)), (3, 0)] {
+            clocks.observe(NodeId(node), (1_u64 << FRACTION_BITS).strict_add_signed(drift));
+        }
+        let error = |node, hours| {
+            let error = clocks.error(
+                [NodeId(node)],
+                SimTime(0),
+                SimTime::after(Duration::from_secs_f64(hours * 3600.0)),
+            );
+            (error.ahead, error.behind)
+        };
+        assert_eq!(
+            [error(1, 0.25), error(1, 24.0), error(2, 24.0), error(3, 24.0)],
+            [(0, 0), (2_586, 0), (0, 2_587), (0, 0)]
+        );
     }
 }
