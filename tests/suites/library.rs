@@ -11,6 +11,7 @@ mod dependencies;
 mod endings;
 mod guarded;
 mod lag;
+mod long_trials;
 mod manual;
 mod modules;
 mod ordinary;

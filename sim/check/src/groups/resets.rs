@@ -1,12 +1,14 @@
 //! A consumer moves its position only for a true cause (unexplained-reset), and what a group misses by starting at the end
 //! is reported (poll-skip).
 
+use broker_core::config::AutoOffsetReset;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, PositionReset, ResetCause};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::offsets::valid_offsets;
 use super::show_offset;
+use crate::client_libraries::reset_policy;
 use crate::deadline::slack;
 use crate::history::PolledRecord;
 use crate::model::groups::Group;
@@ -176,7 +178,12 @@ fn report_skipped(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &Po
         .work
         .of(fact.partition)
         .map_or(Offset::ZERO, |progress| progress.reach());
-    let from = first_new.map_or(fact.to, |batch| batch.base.max(reach));
+    let mut from = first_new.map_or(fact.to, |batch| batch.base.max(reach));
+    let consumer = model.wire.clients.consumer(scene.node);
+    if consumer.is_some_and(|consumer| reset_policy(&consumer.config, fact.cause) == AutoOffsetReset::Earliest) {
+        // It passes the deleted records, which `deleted-unread` reports.
+        from = from.max(partition.deleted_below);
+    }
     let (skipped, count) = tally(partition.due(from, fact.to, group.work.isolation));
     let (node, records) = (scene.name(), Unit::Records.show(skipped));
     let shape = "a group without a committed offset skipped records";

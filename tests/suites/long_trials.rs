@@ -1,0 +1,96 @@
+//! Trials of hours and days. The checks pack what they know of old records, and still judge them.
+
+use sim::scenario::parse::parse;
+use sim::trial::{Outcome, Wanted};
+use sim::verdict::{Check, Finding, Word};
+
+fn run(text: &str) -> Outcome {
+    let scenario = parse("long", "long.toml", text).unwrap().scenario;
+    sim::trial::run(&scenario, 0, Wanted::default())
+}
+
+fn finding(outcome: &Outcome, check: Check) -> Option<&Finding> {
+    outcome.findings.kept().iter().find(|finding| finding.check == check)
+}
+
+/// The group is away until both its offsets and the records that it has not read have expired.
+fn returning_group(policy: &str) -> Outcome {
+    run(&format!(
+        r#"duration = "160s"
+topics = [{{ name = "orders", partitions = 1, config = {{ "retention.ms" = 30000 }} }}]
+producers = [{{ name = "shop", topic = "orders", rate = 1, stop = "40s" }}]
+workers = [{{ name = "billing", topics = ["orders"], consumer = {{ "auto.offset.reset" = "{policy}" }} }}]
+faults = [{{ at = "20s", for = "120s", stop = "client billing/1" }}]
+[cluster.config]
+"offsets.topic.num.partitions" = 1
+"offsets.retention.minutes" = 1
+"offsets.retention.check.interval.ms" = 5000
+"log.retention.check.interval.ms" = 5000
+"#
+    ))
+}
+
+#[test]
+fn a_reset_to_the_earliest_offset_is_not_blamed_for_deleted_records() {
+    let outcome = returning_group("earliest");
+    assert!(finding(&outcome, Check::DeletedUnread).is_some());
+    assert_eq!(finding(&outcome, Check::PollSkip).map(|skip| &skip.evidence), None);
+}
+
+#[test]
+fn a_reset_to_the_latest_offset_skips_records_even_if_they_are_deleted() {
+    assert!(finding(&returning_group("latest"), Check::PollSkip).is_some());
+}
+
+/// The metadata log gets two batches a second, so each fault meets an archive of several thousand.
+#[test]
+fn nodes_restart_and_start_empty_after_hours_of_metadata() {
+    let outcome = run(r#"duration = "150m"
+topics = [{ name = "orders", partitions = 1, config = { "min.insync.replicas" = 2 } }]
+producers = [{ name = "shop", topic = "orders", rate = 0.01 }]
+faults = [
+    { at = "40m", for = "20s", partition = [["controller"]] },
+    { at = "80m", for = "20s", power_loss = "controller" },
+    { at = "120m", for = "20s", wipe = "broker 1" },
+]
+"#);
+    assert_eq!(outcome.fired, [true; 3]);
+    assert_eq!(outcome.judgement.word, Word::Pass, "{:?}", outcome.verdict);
+}
+
+#[test]
+#[ignore = "takes half a minute"]
+fn a_day_passes_although_the_clocks_drift_apart() {
+    let outcome = run(r#"duration = "24h"
+topics = [{ name = "orders", partitions = 3 }]
+producers = [{ name = "shop", topic = "orders", rate = 0.01 }]
+workers = [{ name = "billing", topics = ["orders"] }]
+"#);
+    assert_eq!(outcome.judgement.word, Word::Pass, "{:?}", outcome.verdict);
+}
+
+#[test]
+#[ignore = "takes half a minute"]
+fn a_record_of_the_first_minute_that_is_lost_in_minute_25_has_its_witness() {
+    let outcome = run(r#"duration = "26m"
+forbid = ["lost-write"]
+topics = [
+    { name = "orders", partitions = 1, replication_factor = 1 },
+    { name = "clicks", partitions = 1, config = { "min.insync.replicas" = 2 } },
+]
+producers = [
+    { name = "shop", topic = "orders", rate = 100, stop = "50s" },
+    { name = "site", topic = "clicks", rate = 200 },
+]
+faults = [{ at = "25m", for = "10s", wipe = "leader of orders/0" }]
+"#);
+    assert_eq!(outcome.judgement.word, Word::Violation);
+    let loss = finding(&outcome, Check::LostWrite).unwrap();
+    let time_of = |words: &str| {
+        let line = loss.witness.iter().find(|line| line.contains(words));
+        let line = line.unwrap_or_else(|| panic!("no `{words}` in {:#?}", loss.witness));
+        line.split(' ').next().unwrap().parse::<f64>().unwrap()
+    };
+    assert!(time_of("shop/1 sent") < 60.0 && time_of("received the ack") < 60.0);
+    assert!(time_of("a fault began") >= 1_500.0);
+}
