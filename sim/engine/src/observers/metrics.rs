@@ -93,6 +93,8 @@ pub(crate) struct Gatherer {
     disks: SortedMap<NodeId, Stored>,
     /// The bytes that each broker has received and sent so far.
     network: SortedMap<NodeId, [Steps; 2]>,
+    /// The width of a bucket so far, if disks and network cards are only drawn.
+    hardware_bucket: Option<u64>,
     moves: Moves,
     throttles: SortedMap<NodeId, Throttle>,
     requests: Requests,
@@ -167,6 +169,7 @@ impl Gatherer {
             share_groups: SortedMap::new(),
             disks: SortedMap::new(),
             network: SortedMap::new(),
+            hardware_bucket: None,
             moves: Moves::default(),
             throttles: SortedMap::new(),
             requests: Requests::default(),
@@ -184,7 +187,14 @@ impl Gatherer {
     /// Unless the trial is drawn, it gathers only what [`Series::figures`] and these measures need.
     pub fn with_details(self, is_drawn: bool, measures: &[Measure]) -> Gatherer {
         let is_other_lag = |measure: &Measure| matches!(measure.quantity, Quantity::TimeLag | Quantity::OffsetLag);
+        let is_of_hardware = |measure: &Measure| {
+            matches!(
+                measure.quantity,
+                Quantity::Stored | Quantity::BytesIn | Quantity::BytesOut
+            )
+        };
         Gatherer {
+            hardware_bucket: (!measures.iter().any(is_of_hardware)).then_some(self.interval),
             is_detailed: is_drawn || !measures.is_empty(),
             is_drawn,
             has_all_lags: is_drawn || measures.iter().any(is_other_lag),

@@ -5,8 +5,8 @@ use broker_core::trace::{self, Event, StartCause};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_check::view::View;
 
-use super::Gatherer;
 use super::steps::Steps;
+use super::{Gatherer, Metrics};
 use crate::history::{
     At, Entry, Environment, Link, PolledRecord, SendFailed, SendUnknown, SendsOk, SimTime, Sought, Traffic, What,
 };
@@ -32,15 +32,29 @@ impl Gatherer {
     }
 
     pub fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
+        let time = self.hardware_time(at.time);
         let stored = self.disks.entry(node).or_default();
-        stored.bytes.set(at.time, bytes as i64);
-        stored.segments.set(at.time, segments as i64);
+        stored.bytes.set(time, bytes as i64);
+        stored.segments.set(time, segments as i64);
     }
 
     pub fn carried(&mut self, at: At, node: NodeId, received: u64, sent: u64) {
+        let time = self.hardware_time(at.time);
         let totals = self.network.entry(node).or_default();
-        totals[0].set(at.time, received as i64);
-        totals[1].set(at.time, sent as i64);
+        totals[0].set(time, received as i64);
+        totals[1].set(time, sent as i64);
+    }
+
+    /// When a change of a disk or a network card counts. They change all the time, even in an idle cluster, so only the
+    /// end of each bucket is kept unless a measure reads them. Buckets only grow, by doubling.
+    fn hardware_time(&mut self, time: SimTime) -> SimTime {
+        let Some(width) = &mut self.hardware_bucket else {
+            return time;
+        };
+        while time.0 > *width * Metrics::MAX_BUCKETS as u64 {
+            *width *= 2;
+        }
+        SimTime(time.0.next_multiple_of(*width))
     }
 
     pub fn fact(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {

@@ -1,5 +1,7 @@
 //! The times that one program took for the records of a topic.
 
+use broker_core::packed_vec::PackedVec;
+
 use super::steps::SECOND;
 use crate::history::SimTime;
 
@@ -13,7 +15,7 @@ const BATCH: usize = 1 << 17;
 /// Times in the order in which they ended.
 #[derive(Default)]
 pub(super) struct Samples {
-    times: Vec<Time>,
+    times: PackedVec<Time>,
     /// The number of leading times that are merged.
     merged: usize,
 }
@@ -29,10 +31,14 @@ pub struct Time {
     pub count: u64,
 }
 
+broker_core::row!(struct Time { at, nanos, count });
+
 impl Samples {
     /// Adds times that ended at `at`.
     pub fn extend(&mut self, at: SimTime, nanos: impl Iterator<Item = u64>) {
-        self.times.extend(nanos.map(|nanos| Time { at, nanos, count: 1 }));
+        self.times
+            .tail_mut()
+            .extend(nanos.map(|nanos| Time { at, nanos, count: 1 }));
         let limit = if self.merged == 0 { EXACT } else { self.merged + BATCH };
         if self.times.len() > limit {
             self.merge();
@@ -40,28 +46,30 @@ impl Samples {
     }
 
     pub fn into_times(self) -> Vec<Time> {
-        self.times
+        self.times.iter().collect()
     }
 
     /// Rounds up, so that merging never makes a time keep an upper bound.
     #[cold]
     fn merge(&mut self) {
-        let mut unmerged = self.times.split_off(self.merged);
+        let mut unmerged = Vec::from_iter(self.times.range(self.merged..self.times.len()));
+        let mut merged = Vec::new();
         for second in unmerged.chunk_by_mut(|a, b| a.at.0.div_ceil(SECOND) == b.at.0.div_ceil(SECOND)) {
             second.sort_unstable_by_key(|time| (time.nanos, time.at));
             let mut rest = &*second;
             while let Some(shortest) = rest.first() {
                 let count = rest.partition_point(|time| time.nanos - shortest.nanos <= shortest.nanos / PRECISION);
-                self.times.push(Time {
+                merged.push(Time {
                     count: count as u64,
                     ..rest[count - 1]
                 });
                 rest = &rest[count..];
             }
         }
-        self.times[self.merged..].sort_by_key(|time| time.at);
+        merged.sort_by_key(|time| time.at);
+        self.times.truncate(self.merged);
+        self.times.tail_mut().extend(merged);
         self.merged = self.times.len();
-        self.times.shrink_to(2 * (self.merged + BATCH));
     }
 }
 

@@ -102,7 +102,7 @@ impl Recorder {
 
     /// Adds the messages that never arrived, the findings and the logged lines, and sorts the items.
     fn complete(&mut self, record: &RunRecord, end: At) {
-        let lost = core::mem::take(&mut self.in_flight).into_values();
+        let lost = core::mem::take(&mut self.in_flight).into_iter().flatten();
         let lost = lost.filter(|message| message.sent.time + IN_FLIGHT < end.time);
         self.items.extend(lost.map(|message| Item {
             at: message.sent,

@@ -364,6 +364,11 @@ fn partition_of_entry(what: &What) -> Option<TopicPartition> {
 }
 
 impl Message {
+    /// Whether it is this request of the link's client, or its response.
+    pub fn is(&self, link: Link, id: RequestId, is_response: bool) -> bool {
+        self.id == id && self.link.client == link.client && self.is_response() == is_response
+    }
+
     pub fn is_response(&self) -> bool {
         match &self.content {
             Content::Request(_) => false,

@@ -17,7 +17,7 @@ mod select;
 mod transactions;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use broker_core::machine::RequestId;
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -26,7 +26,7 @@ use broker_core::types::{NodeId, Offset};
 use reports_html::timeline::Kind;
 
 use crate::history::{At, Entry, Exchange, ExchangeStep, Link, Observer, Printed, SentRecord, SimTime, Traffic, What};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, cost};
 use crate::traced::Line;
 use crate::units::duration;
 use crate::verdict::Finding;
@@ -38,6 +38,10 @@ use transactions::Transactions;
 
 /// About how many bytes of routine events are held before those far from findings and faults are dropped.
 const MEMORY: u64 = 96 << 20;
+/// The same in a long trial, which needs the memory for its logs. It still holds more events than a report shows.
+const LONG_TRIAL_MEMORY: u64 = 12 << 20;
+/// A trial is long if it is expected to have more events than this.
+const LONG_TRIAL_EVENTS: u64 = 1_000_000;
 
 /// A cluster has started by this time, even if no record has been sent and no fault has begun.
 const START_UP: Duration = Duration::from_secs(5);
@@ -50,11 +54,13 @@ pub(crate) struct Recorder {
     names: Directory,
     /// Nearly in order: routine traffic may be observed ahead of earlier facts.
     items: Vec<Item>,
-    in_flight: BTreeMap<MessageKey, Box<Message>>,
+    /// By [`Link::number`], oldest first.
+    in_flight: Vec<VecDeque<Box<Message>>>,
     /// The offset of the newest metadata record that any node has applied, and the step in which the first one did.
     applied: Option<(Offset, u64)>,
     /// The weight of the items that were added since the last thinning.
     weight: u64,
+    max_weight: u64,
     /// When the cluster had started. Until then, refused connections and requests are routine.
     started: Option<At>,
     /// The clients and servers whose last connection broke. Further failures to connect are routine.
@@ -68,9 +74,6 @@ pub(crate) struct Recorder {
     has_uids: bool,
 }
 
-/// A connection, its client, a request, and whether the response is meant.
-type MessageKey = (usize, NodeId, RequestId, bool);
-
 impl Recorder {
     pub(crate) fn new(names: SortedMap<NodeId, String>, scenario: &Scenario) -> Recorder {
         let zones = names
@@ -80,9 +83,14 @@ impl Recorder {
             camera: Camera::new(zones.collect()),
             names: Directory::new(names, scenario.cluster.first_client()),
             items: Vec::new(),
-            in_flight: BTreeMap::new(),
+            in_flight: Vec::new(),
             applied: None,
             weight: 0,
+            max_weight: if cost::estimate(scenario).events > LONG_TRIAL_EVENTS {
+                LONG_TRIAL_MEMORY
+            } else {
+                MEMORY
+            },
             started: None,
             disconnected: SortedSet::new(),
             logged: Vec::new(),
@@ -133,7 +141,7 @@ impl Recorder {
 
     /// Whether it is time to [`Recorder::thin`].
     pub(crate) fn is_full(&self) -> bool {
-        self.weight > MEMORY
+        self.weight > self.max_weight
     }
 
     /// Drops three quarters of the routine events: those farthest from `findings`, from disturbances, from the start and from now.
@@ -168,8 +176,14 @@ impl Recorder {
             is_error,
             content,
         };
-        let key = (link.number, link.client, id, message.is_response());
-        self.in_flight.insert(key, Box::new(message));
+        if self.in_flight.len() <= link.number {
+            self.in_flight.resize_with(link.number + 1, VecDeque::new);
+        }
+        let in_flight = &mut self.in_flight[link.number];
+        if id == EXCHANGE {
+            in_flight.retain(|earlier| !earlier.is(link, id, message.is_response()));
+        }
+        in_flight.push_back(Box::new(message));
     }
 
     /// Requests and responses between programs are messages like Kafka's.
@@ -179,8 +193,8 @@ impl Recorder {
         let kind = match exchange.step {
             ExchangeStep::Requested => return self.depart(entry.at, link, EXCHANGE, content(), false),
             ExchangeStep::Responded => return self.depart(entry.at, link, EXCHANGE, content(), exchange.is_error()),
-            ExchangeStep::Received => return self.arrive(entry.at, (link.number, link.client, EXCHANGE, false)),
-            ExchangeStep::Returned => return self.arrive(entry.at, (link.number, link.client, EXCHANGE, true)),
+            ExchangeStep::Received => return self.arrive(entry.at, link, EXCHANGE, false),
+            ExchangeStep::Returned => return self.arrive(entry.at, link, EXCHANGE, true),
             ExchangeStep::Refused | ExchangeStep::Reset if self.disconnected.insert((link.client, link.server)) => {
                 Kind::Error
             }
@@ -189,8 +203,12 @@ impl Recorder {
         self.add(entry.at, entry.process, kind, Body::Entry(entry.what.clone()));
     }
 
-    fn arrive(&mut self, at: At, key: MessageKey) {
-        if let Some(mut message) = self.in_flight.remove(&key) {
+    fn arrive(&mut self, at: At, link: Link, id: RequestId, is_response: bool) {
+        let Some(in_flight) = self.in_flight.get_mut(link.number) else {
+            return;
+        };
+        let index = in_flight.iter().position(|message| message.is(link, id, is_response));
+        if let Some(mut message) = index.and_then(|index| in_flight.remove(index)) {
             message.has_arrived = true;
             self.disconnected.remove(&(message.to(), message.from()));
             let kind = if message.is_error { Kind::Error } else { Kind::Message };
@@ -259,8 +277,8 @@ impl Observer for Recorder {
                 let is_error = !traffic.is_routine() && !response.errors().is_empty();
                 self.depart(at, link, id, Content::Response(response.clone()), is_error);
             }
-            Traffic::Received(id) => self.arrive(at, (link.number, link.client, id, false)),
-            Traffic::Returned(id, _) => self.arrive(at, (link.number, link.client, id, true)),
+            Traffic::Received(id) => self.arrive(at, link, id, false),
+            Traffic::Returned(id, _) => self.arrive(at, link, id, true),
             Traffic::Lost => {
                 let is_news = self.disconnected.insert((link.client, link.server));
                 let kind = if is_news { Kind::Error } else { Kind::Message };
