@@ -8,6 +8,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// `mi_option_purge_delay` in `mimalloc.h`. The Rust bindings do not name it.
 const PURGE_DELAY: c_int = 15;
+/// `mi_option_arena_max_object_size`, in KiB.
+const MAX_OBJECT_SIZE: c_int = 45;
 
 // SAFETY: this is its signature in `mimalloc.h`. It checks the option's range, and is called before any thread starts.
 unsafe extern "C" {
@@ -17,5 +19,7 @@ unsafe extern "C" {
 fn main() -> std::process::ExitCode {
     // The next trial needs the memory of the last, so keep it, unless MIMALLOC_PURGE_DELAY says otherwise.
     mi_option_set_default(PURGE_DELAY, -1);
+    // Larger blocks go back to the system. A restart reads whole segments, whose memory little else could reuse.
+    mi_option_set_default(MAX_OBJECT_SIZE, 4 << 10);
     sim::command::main()
 }
