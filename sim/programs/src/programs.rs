@@ -9,7 +9,7 @@ use reports::escape;
 use sim_engine::load::files::{self, Loaded};
 use sim_gateway::{Command, Echo, Watch};
 use sim_scenario::faults::target::EXTERNAL;
-use sim_scenario::scenario::{self, MainCommand, Query, Ready, Scenario, Time};
+use sim_scenario::scenario::{self, Limits, MainCommand, Query, Ready, Scenario, Time};
 use sim_scenario::toml_file::assignment::Assignment;
 
 use super::error::LoadError;
@@ -209,7 +209,7 @@ pub fn raise_limits(scenario: &mut Scenario) {
     let (planned, defaults) = (scenario.duration.saturating_add(scenario.settle), empty.scenario.limits);
     let limits = &mut scenario.limits;
     for (limit, default, raised) in [
-        (&mut limits.events, defaults.events, 2_000_000_000),
+        (&mut limits.events, Limits::default_events(planned), 2_000_000_000),
         (&mut limits.records, defaults.records, 20_000_000),
         (&mut limits.memory, defaults.memory, 4 << 30),
     ] {

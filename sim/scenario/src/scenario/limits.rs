@@ -6,6 +6,9 @@ use super::producers::ProducerGroup;
 use crate::toml_file::section::{plain, section};
 
 const GIB: u64 = 1 << 30;
+const MIN_EVENTS: u64 = 50_000_000;
+/// An idle cluster takes about 70 events a second, and each idle consumer a few more.
+const EVENTS_PER_SECOND: u64 = 2_000;
 
 /// The size of all values that the producers send, at their highest rates.
 pub(super) fn sent_bytes(producers: &[ProducerGroup], duration: Duration) -> u64 {
@@ -21,8 +24,9 @@ section! {
         rules: &[],
     }
 
-    events: u64,
-        key("events", Whole(1, u64::MAX), Value("50_000_000"), "delivered events");
+    events: u64 => plain().or(Limits::default_events(planned)),
+        key("events", Whole(1, u64::MAX), Words("50 million, or 2,000 for each second of duration and settle if that is more"),
+            "delivered events");
     records: u64,
         key("records", Whole(1, u64::MAX), Value("5_000_000"), "records sent");
     sim_time: Duration => plain().or(planned.saturating_mul(2)),
@@ -36,4 +40,13 @@ section! {
     after_violation: Option<Duration>,
         key("after_violation", PositiveDuration, Words("no limit"),
             "simulated time for which a trial goes on once a violation is certain; its verdict stays a violation");
+}
+
+impl Limits {
+    /// The default of `events`, given the duration and the settle time together.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn default_events(planned: Duration) -> u64 {
+        MIN_EVENTS.max(planned.as_secs().saturating_mul(EVENTS_PER_SECOND))
+    }
 }
