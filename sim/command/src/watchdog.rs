@@ -185,7 +185,8 @@ impl Running {
         let seconds = self.since.elapsed().as_secs_f64().max(1e-3);
         let share = time.as_secs_f64() / self.duration.as_secs_f64().max(1e-9) * 100.0;
         let phase = if share < 100.0 {
-            format!("{share:.0} % of {}", show_duration(self.duration))
+            let left = time_left(share, seconds).map_or(String::new(), |left| format!(", about {left} left"));
+            format!("{share:.0} % of {}{left}", show_duration(self.duration))
         } else {
             "settling".to_owned()
         };
@@ -198,5 +199,32 @@ impl Running {
             show_count(events),
             show_count((events as f64 / seconds) as u64),
         )
+    }
+}
+
+/// The wall time that a trial still needs, if it ran `percent` of its duration in `seconds`. A trial's start is slow and
+/// says little about the rest.
+fn time_left(percent: f64, seconds: f64) -> Option<String> {
+    if seconds < 5.0 || percent <= 0.0 {
+        return None;
+    }
+    let left = seconds * (100.0 - percent) / percent;
+    Some(if left < 120.0 {
+        format!("{left:.0} s")
+    } else {
+        format!("{} min", show_count((left / 60.0).round() as u64))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_left_is_estimated_once_a_trial_has_run_for_a_while() {
+        assert_eq!(time_left(25.0, 1.0), None);
+        assert_eq!(time_left(0.0, 10.0), None);
+        assert_eq!(time_left(25.0, 10.0).as_deref(), Some("30 s"));
+        assert_eq!(time_left(2.0, 10.0).as_deref(), Some("8 min"));
     }
 }
