@@ -1,7 +1,7 @@
 //! The built-in scenarios: files that are read from the binary rather than from the disk.
 //!
 //! Everywhere a path is taken, `shipped:durability/nemesis` names one of them, `shipped:durability` all of a folder, and
-//! `shipped:` all but the benchmarks.
+//! `shipped:` all but those that take minutes.
 
 use std::path::{Path, PathBuf};
 
@@ -11,8 +11,8 @@ use crate::nearest::nearest;
 use crate::toml_file::error::ScenarioError;
 
 const PREFIX: &str = "shipped:";
-/// The folder that is marked `.on-request` in the repository.
-const ON_REQUEST: &str = "benchmarks/";
+/// The folders that are marked `.on-request` in the repository.
+const ON_REQUEST: [&str; 2] = ["benchmarks/", "long/"];
 
 /// The name and text of each scenario, sorted by name. There are none unless `sim-shipped` is linked.
 #[must_use]
@@ -26,9 +26,9 @@ pub fn path(filter: &str) -> PathBuf {
     PathBuf::from(format!("{PREFIX}{filter}"))
 }
 
-/// Paths that name every shipped scenario, the benchmarks too.
-pub fn everything() -> [PathBuf; 2] {
-    [path(""), path(ON_REQUEST)]
+/// Paths that name every shipped scenario, also those that take minutes.
+pub fn everything() -> Vec<PathBuf> {
+    [""].into_iter().chain(ON_REQUEST).map(path).collect()
 }
 
 /// What follows `shipped:`, if the path begins with it.
@@ -45,7 +45,7 @@ pub(super) fn matching(filter: &str) -> Result<Vec<&'static str>, ScenarioError>
     let means = |name: &str| {
         let rest = name.strip_prefix(wanted);
         match wanted {
-            "" => !name.starts_with(ON_REQUEST),
+            "" => !ON_REQUEST.iter().any(|folder| name.starts_with(folder)),
             _ => rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
         }
     };

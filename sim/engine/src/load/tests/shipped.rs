@@ -35,7 +35,10 @@ fn they_are_the_files_of_the_repository() {
 fn a_filter_is_a_name_or_a_folder_of_names() {
     let count = |filter: &str| find(&[path(filter)]).map_or(0, |found| found.len());
     assert!(count("benchmarks") > 1);
-    assert_eq!(count("") + count("benchmarks"), sim_shipped::SHIPPED.len());
+    assert_eq!(
+        count("") + count("benchmarks") + count("long"),
+        sim_shipped::SHIPPED.len()
+    );
     assert_eq!(count("durability/nemesis"), 1);
     assert!(count("durability") > 1 && count("durability/") == count("durability"));
     assert_eq!(count("dura"), 0, "a part of a name is none");
