@@ -145,6 +145,10 @@ def test_a_retry_topic_that_nobody_reads_is_no_output(tmp_path: Path) -> None:
     assert init(routed, [], "--divert receipts", "")["pipelines"] == [{**PIPELINE, "outputs": ["invoices", "receipts"]}]
 
 
+def test_a_service_that_drops_inputs_gets_a_pipeline_that_fails(tmp_path: Path) -> None:
+    assert init(tmp_path, [], "--drop", "your first bug")["pipelines"] == [PIPELINE]
+
+
 def test_dead_letters_are_no_output(tmp_path: Path) -> None:
     assert "pipelines" not in init(tmp_path, [], "--output orders.dlq", "Every input failed")
 

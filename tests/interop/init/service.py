@@ -18,6 +18,7 @@ def main() -> None:
     parser.add_argument("--call", help="fetch this URL for each order")
     parser.add_argument("--delay", type=float, default=0)
     parser.add_argument("--output", default="invoices")
+    parser.add_argument("--drop", action="store_true", help="write nothing for every fifth order")
     parser.add_argument("--divert", help="write every fourth order to this topic instead")
     for flag in ["--create-input", "--list-topics", "--parse-uuid", "--generate", "--first-partition"]:
         parser.add_argument(flag, action="store_true")
@@ -71,7 +72,8 @@ def main() -> None:
             raise SystemExit("unknown topic")
         else:
             is_diverted = args.divert and (record.offset() or 0) % 4 == 3
-            producer.produce(args.divert if is_diverted else args.output, json.dumps({"id": order}))
+            if not args.drop or (record.offset() or 0) % 5 != 3:
+                producer.produce(args.divert if is_diverted else args.output, json.dumps({"id": order}))
             producer.flush()
         consumer.store_offsets(record)
     consumer.close()

@@ -9,6 +9,8 @@ use crate::names;
 struct Connector<'a> {
     trace: &'a Trace<'a>,
     is_self_fed: bool,
+    /// Whether a hop may lose inputs.
+    allows_loss: bool,
     /// The tracer of the first hop into each place. A pipeline can search a topic's bytes only for that one.
     tracer_into: BTreeMap<usize, usize>,
     /// The indices of the stages that a hop leads to.
@@ -17,10 +19,11 @@ struct Connector<'a> {
     detached: BTreeSet<usize>,
 }
 
-pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, flow: &mut Flow) {
+pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, allows_loss: bool, flow: &mut Flow) {
     let mut connector = Connector {
         trace,
         is_self_fed,
+        allows_loss,
         tracer_into: BTreeMap::new(),
         connected: BTreeSet::new(),
         detached: BTreeSet::new(),
@@ -197,7 +200,7 @@ impl<'a> Connector<'a> {
             // The run that checks the hop waits for that reader, and requires the first inputs too.
             missing.retain(|input| Some(input) > reached.first());
         }
-        missing.is_empty().then_some(outcomes)
+        (missing.is_empty() || self.allows_loss).then_some(outcomes)
     }
 
     fn hop(&mut self, from: &Stage<'_>, outcomes: Outcomes) -> Option<Hop> {

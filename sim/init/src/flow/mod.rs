@@ -195,7 +195,7 @@ pub(super) fn follow(places: &[Place]) -> Flow {
             let trace = Trace::new(places, origin, roles::is_detour);
             reached.extend(trace.stages.iter().map(|stage| stage.place));
             reached.extend(&trace.detours);
-            hops::connect(&trace, !places[origin].is_fed(), &mut flow);
+            hops::connect(&trace, !places[origin].is_fed(), false, &mut flow);
         }
     }
     let reason = |(index, place)| roles::reason(place, index, &flow);
@@ -204,4 +204,15 @@ pub(super) fn follow(places: &[Place]) -> Flow {
         .retain(|omitted| flow.reasons[omitted.place] != Reason::Divided);
     roles::assign_dead_letters(places, &mut flow);
     flow
+}
+
+/// The hops from Trial's inputs to the places that `flow` has left out for getting only some of them.
+pub(super) fn lossy_hops(places: &[Place], flow: &Flow) -> Flow {
+    let mut lossy = Flow::default();
+    for origin in (0..places.len()).filter(|index| places[*index].is_fed()) {
+        hops::connect(&Trace::new(places, origin, roles::is_detour), false, true, &mut lossy);
+    }
+    let is_partial = |end: &End| matches!(flow.reasons[end.place], Reason::Partial | Reason::LateStart);
+    lossy.hops.retain(|hop| hop.is_first && hop.to.iter().all(is_partial));
+    lossy
 }

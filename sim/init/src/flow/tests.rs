@@ -239,6 +239,18 @@ fn each_origin_is_followed() {
 }
 
 #[test]
+fn places_that_get_only_some_inputs_end_a_lossy_hop_together() {
+    let places =
+        places("fed in >w all id=#\ntopic paid w> 1357 id=#\ntopic declined w> 246 id=#\nseeded countries w> 123 id=#");
+    let lossy = lossy_hops(&places, &follow(&places));
+    let ends = lossy
+        .hops
+        .iter()
+        .map(|hop| Vec::from_iter(hop.to.iter().map(|end| &*places[end.place].name)));
+    assert_eq!(Vec::from_iter(ends), [["paid", "declined"]]);
+}
+
+#[test]
 fn a_reply_is_not_taken_for_the_cause_of_its_request() {
     check(&[(
         "load post >api all id=#

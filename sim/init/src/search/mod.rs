@@ -18,9 +18,9 @@ use super::draft::{Draft, Purpose};
 use super::error::Error;
 use super::knowledge::Knowledge;
 use super::load::Load;
-use super::rate;
 use super::runs::{Run, Runner};
 use super::survey::Survey;
+use super::{flow, pipelines, rate};
 use choice::Experiment;
 use summary::summary;
 
@@ -53,6 +53,7 @@ impl<'a> Search<'a> {
             }
             search.perform(experiment)?;
         }
+        search.try_lossy_hops()?;
         // A search that was cut short must still report a refuted pipeline.
         while search.runner.runs >= MOST_RUNS && !search.survey.refuted.is_empty() {
             search.perform(Experiment::Withdraw)?;
@@ -91,6 +92,24 @@ impl<'a> Search<'a> {
         }
         self.run = self.runner.run(draft, purpose, &summary)?;
         self.survey = self.knowledge.learn(&self.run);
+        Ok(())
+    }
+
+    /// A file without a pipeline would pass whatever the service loses. So if no place got every input, those that got
+    /// some are required to get all.
+    fn try_lossy_hops(&mut self) -> Result<(), Error> {
+        let draft = &mut self.knowledge.draft;
+        if !draft.pipelines.is_empty() {
+            return Ok(());
+        }
+        let flow = flow::lossy_hops(&self.survey.places, &self.survey.flow);
+        draft.pipelines = pipelines::propose(&self.survey.places, &flow, &self.run, draft.load.as_mut());
+        if !draft.pipelines.is_empty() {
+            self.perform(Experiment::Wait)?;
+            if !self.survey.refuted.is_empty() {
+                self.perform(Experiment::Withdraw)?;
+            }
+        }
         Ok(())
     }
 
