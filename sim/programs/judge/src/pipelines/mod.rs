@@ -33,7 +33,7 @@ use sim_check::programs::{
 use sim_history::history::{At, SimTime, Uid};
 use sim_history::verdict::Clause;
 use sim_history::words;
-use sim_scenario::scenario::{Guarantee, Listed, Match};
+use sim_scenario::scenario::{Guarantee, Match};
 
 use crate::names;
 use assumptions::Endings;
@@ -304,16 +304,13 @@ impl<'a> Pipeline<'a> {
             .filter(|records| !records.outputs.is_empty() || !records.rows.is_empty());
         let has_only_dead_letters =
             results.all(|records| records.rows.is_empty() && records.outputs.iter().all(is_dead_letter));
-        // Such a pipeline cannot tell a wrong `output_match` from outputs that were never written.
-        let ignores_outputs =
-            spec.is_shared() || spec.only_outputs.is_some() || matches!(spec.sink, Some(Listed::Stub(_)));
         let why = match doubt {
             Some(doubt) if tally.missing > 0 || is_unread => format!("could not be judged: {doubt}"),
             _ if tally.outputs == 0 && tally.counts.dead_letters > 0 => {
                 "was not tested: every input was declined or became a dead letter".to_owned()
             }
             _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
-            _ if tally.outputs == 0 && ignores_outputs && spec.guarantee == Guarantee::AtMostOnce => {
+            _ if tally.outputs == 0 && spec.guarantee == Guarantee::AtMostOnce => {
                 format!("was not tested: no output matches an input by `{matches}`")
             }
             _ if tally.outputs > 0 && has_only_dead_letters => {
