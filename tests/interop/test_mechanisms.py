@@ -113,3 +113,14 @@ def test_a_file_that_is_emptied_at_a_start_is_not_taken_for_an_early_commit(tmp_
     kill = '{ at = "6s", when = "requests(OffsetCommit, p0/1) >= 1", delay = "50ms", for = "1s", kill = "client p0/1" }'
     assert steps(copy(tmp_path, sink, "writes-file commits-early", faults=kill)) == {"committed before its output"}
     assert steps(copy(tmp_path, sink, "writes-file empties-file", faults=kill)) == {"crash"}
+
+
+def test_results_that_end_for_good_are_not_taken_for_a_dropped_input(tmp_path: Path) -> None:
+    assert steps(run(tmp_path, "tires")) == {"stopped writing, without a fault"}
+    assert steps(run(tmp_path, "drops-20")) == {"no step failed, without a fault"}
+
+
+def test_at_most_once_is_not_tested_without_any_output(tmp_path: Path) -> None:
+    lossy = 'outputs = ["invoices"], match = "json:id", guarantee = "at-most-once"'
+    assert copy(tmp_path, lossy, "audits")["verdict"] == "inconclusive"
+    assert copy(tmp_path, lossy, "copies")["verdict"] == "pass"

@@ -34,7 +34,7 @@ while True:
             for status in ["CANCELLED", "PENDING"] if "reopens" in HABITS else ["PENDING", "CANCELLED"]:
                 producer.produce("statuses", json.dumps({"id": order, "status": status}))
                 producer.flush()
-        elif f"drops-{order}" not in HABITS:
+        elif f"drops-{order}" not in HABITS and not ("tires" in HABITS and order > 20):
             producer.produce("invoices", record.value())
     if records:
         producer.flush()

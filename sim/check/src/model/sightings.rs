@@ -59,6 +59,8 @@ pub enum FailedStep {
     EarlyReply,
     /// The record's row was stored, and a program removed it.
     Removed,
+    /// The service went on committing, and never wrote another result.
+    StoppedWriting,
     /// A stalled program keeps sending requests of this API.
     Repeats(String),
     /// A stalled program sends no more fetches.

@@ -156,6 +156,7 @@ fn words(step: &FailedStep) -> String {
         FailedStep::EarlyCommit => "committed before its output",
         FailedStep::EarlyReply => "accepted before its output",
         FailedStep::Removed => "stored and then removed",
+        FailedStep::StoppedWriting => "stopped writing",
         FailedStep::StoppedFetching => "stopped fetching",
         FailedStep::OnlyFetches => "fetches without processing",
         FailedStep::Unseen => "no step failed",

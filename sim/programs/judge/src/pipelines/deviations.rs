@@ -21,6 +21,9 @@ use crate::distinct::mishaps::{Mishaps, NEVER, Period};
 /// How long a record may still be in a buffer or a pool after later ones are done.
 const STRAGGLING: Duration = Duration::from_secs(2);
 
+/// A service that has no result for this many of its last inputs has stopped writing.
+const DEAD_TAIL: usize = 10;
+
 /// Traces the inputs of one pipeline.
 pub(super) struct Tracer<'a> {
     service: &'a Pipeline<'a>,
@@ -36,6 +39,8 @@ pub(super) struct Tracer<'a> {
     early_repliers: SortedSet<NodeId>,
     /// The instances that write results.
     writers: SortedSet<NodeId>,
+    /// Whether the results end long before the inputs.
+    has_stopped_writing: bool,
 }
 
 /// An input that has its result. A row has no times.
@@ -72,9 +77,14 @@ impl<'a> Tracer<'a> {
             rows: BTreeMap::new(),
             early_repliers: SortedSet::new(),
             writers: SortedSet::new(),
+            has_stopped_writing: false,
         };
         for records in pipeline.by_id.values() {
             tracer.add(records);
+        }
+        if let Some(last) = tracer.records.values().map(|success| success.input.at).max() {
+            let inputs = pipeline.by_id.values().flat_map(|records| &records.inputs);
+            tracer.has_stopped_writing = inputs.filter(|input| input.at > last).count() >= DEAD_TAIL;
         }
         let store = match &pipeline.spec.sink {
             Some(Listed::Database(query)) => Some(&query.program),
@@ -153,6 +163,10 @@ impl<'a> Tracer<'a> {
                 let time = mishap.time;
                 mishap.narrowed(FailedStep::EarlyCommit, time)
             }
+            Some((_, Passed::Commit(..))) if self.is_in_dead_tail(input, &mishap) => {
+                let time = mishap.time;
+                mishap.narrowed(FailedStep::StoppedWriting, time)
+            }
             None if input.record.is_none() && self.is_accepted_early(&mishap) => {
                 let time = mishap.time;
                 mishap.narrowed(FailedStep::EarlyReply, time)
@@ -187,6 +201,13 @@ impl<'a> Tracer<'a> {
             .unwrap_or_default()
             .max(delivery.at.time);
         is_spared && (delivery.backlog().is_some() || self.backlogs.had_backlog(delivery.node, turn))
+    }
+
+    /// Whether nothing but the end of all results explains the loss of an input.
+    fn is_in_dead_tail(&self, input: &Input<'_>, mishap: &Deviation) -> bool {
+        self.has_stopped_writing
+            && mishap.step == FailedStep::Unseen
+            && input.record.is_some_and(|record| self.next_success(record).is_none())
     }
 
     /// Whether the record was still on its way to its output when the same process committed past it.

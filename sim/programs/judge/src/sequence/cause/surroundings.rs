@@ -171,10 +171,15 @@ impl Case<'_> {
         let produces = Vec::from_iter(
             calls.filter(|call| call.client == node && call.operation == Operation::Kafka(ApiKey::Produce)),
         );
+        let last_sent = produces.last()?.sent.time;
+        let end = self.model.handling.stopping?.time;
+        if let Some(exit) = self.model.exits_of(node).find(|exit| (last_sent..end).contains(exit)) {
+            return Some(format!("it sent nothing after it had exited at {exit}, and "));
+        }
         let outages = produces.split(|call: &&Call| !call.has_failed());
         let periods = outages.filter_map(|outage| Some((outage.first()?.sent, outage.last()?.ended)));
         let (began, ended) = periods.max_by_key(|(began, ended)| ended.time.since(began.time))?;
-        if produces.last()?.sent.time.since(ended.time) > 2 * AFTERMATH {
+        if last_sent.since(ended.time) > 2 * AFTERMATH {
             return None;
         }
         let later = sent
