@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -67,6 +67,11 @@ class Hunt:
 
 def describe(findings: set[Finding]) -> str:
     return "; ".join(f"{finding.check} ({finding.step})" for finding in sorted(findings)) or "nothing"
+
+
+def mechanisms(findings: set[Finding]) -> set[Finding]:
+    """With `plain-insert`, the ledger writes with RPUSH instead of HSET, which renames the other bug's step."""
+    return {replace(finding, step=finding.step.replace("RPUSH", "HSET")) for finding in findings}
 
 
 def known_findings(accepted: set[Finding]) -> str:
@@ -129,7 +134,7 @@ class Bench:
         problems = [
             f"accepting {other} hides {bug}" if alone[bug] else f"{bug} alone is not found"
             for bug, other in ((a, b), (b, a))
-            if not both & (alone[bug] - alone[other])
+            if not mechanisms(both - alone[other]) & mechanisms(alone[bug])
         ]
         verdict = f"FAIL, {' and '.join(problems)}" if problems else "pass"
         print(f"  {a} + {b}: {verdict}. Found {describe(both)}", flush=True)
