@@ -134,6 +134,7 @@ def test_stated_partitions_fail_a_reader_of_the_first(tmp_path: Path) -> None:
         "services: { kafka: { image: apache/kafka, environment: [KAFKA_NUM_PARTITIONS=3] } }"
     )
     scenario = init(tmp_path, ["--from", "compose.yml"], "--first-partition", "that is a bug")
+    assert [pipeline["outputs"] for pipeline in scenario["pipelines"]] == [["invoices"]]
     assert {topic["partitions"] for topic in scenario["topics"]} == {3}
 
 

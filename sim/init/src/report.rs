@@ -280,7 +280,9 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
     for omitted in &survey.flow.omitted {
         let meaning = match omitted.reason {
             Reason::SomeFailed | Reason::AllFailed => "as failures",
-            Reason::Partial | Reason::LateStart if survey.flow.hops.is_empty() => "which is a bug if all should arrive",
+            Reason::Partial | Reason::LateStart if survey.flow.hops.is_empty() => {
+                "and no place got them all. If all should arrive, that is a bug"
+            }
             Reason::Partial | Reason::LateStart => "so it has no pipeline. If all should arrive, that is a bug",
             Reason::Unrelated => "but it shares no id with an earlier topic or the request, so it has no pipeline",
             Reason::NamedAuxiliary => "but its name suggests bookkeeping. If it is a result, add a pipeline",
