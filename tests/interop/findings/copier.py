@@ -33,7 +33,7 @@ while True:
         time.sleep(1)
         continue
     if "commits-early" in HABITS:
-        consumer.commit(record, asynchronous=False)
+        consumer.commit(message=record, asynchronous=False)
         time.sleep(0.1)
     if "writes-file" in HABITS:
         with FILE.open("ab") as file:
@@ -42,4 +42,4 @@ while True:
         producer.produce("statuses" if "audits" in HABITS else "invoices", record.value(), record.key())
         producer.flush()
     if HAS_GROUP and "commits-early" not in HABITS:
-        consumer.commit(record, asynchronous=False)
+        consumer.commit(message=record, asynchronous=False)
