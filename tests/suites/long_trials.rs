@@ -92,5 +92,5 @@ faults = [{ at = "25m", for = "10s", wipe = "leader of orders/0" }]
         line.split(' ').next().unwrap().parse::<f64>().unwrap()
     };
     assert!(time_of("shop/1 sent") < 60.0 && time_of("received the ack") < 60.0);
-    assert!(time_of("a fault began") >= 1_500.0);
+    assert!(time_of("recovered orders/0 with log end offset 0") >= 1_500.0);
 }
