@@ -96,7 +96,8 @@ impl Read {
             .ledger
             .at(offset)
             .is_some_and(|record| record.status == Status::ABORTED);
-        let last_send = transaction.and_then(|of| Some(model.sends.sends.at(*of.sends.last()?).invoked));
+        let last_send =
+            transaction.and_then(|transaction| Some(model.sends.sends.at(*transaction.sends.last()?).invoked));
         let is_given_up = transaction.is_some_and(|of| of.ended.map(|(_, how)| how) == Some(Decision::Abort));
         let (check, shape, why) = if is_aborted || is_given_up {
             (

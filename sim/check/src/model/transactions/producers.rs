@@ -111,8 +111,9 @@ impl Model {
         let refused = Outcome::Failed(ErrorCode::OutOfOrderSequenceNumber);
         let all = self.transactions.begun.values().rev();
         all.filter(move |of| of.ended.is_some() && seen.insert(&of.id))
-            .filter(move |of| {
-                of.sends
+            .filter(move |transaction| {
+                transaction
+                    .sends
                     .iter()
                     .any(|send| self.sends.sends.at(*send).outcome == refused)
             })
