@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker_core::protocol::{RecordBatch, Request, Response};
+use broker_core::sorted::IndexedMap;
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, TopicId, TopicPartition};
 use reports_html::picture::{Cut, Mark, MarkKind, Picture, Quantity, Value};
@@ -31,8 +32,19 @@ struct Replica {
     ends: Ends,
     /// The node that it fetches from.
     leader: Option<NodeId>,
+    /// The records that it has copied from that node, and that the frames do not count yet.
+    copied: i64,
     /// Most logs start at 0 throughout, and their starts would only use up samples.
     was_trimmed: bool,
+}
+
+impl Replica {
+    fn count_copied(&mut self, node: NodeId, frames: &mut Frames<Key>) {
+        let copied = core::mem::take(&mut self.copied);
+        if let Some(leader) = self.leader.filter(|_| copied > 0) {
+            *frames.value(Key::Flow(Quantity::Copied, leader, node)) += copied;
+        }
+    }
 }
 
 /// A replica began to lead with this log end, or its log was cut back to it.
@@ -46,7 +58,7 @@ struct Break {
 pub(super) struct Camera {
     frames: Frames<Key>,
     /// Those of internal topics are left out.
-    replicas: BTreeMap<(NodeId, TopicPartition), Replica>,
+    replicas: IndexedMap<(NodeId, TopicPartition), Replica>,
     /// Traffic that was observed ahead of the facts, and belongs to a later frame.
     early: VecDeque<(u64, Key, i64)>,
     zones: Vec<(NodeId, String)>,
@@ -63,7 +75,7 @@ impl Camera {
     pub fn new(zones: Vec<(NodeId, String)>) -> Camera {
         Camera {
             frames: Frames::new(),
-            replicas: BTreeMap::new(),
+            replicas: IndexedMap::new(),
             early: VecDeque::new(),
             zones,
             consumers: BTreeSet::new(),
@@ -91,7 +103,8 @@ impl Camera {
             *self.frames.value(key) += records;
             self.early.pop_front();
         }
-        for (&(node, partition), replica) in &mut self.replicas {
+        for (&(node, partition), replica) in self.replicas.iter_mut() {
+            replica.count_copied(node, &mut self.frames);
             let (ends, key) = (replica.ends, |quantity| Key::Offset(quantity, node, partition));
             *self.frames.value(key(Quantity::End)) = ends.end;
             *self.frames.value(key(Quantity::HighWatermark)) = ends.high_watermark;
@@ -131,12 +144,11 @@ impl Camera {
         replica.ends.apply(event);
         let end = Offset(replica.ends.end);
         match event {
-            Event::Appended(fact) if fact.role != ReplicaRole::Leader => {
-                if let Some(leader) = replica.leader {
-                    *self.frames.value(Key::Flow(Quantity::Copied, leader, node)) += records(&fact.batch);
-                }
+            Event::Appended(fact) if fact.role != ReplicaRole::Leader => replica.copied += records(&fact.batch),
+            Event::BecameFollower(fact) => {
+                replica.count_copied(node, &mut self.frames);
+                replica.leader = fact.leader;
             }
-            Event::BecameFollower(fact) => replica.leader = fact.leader,
             Event::BecameLeader(_) => self.add_break(now, partition, end, Some(node)),
             Event::Truncated(_) => self.shorten(now, MarkKind::Truncated, (node, partition), before, end),
             Event::LogRecovered(_) => self.shorten(now, MarkKind::Vanished, (node, partition), before, end),
