@@ -94,3 +94,37 @@ faults = [{ at = "25m", for = "10s", wipe = "leader of orders/0" }]
     assert!(time_of("shop/1 sent") < 60.0 && time_of("received the ack") < 60.0);
     assert!(time_of("recovered orders/0 with log end offset 0") >= 1_500.0);
 }
+
+/// Retention deletes unread records at 330 s, and the consumer notices that half a minute later.
+#[test]
+#[ignore = "takes half a minute"]
+fn a_finding_in_a_quiet_span_has_the_routine_events_before_it() {
+    let text = r#"duration = "10m"
+forbid = ["deleted-unread"]
+topics = [
+    { name = "orders", partitions = 1, config = { "retention.ms" = 60000 } },
+    { name = "clicks", partitions = 3, config = { "min.insync.replicas" = 2 } },
+]
+producers = [
+    { name = "shop", topic = "orders", rate = 20, stop = "50s" },
+    { name = "site", topic = "clicks", rate = 300, config = { "linger.ms" = 0 } },
+]
+[[workers]]
+name = "billing"
+topics = ["orders"]
+processing = "400ms"
+consumer = { "max.poll.records" = 5, "max.partition.fetch.bytes" = 20000 }
+"#;
+    let scenario = parse("long", "long.toml", text).unwrap().scenario;
+    assert!(sim::scenario::cost::estimate(&scenario).events > 1_000_000);
+    let outcome = sim::trial::run(&scenario, 0, Wanted::files());
+    assert_eq!(outcome.judgement.word, Word::Violation);
+    let found_at = finding(&outcome, Check::DeletedUnread).unwrap().at.time.seconds();
+    assert!((350.0..400.0).contains(&found_at), "{found_at}");
+
+    let timeline = outcome.timeline.unwrap();
+    let sent = timeline.messages.sent.iter();
+    let just_before = sent.filter(|time| (found_at - 0.5..found_at - 0.01).contains(time));
+    assert!(just_before.count() > 10);
+    assert!(timeline.omitted > 1_000_000);
+}

@@ -1,5 +1,6 @@
 //! One trial: a scenario and a seed in, a verdict and a record out.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::path::PathBuf;
 
@@ -20,7 +21,7 @@ use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
 use crate::observers::metrics::{Conditions, Gatherer, Length, Metrics, SendTimes, Series, Stopwatch};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
-use crate::observers::timeline::Recorder;
+use crate::observers::timeline::{self, Recorder};
 use crate::program::OwnProgram;
 use crate::scenario::{Scenario, Time};
 use crate::verdict::{Check, Findings};
@@ -166,8 +167,35 @@ pub(crate) fn run_planned(
     plan: FaultPlan,
     wanted: Wanted<'_>,
 ) -> Outcome {
+    let (mut outcome, gaps) = run_attending(scenario, own, seed, plan, wanted, &[]);
+    let record = outcome.record.as_ref();
+    if let Some(times) = record.and_then(|record| timeline::unattended(record, &gaps)) {
+        // The seed repeats, so a second run can record what led to the findings. The gauge may cut it off earlier.
+        let again = || run_attending(scenario, own, seed, outcome.plan.clone(), wanted, &times).0;
+        let again = on_fresh_thread(again);
+        if again.digest == outcome.digest {
+            outcome.timeline = again.timeline;
+        }
+    }
+    outcome
+}
+
+/// Runs a trial whose timeline has the routine events around `times`. Also returns the spans for which it has none.
+fn run_attending(
+    scenario: &Scenario,
+    own: Own<'_>,
+    seed: u64,
+    plan: FaultPlan,
+    wanted: Wanted<'_>,
+    times: &[SimTime],
+) -> (Outcome, Vec<Range<SimTime>>) {
     let names = world::names_with(scenario, own.programs);
-    let observers = observers(scenario, own, names.clone(), wanted);
+    let mut observers = observers(scenario, own, names.clone(), wanted);
+    // A trace and a user's code would notice a second run.
+    let can_repeat = !wanted.trace && own.programs.is_empty() && own.checks.is_none();
+    if can_repeat && let Some(timeline) = &mut observers.timeline {
+        timeline.skip_quiet_spans(scenario, &plan, times);
+    }
     let is_logged = observers.timeline.is_some() && !own.programs.is_empty();
     let run = || simulate(scenario, own.programs, seed, &plan, wanted, observers);
     let (mut ran, logged) = if is_logged {
@@ -183,7 +211,9 @@ pub(crate) fn run_planned(
     } else {
         Guests::None
     };
-    conclude(scenario, guests, &names, (seed, plan), wanted, ran, None)
+    let gaps = ran.1.timeline.as_ref().map_or_else(Vec::new, Recorder::gaps);
+    let outcome = conclude(scenario, guests, &names, (seed, plan), wanted, ran, None);
+    (outcome, gaps)
 }
 
 /// Gives the findings about real programs their identities.

@@ -1,5 +1,6 @@
 //! Turns what was recorded into a [`Timeline`], once the findings are known.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -233,6 +234,14 @@ fn explained(record: &RunRecord) -> Vec<usize> {
     indices.retain(|index| Some(&findings[*index].ruling) == ruling);
     indices.truncate(EXPLAINED);
     indices
+}
+
+/// The times of the findings that a failed trial's report explains, if one of them lies in the `gaps` of its timeline.
+pub(crate) fn unattended(record: &RunRecord, gaps: &[Range<SimTime>]) -> Option<Vec<SimTime>> {
+    let findings = explained(record).into_iter().map(|index| &record.findings[index]);
+    let times = Vec::from_iter(findings.map(|finding| time_of(finding).time));
+    let is_missed = |time: &SimTime| gaps.iter().any(|gap| gap.start < *time && *time <= gap.end);
+    (!record.verdict.is_as_expected() && times.iter().any(is_missed)).then_some(times)
 }
 
 /// Puts the items that are kept into words. Returns the event of each, by the item's index.

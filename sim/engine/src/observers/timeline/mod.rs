@@ -2,7 +2,9 @@
 //!
 //! While the trial runs, a [`Recorder`] only copies what it observes: which events matter is not known until the checks
 //! have finished. It then finds each finding's [`focus`], [`select`]s the events near it, and puts only those into words.
+//! In a long trial, it copies routine events only while it pays [`attention`].
 
+mod attention;
 mod build;
 mod causality;
 mod cluster;
@@ -16,20 +18,25 @@ mod picture;
 mod select;
 mod transactions;
 
+use core::mem::{discriminant, take};
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use broker_core::machine::RequestId;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{Event, LogRecovered, ReplicaRole};
-use broker_core::types::{NodeId, Offset};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports_html::timeline::Kind;
 
+use crate::faults::PlannedFault;
 use crate::history::{At, Entry, Exchange, ExchangeStep, Link, Observer, Printed, SentRecord, SimTime, Traffic, What};
 use crate::scenario::{Scenario, cost};
 use crate::traced::Line;
 use crate::units::duration;
 use crate::verdict::Finding;
+use attention::Attention;
+pub(crate) use build::unattended;
 use item::{Body, Content, Item, Message};
 use names::Directory;
 use picture::Camera;
@@ -54,6 +61,10 @@ pub(crate) struct Recorder {
     names: Directory,
     /// Nearly in order: routine traffic may be observed ahead of earlier facts.
     items: Vec<Item>,
+    attention: Attention,
+    /// The latest skipped facts of each kind that changed a log's offsets. They are added before the next item, so that
+    /// the offsets are exact there.
+    skipped_offsets: IndexedMap<(NodeId, TopicPartition), Vec<(At, Event)>>,
     /// By [`Link::number`], oldest first.
     in_flight: Vec<VecDeque<Box<Message>>>,
     /// The offset of the newest metadata record that any node has applied, and the step in which the first one did.
@@ -83,6 +94,8 @@ impl Recorder {
             camera: Camera::new(zones.collect()),
             names: Directory::new(names, scenario.cluster.first_client()),
             items: Vec::new(),
+            attention: Attention::constant(),
+            skipped_offsets: IndexedMap::new(),
             in_flight: Vec::new(),
             applied: None,
             weight: 0,
@@ -98,6 +111,20 @@ impl Recorder {
             transactions: Transactions::default(),
             has_uids: !scenario.is_judged_from_wire(),
         }
+    }
+
+    /// If the trial is long, skips the routine events that are far from its faults, from other changes, and from the
+    /// times in `also`.
+    pub(crate) fn skip_quiet_spans(&mut self, scenario: &Scenario, plan: &[PlannedFault], also: &[SimTime]) {
+        let events = cost::estimate(scenario).events;
+        if events > LONG_TRIAL_EVENTS {
+            self.attention = Attention::planned(scenario.duration, events, plan, also);
+        }
+    }
+
+    /// The spans in which routine events were skipped.
+    pub(crate) fn gaps(&self) -> Vec<Range<SimTime>> {
+        self.attention.gaps()
     }
 
     /// Adds the lines that users' programs logged, in order.
@@ -120,7 +147,48 @@ impl Recorder {
         }));
     }
 
+    /// Whether an event is left out before it is copied. If so, it is counted.
+    #[inline]
+    fn skips(&mut self, at: At, kind: Kind) -> bool {
+        let is_skipped = Class::of(kind) == Class::Routine && !self.attention.is_paid(at.time);
+        self.omitted.count_routine(u64::from(is_skipped));
+        is_skipped
+    }
+
+    fn note_skipped_offsets(&mut self, at: At, node: NodeId, event: &Event) {
+        let Some(partition) = offsets::log_of(event) else {
+            return;
+        };
+        let latest = self.skipped_offsets.entry((node, partition)).or_default();
+        for (time, earlier) in latest.iter_mut() {
+            if discriminant(earlier) == discriminant(event) {
+                (*time, *earlier) = (at, event.clone());
+                return;
+            }
+        }
+        latest.push((at, event.clone()));
+    }
+
+    #[cold]
+    fn add_skipped_offsets(&mut self) {
+        for ((node, _), facts) in take(&mut self.skipped_offsets) {
+            self.omitted.uncount_routine(facts.len() as u64);
+            self.items.extend(facts.into_iter().map(|(at, event)| Item {
+                at,
+                node,
+                kind: Kind::Replication,
+                body: Body::Fact(event),
+            }));
+        }
+    }
+
     fn add(&mut self, at: At, node: NodeId, mut kind: Kind, body: Body) {
+        if Class::of(kind) != Class::Routine {
+            self.attention.attract(at.time);
+        }
+        if !self.skipped_offsets.is_empty() {
+            self.add_skipped_offsets();
+        }
         if self.started.is_none() {
             let is_send = matches!(body, Body::Entry(What::SendInvoked(_)));
             self.started = (is_send || kind == Kind::Fault || at.time >= SimTime::after(START_UP)).then_some(at);
@@ -204,15 +272,23 @@ impl Recorder {
     }
 
     fn arrive(&mut self, at: At, link: Link, id: RequestId, is_response: bool) {
-        let Some(in_flight) = self.in_flight.get_mut(link.number) else {
+        let (from, to) = if is_response {
+            (link.server, link.client)
+        } else {
+            (link.client, link.server)
+        };
+        if !self.disconnected.is_empty() {
+            self.disconnected.remove(&(to, from));
+        }
+        let in_flight = self.in_flight.get_mut(link.number).filter(|all| !all.is_empty());
+        let Some(in_flight) = in_flight else {
             return;
         };
         let index = in_flight.iter().position(|message| message.is(link, id, is_response));
         if let Some(mut message) = index.and_then(|index| in_flight.remove(index)) {
             message.has_arrived = true;
-            self.disconnected.remove(&(message.to(), message.from()));
             let kind = if message.is_error { Kind::Error } else { Kind::Message };
-            self.add(at, message.to(), kind, Body::Message(message));
+            self.add(at, to, kind, Body::Message(message));
         }
     }
 }
@@ -229,6 +305,9 @@ impl Observer for Recorder {
         };
         if item::metadata_offset(event).is_some_and(|offset| !self.is_first_to_apply(offset, at)) {
             kind = Kind::Replication;
+        }
+        if self.skips(at, kind) {
+            return self.note_skipped_offsets(at, node, event);
         }
         let event = match event {
             Event::LogRecovered(fact) => Event::LogRecovered(LogRecovered {
@@ -249,6 +328,9 @@ impl Observer for Recorder {
         let Some(kind) = item::kind_of_entry(&entry.what) else {
             return;
         };
+        if self.skips(entry.at, kind) {
+            return;
+        }
         let what = match &entry.what {
             What::SendInvoked(sent) => What::SendInvoked(SentRecord {
                 topic: sent.topic.clone(),
@@ -271,11 +353,15 @@ impl Observer for Recorder {
         match traffic {
             Traffic::Asked(id, request) => {
                 self.names.observe_request(link.client, request);
-                self.depart(at, link, id, Content::Request(request.clone()), false);
+                if !self.skips(at, Kind::Message) {
+                    self.depart(at, link, id, Content::Request(request.clone()), false);
+                }
             }
             Traffic::Answered(id, response) => {
                 let is_error = !traffic.is_routine() && !response.errors().is_empty();
-                self.depart(at, link, id, Content::Response(response.clone()), is_error);
+                if is_error || !self.skips(at, Kind::Message) {
+                    self.depart(at, link, id, Content::Response(response.clone()), is_error);
+                }
             }
             Traffic::Received(id) => self.arrive(at, link, id, false),
             Traffic::Returned(id, _) => self.arrive(at, link, id, true),

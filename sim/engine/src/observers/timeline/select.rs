@@ -77,6 +77,16 @@ impl Omitted {
         }
     }
 
+    #[inline]
+    pub fn count_routine(&mut self, count: u64) {
+        self.0[Class::Routine as usize] += count;
+    }
+
+    /// Takes back routine events that are recorded after all.
+    pub fn uncount_routine(&mut self, count: u64) {
+        self.0[Class::Routine as usize] -= count;
+    }
+
     pub fn total(&self) -> u64 {
         self.0.iter().sum()
     }

@@ -1,0 +1,131 @@
+//! When the timeline of a long trial records routine events.
+//!
+//! A report shows a few thousand of them, near faults and findings. Copying all others only to drop them would take a
+//! quarter of the trial's time.
+
+use core::ops::Range;
+use core::time::Duration;
+
+use super::START_UP;
+use crate::faults::PlannedFault;
+use crate::history::SimTime;
+
+/// About how many events are recorded before and after each moment of interest.
+const MARGIN_EVENTS: f64 = 20_000.0;
+
+pub(super) struct Attention {
+    /// The time that [`MARGIN_EVENTS`] take.
+    margin: Duration,
+    /// The spans that are still ahead, with their margins. The next one is last.
+    ahead: Vec<Range<SimTime>>,
+    /// Routine events are recorded up to this time.
+    until: SimTime,
+    /// The spans in which they were not, in order.
+    gaps: Vec<Range<SimTime>>,
+}
+
+impl Attention {
+    /// Records every event.
+    pub fn constant() -> Attention {
+        Attention {
+            margin: Duration::ZERO,
+            ahead: Vec::new(),
+            until: SimTime(u64::MAX),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Records during the faults of `plan`, at the times in `also`, and from the end of `duration` on. The trial is
+    /// expected to have that many `events`.
+    pub fn planned(duration: Duration, events: u64, plan: &[PlannedFault], also: &[SimTime]) -> Attention {
+        let margin = duration.mul_f64((MARGIN_EVENTS / events as f64).min(1.0));
+        let with_margins = |from: Duration, length: Duration| {
+            SimTime::after(from.saturating_sub(margin))..SimTime::after(from + length + margin)
+        };
+        let mut ahead = Vec::new();
+        ahead.push(SimTime::after(duration - margin)..SimTime(u64::MAX));
+        for time in also {
+            ahead.push(with_margins(Duration::from_nanos(time.0), Duration::ZERO));
+        }
+        for fault in plan {
+            let length = fault.until.unwrap_or_default().saturating_sub(fault.at);
+            let every = fault.occasions.every.filter(|every| !every.is_zero());
+            let starts = core::iter::successors(Some(fault.at), |start| Some(*start + every?));
+            let times = fault.occasions.times.map_or(usize::MAX, |times| times as usize);
+            for start in starts.take(times).take_while(|start| *start < duration) {
+                ahead.push(with_margins(start, length));
+            }
+        }
+        ahead.sort_unstable_by_key(|span| core::cmp::Reverse(span.start));
+        Attention {
+            margin,
+            ahead,
+            until: SimTime::after(START_UP + margin),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Whether a routine event at `now` is recorded.
+    #[inline]
+    pub fn is_paid(&mut self, now: SimTime) -> bool {
+        if now <= self.until {
+            return true;
+        }
+        while let Some(span) = self.ahead.pop_if(|span| span.start <= now) {
+            self.extend(span);
+        }
+        now <= self.until
+    }
+
+    /// Something happened at `now` that is not routine, so its consequences are recorded.
+    pub fn attract(&mut self, now: SimTime) {
+        self.is_paid(now);
+        self.extend(now..now + self.margin);
+    }
+
+    fn extend(&mut self, span: Range<SimTime>) {
+        if self.until < span.start {
+            self.gaps.push(self.until..span.start);
+        }
+        self.until = self.until.max(span.end);
+    }
+
+    /// The spans in which routine events were not recorded. The last one is open.
+    pub fn gaps(&self) -> Vec<Range<SimTime>> {
+        let mut gaps = self.gaps.clone();
+        gaps.push(self.until..SimTime(u64::MAX));
+        gaps
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::parse::parse;
+
+    fn at(seconds: u64) -> SimTime {
+        SimTime::after(Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn it_covers_the_start_each_fault_each_change_and_the_end() {
+        let text = r#"duration = "1024s"
+topics = [{ name = "orders", partitions = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 1 }]
+faults = [{ at = "200s", every = "400s", times = 2, for = "30s", kill = "broker 1" }]"#;
+        let scenario = parse("long", "long.toml", text).unwrap().scenario;
+        let plan = crate::nemesis::plan(&scenario, 0);
+        // The margin is 8 s.
+        let mut attention = Attention::planned(scenario.duration, 2_560_000, &plan, &[at(800)]);
+        let mut recorded = 0;
+        for second in 0..1_100 {
+            if second == 400 {
+                attention.attract(at(second));
+            }
+            recorded += u64::from(attention.is_paid(at(second)));
+        }
+        let gaps = [(13, 192), (238, 400), (408, 592), (638, 792), (808, 1_016)];
+        assert_eq!(attention.gaps, gaps.map(|(from, to)| at(from)..at(to)));
+        assert_eq!(recorded, 14 + 47 + 9 + 47 + 17 + 84);
+    }
+}
