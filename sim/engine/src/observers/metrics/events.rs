@@ -22,7 +22,9 @@ impl Gatherer {
         if !self.is_detailed {
             return;
         }
-        self.count_cross_zone(at, link, traffic);
+        if !self.zones.is_empty() {
+            self.count_cross_zone(at, link, traffic);
+        }
         if let Traffic::Answered(_, Response::Produce(body)) = traffic {
             let errors = body.partitions.iter().filter(|result| !result.error.is_ok()).count() as u64;
             if errors > 0 && !model.sends_only_probes(link.client) {

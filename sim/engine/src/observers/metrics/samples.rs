@@ -45,8 +45,8 @@ impl Samples {
         }
     }
 
-    pub fn into_times(self) -> Vec<Time> {
-        self.times.iter().collect()
+    pub fn into_times(self) -> PackedVec<Time> {
+        self.times
     }
 
     /// Rounds up, so that merging never makes a time keep an upper bound.
@@ -112,7 +112,7 @@ mod tests {
         for (index, poll) in (0..).zip(exact.chunks(500)) {
             samples.extend(SimTime(index * SECOND / 100), poll.iter().copied());
         }
-        let mut times = samples.into_times();
+        let mut times = Vec::from_iter(samples.into_times().iter());
         assert!(times.len() < exact.len() / 5, "{}", times.len());
         assert!(times.is_sorted_by_key(|time| time.at));
         assert_eq!(times.iter().map(|time| time.count).sum::<u64>(), exact.len() as u64);

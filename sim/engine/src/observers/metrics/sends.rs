@@ -1,5 +1,6 @@
 //! How long the sends to each topic wait, and for how long its partitions take no writes.
 
+use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicName, TopicPartition};
 use sim_check::view::View;
@@ -66,7 +67,7 @@ struct Outage {
 
 /// The start and the end of each wait that was the oldest at some time. Both ascend.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Waits(Vec<(SimTime, SimTime)>);
+pub(super) struct Waits(PackedVec<(SimTime, SimTime)>);
 
 impl Sends {
     pub fn sent(&mut self, time: SimTime, sender: NodeId, record: &SentRecord) {
@@ -225,10 +226,10 @@ impl Outage {
 impl Waits {
     /// Adds a wait that ended no earlier than the others.
     pub fn add(&mut self, from: SimTime, until: SimTime) {
-        while self.0.last().is_some_and(|(start, _)| *start >= from) {
-            self.0.pop();
+        if self.0.last().is_some_and(|(start, _)| start >= from) {
+            self.0.truncate(self.0.partition_point(|(start, _)| *start < from));
         }
-        if self.0.last().is_none_or(|(_, end)| *end < until) {
+        if self.0.last().is_none_or(|(_, end)| end < until) {
             self.0.push((from, until));
         }
     }
@@ -236,9 +237,9 @@ impl Waits {
     /// The age of the oldest wait at every moment.
     pub fn age(&self) -> Steps {
         let mut age = Steps::default();
-        for (from, until) in &self.0 {
-            age.set(*from, waiting_since(*from));
-            age.set(*until, 0);
+        for (from, until) in self.0.iter() {
+            age.set(from, waiting_since(from));
+            age.set(until, 0);
         }
         age
     }
@@ -256,7 +257,10 @@ mod tests {
         let mut topic = TopicSends::default();
         topic.not_written(SimTime(SECOND), SimTime(5 * SECOND), Some(PartitionIndex(0)));
         topic.written(SimTime(6 * SECOND), SimTime(9 * SECOND), PartitionIndex(0));
-        assert_eq!(topic.waits.0, [(SimTime(SECOND), SimTime(9 * SECOND))]);
+        assert_eq!(
+            Vec::from_iter(topic.waits.0.iter()),
+            [(SimTime(SECOND), SimTime(9 * SECOND))]
+        );
     }
 
     #[test]

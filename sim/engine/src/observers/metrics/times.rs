@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
@@ -88,7 +89,7 @@ struct Part {
     /// Whether the times begin with the Produce request, and so leave out the wait in the producer.
     is_from_request: bool,
     /// Those of each topic id, in the order in which they were done.
-    times: Vec<Vec<Time>>,
+    times: Vec<PackedVec<Time>>,
 }
 
 /// What a timer takes, in the order in which [`Span`] declares it.
@@ -230,7 +231,7 @@ impl Stopwatch {
             let known = self.topics.get(&topic);
             known.map_or_else(|| topic.to_string(), ToString::to_string)
         };
-        let mut parts: SortedMap<_, Vec<Vec<Time>>> = SortedMap::new();
+        let mut parts: SortedMap<_, Vec<PackedVec<Time>>> = SortedMap::new();
         for ((quantity, process, (topic, first_topic)), times) in self.taken.each {
             let program = process.and_then(|process| self.programs.get(&process)).cloned();
             let key = (
@@ -339,8 +340,8 @@ impl Times {
         let mut latencies = Latencies::new();
         let mut early = Early::default();
         for (span, part) in self.spans() {
-            for time in part.times.iter().flatten() {
-                early.record(span, *time);
+            for time in part.iter() {
+                early.record(span, time);
             }
             latencies.entry(span).or_default().add(&part.distribution());
         }
@@ -377,10 +378,22 @@ impl Times {
                 max: vec![None; buckets.count()],
                 parts: Vec::new(),
             };
-            for in_bucket in in_order(parts())?.chunk_by_mut(|a, b| buckets.of(a.at) == buckets.of(b.at)) {
-                let bucket = buckets.of(in_bucket[0].at);
+            parts().next()?;
+            let lists = parts().flat_map(|part| &part.times);
+            let mut lists = Vec::from_iter(lists.map(|times| times.iter().peekable()));
+            let mut in_bucket = Vec::new();
+            for (bucket, end) in buckets.ends().enumerate() {
+                in_bucket.clear();
+                for list in &mut lists {
+                    while let Some(time) = list.next_if(|time| time.at <= end) {
+                        in_bucket.push(time);
+                    }
+                }
+                if in_bucket.is_empty() {
+                    continue;
+                }
                 in_bucket.sort_unstable_by_key(|time| time.nanos);
-                let figure = |share| Some(rank(in_bucket, share, |time| time.count).millis());
+                let figure = |share| Some(rank(&in_bucket, share, |time| time.count).millis());
                 series.p50[bucket] = figure(0.5);
                 series.p99[bucket] = figure(0.99);
                 series.max[bucket] = figure(1.0);
@@ -399,12 +412,16 @@ impl Times {
 
 /// The times of all these parts, in the order in which they were done; none if there are none.
 fn in_order<'a>(parts: impl Iterator<Item = &'a Part>) -> Option<Vec<Time>> {
-    let mut times: Vec<Time> = parts.flat_map(|part| &part.times).flatten().copied().collect();
+    let mut times: Vec<Time> = parts.flat_map(Part::iter).collect();
     times.sort_by_key(|time| time.at);
     (!times.is_empty()).then_some(times)
 }
 
 impl Part {
+    fn iter(&self) -> impl Iterator<Item = Time> {
+        self.times.iter().flat_map(PackedVec::iter)
+    }
+
     fn is_of(&self, name: &str) -> bool {
         self.program == name || self.topic == name || self.first_topic.as_deref() == Some(name)
     }
@@ -419,10 +436,9 @@ impl Part {
 
     fn distribution(&self) -> Distribution {
         let mut distribution = Distribution::default();
-        self.times
-            .iter()
-            .flatten()
-            .for_each(|time| distribution.record_many(time.nanos, time.count));
+        for time in self.iter() {
+            distribution.record_many(time.nanos, time.count);
+        }
         distribution
     }
 
