@@ -269,7 +269,7 @@ config! {
         /// How many fetch sessions a broker remembers; readers beyond name all their partitions in each fetch.
         max_incremental_fetch_session_cache_slots: u32 = 1_000, "max.incremental.fetch.session.cache.slots";
         /// How many bytes of the newest batches of each partition stay in memory; older ones are read from the disk. The metadata log has
-        /// twice as many. Below 256 KiB a log also knows the places of fewer batches.
+        /// twice as many. At most 4,096 batches stay, or one for each KiB if that is more. Below 256 KiB a log also knows the places of fewer batches.
         log_tail_cache_bytes: u64 = 4_194_304, "log.tail.cache.bytes";
         /// Not in Kafka: a broker verifies the checksums of the batches that it reads from its disk. If one is corrupt, the
         /// broker restarts without it and copies it from another replica.

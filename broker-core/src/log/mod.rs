@@ -93,7 +93,7 @@ pub struct LogConfig {
     pub flush_messages: u64,
     /// Kafka's `flush.ms`.
     pub flush_ms: u64,
-    /// How many bytes of the newest batches stay in memory (at least one batch does).
+    /// How many bytes of the newest batches stay in memory. At least one batch does, and fewer bytes of very small ones.
     pub tail_cache_bytes: u64,
     /// Whether segments have indexes on the disk. Without them a restart reads everything, as who needs all batches anyway.
     pub has_indexes: bool,

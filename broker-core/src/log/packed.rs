@@ -81,7 +81,7 @@ impl PackedSegments {
     pub fn recover(self, ctx: &mut Context<'_>, partition: TopicPartition, config: LogConfig, files: LogFiles) -> Log {
         let recover = move || Log::recover(partition, config, self.unpack(files.clone()));
         // The fact has every batch. Recovery is a pure function, so it can be repeated when the host takes the fact.
-        let mut log = recover().repair_and(ctx, |out, mut fact| {
+        recover().repair_and(ctx, |out, mut fact| {
             fact.batches = Vec::new();
             fact.files = Vec::new();
             out.trace_lazily(Box::new(move || {
@@ -90,9 +90,7 @@ impl PackedSegments {
                 fact.files = recovered.files;
                 Event::LogRecovered(fact)
             }));
-        });
-        log.tail.detach();
-        log
+        })
     }
 }
 

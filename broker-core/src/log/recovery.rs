@@ -88,6 +88,10 @@ impl Recovered {
         ctx: &mut Context<'_>,
         trace: impl FnOnce(&mut Outbox, trace::LogRecovered),
     ) -> Log {
+        // The tail must not keep whole segments in memory for the few batches that it has of them.
+        if self.batches.len() > self.log.tail.len() {
+            self.log.tail.detach();
+        }
         for repair in self.repairs {
             let synced = match repair {
                 DiskOp::Sync { file } => Some(file),

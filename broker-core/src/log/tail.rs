@@ -8,15 +8,20 @@ use crate::types::Offset;
 
 /// How many of the newest batches are tried before the others are searched.
 const NEWEST: usize = 4;
+/// Small batches take much more memory than their bytes. So a tail has at most one batch for this many of its bytes, …
+const BYTES_PER_BATCH: u64 = 1 << 10;
+/// … but it may always have this many.
+const MIN_BATCHES: u64 = 4_096;
 
-/// Consecutive batches, bounded in bytes.
+/// Consecutive batches, bounded in bytes and in number.
 ///
-/// Invariant: at most `max_bytes`, or a single batch.
+/// Invariant: at most `max_bytes` and `max_batches`, or a single batch.
 #[derive(Clone, Debug)]
 pub(super) struct Tail {
     batches: VecDeque<RecordBatch>,
     bytes: u64,
     max_bytes: u64,
+    max_batches: u64,
 }
 
 impl Tail {
@@ -25,17 +30,24 @@ impl Tail {
             batches: VecDeque::new(),
             bytes: 0,
             max_bytes,
+            max_batches: (max_bytes / BYTES_PER_BATCH).max(MIN_BATCHES),
         }
     }
 
     /// Adds the log's newest batch, and lets the oldest ones go that are too much.
     pub(super) fn push(&mut self, batch: RecordBatch) {
         self.bytes += batch.size();
-        self.batches.push_back(batch);
-        while self.bytes > self.max_bytes && self.batches.len() > 1 {
-            let oldest = self.batches.pop_front().expect("there are two or more");
+        while (self.bytes > self.max_bytes || self.batches.len() as u64 >= self.max_batches)
+            && let Some(oldest) = self.batches.pop_front()
+        {
             self.bytes -= oldest.size();
         }
+        self.batches.push_back(batch);
+    }
+
+    /// How many batches it has.
+    pub(super) fn len(&self) -> usize {
+        self.batches.len()
     }
 
     /// Copies its batches out of the larger buffers that they are part of.
@@ -115,5 +127,30 @@ impl Tail {
             }
         }
         self.batches.partition_point(is_before)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::BatchBuilder;
+    use crate::types::{LeaderEpoch, Timestamp};
+
+    fn oldest_of_small_batches(max_bytes: u64) -> Offset {
+        let mut builder = BatchBuilder::new();
+        builder.push(Timestamp(1), None, Some(b"small"), &[]);
+        let batch = builder.build();
+        let mut tail = Tail::new(max_bytes);
+        for offset in 0..10_000 {
+            tail.push(batch.stamped(Offset(offset), LeaderEpoch(0)));
+        }
+        tail.batches[0].base_offset()
+    }
+
+    #[test]
+    fn the_number_of_small_batches_is_bounded_and_grows_with_a_large_tail() {
+        assert_eq!(oldest_of_small_batches(1), Offset(9_999));
+        assert_eq!(oldest_of_small_batches(1 << 20), Offset(10_000 - 4_096));
+        assert_eq!(oldest_of_small_batches(8 << 20), Offset(10_000 - 8_192));
     }
 }
