@@ -7,6 +7,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::sorted::partition_point_near_end;
+
 mod row;
 mod table;
 
@@ -180,7 +182,7 @@ impl<T: Row> PackedVec<T> {
     #[inline]
     pub fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {
         if self.chunks.is_empty() || self.tail.first().is_some_and(&is_before) {
-            return self.tail_start() + self.tail.partition_point(is_before);
+            return self.tail_start() + partition_point_near_end(&self.tail, is_before);
         }
         self.search_chunks(&is_before)
     }

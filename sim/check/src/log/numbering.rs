@@ -78,7 +78,7 @@ impl Numbering {
     /// The next batch. S1 or S2 if it does not continue what its producer has in the log: a log that has nothing of it
     /// may have lost that, so that any number is right.
     fn follow(&mut self, batch: Numbered) -> Option<(Check, &'static str)> {
-        let next = match self.0.get(&batch.producer) {
+        let next = match self.0.get(&batch.producer()) {
             _ if !batch.is_marker() => batch.first.plus(batch.records),
             Some(&(epoch, next)) if epoch == batch.epoch => next,
             _ => Sequence(0),

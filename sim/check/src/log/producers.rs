@@ -138,7 +138,7 @@ fn are_producers_of(
         most.is_some_and(|most| {
             // A log that began after a producer's records knows it from its marker alone.
             let mut numbered = log.iter().filter_map(|batch| batch.numbered);
-            let last = numbered.rfind(|batch| batch.producer == state.producer_id);
+            let last = numbered.rfind(|batch| batch.producer() == state.producer_id);
             let ends_in_records = last.is_some_and(|batch| !batch.is_marker());
             let least = kept.map_or(u32::from(ends_in_records), |kept| kept.batches);
             let (batches, transaction_start) = (state.batches, state.transaction_start);
@@ -179,7 +179,7 @@ pub(crate) fn replay(log: &[Batch], leads: Option<LeaderEpoch>) -> LogState {
         }
     }
     for (base, batch) in log.iter().filter_map(|batch| Some((batch.base, batch.numbered?))) {
-        let before = producers.get(&batch.producer);
+        let before = producers.get(&batch.producer());
         let known = before.filter(|known| known.producer_epoch == batch.epoch);
         let (last_sequence, batches) = known.map_or((Sequence::NONE, 0), |known| (known.last_sequence, known.batches));
         let open = before.and_then(|before| before.transaction_start);

@@ -40,7 +40,7 @@ pub(crate) struct Ledger {
     /// Every value that `start` has had.
     pub starts: Steps,
     /// When compaction first removed each record, in that order.
-    pub compacted: Vec<(SimTime, Offset)>,
+    pub compacted: PackedVec<(SimTime, Offset)>,
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
     pub transactions: TransactionIndex,
@@ -268,7 +268,7 @@ impl Ledger {
         }
         self.placed = self.placed.min(first);
         self.set_start(at.time, self.start.min(base));
-        self.compacted.retain(|(_, offset)| *offset < base);
+        self.compacted = self.compacted.iter().filter(|(_, offset)| *offset < base).collect();
         self.transactions = TransactionIndex::default();
         (0..first).for_each(|index| self.index(index));
         self.floor = self.floor.max(epoch);
@@ -348,7 +348,9 @@ impl Ledger {
             let record = self.at_mut(*offset).filter(|record| *offset >= start && record.visible);
             record.is_some_and(|record| !core::mem::replace(&mut record.is_removed, true))
         });
-        self.compacted.extend(removed.iter().map(|offset| (now, *offset)));
+        for offset in &removed {
+            self.compacted.push((now, *offset));
+        }
         removed
     }
 

@@ -108,7 +108,7 @@ impl Batch {
     /// Whether it has records of this producer, and is no marker.
     pub fn is_sent_by(&self, producer: ProducerId) -> bool {
         self.numbered
-            .is_some_and(|of| of.producer == producer && !of.is_marker())
+            .is_some_and(|numbered| numbered.producer() == producer && !numbered.is_marker())
     }
 
     /// The same offsets, epoch and content, whatever came before.
@@ -146,6 +146,8 @@ impl Found<'_> {
 
 /// A batch as its idempotent producer numbered it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+// Without its padding, each batch's outline fits an allocation of 80 bytes instead of 96.
+#[repr(Rust, packed(4))]
 pub(crate) struct Numbered {
     /// Who.
     pub producer: ProducerId,
@@ -182,6 +184,11 @@ impl Numbered {
             records: batch.count(),
             kind,
         })
+    }
+
+    /// A packed field cannot be borrowed, as comparing it would.
+    pub fn producer(&self) -> ProducerId {
+        self.producer
     }
 
     pub fn is_marker(&self) -> bool {

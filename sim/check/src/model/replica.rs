@@ -3,7 +3,7 @@
 use core::ops::{Deref, Range};
 use core::time::Duration;
 
-use broker_core::sorted::partition_point_near_end;
+use broker_core::packed_vec::PackedVec;
 use broker_core::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerId, Timestamp};
 
 use super::{Harm, Mirror, Named, Notes, Partition, ReplicaSet, Scene, count_below, grown};
@@ -129,7 +129,7 @@ pub(crate) struct Leading {
     /// The last fetch of each follower, by slot.
     pub(super) fetched: Vec<Option<Fetched>>,
     /// The base offset and the time of each of its appends.
-    pub(super) appends: Vec<(Offset, SimTime)>,
+    pub(super) appends: PackedVec<(Offset, SimTime)>,
 }
 
 impl Leading {
@@ -161,8 +161,8 @@ impl Leading {
 
     /// When it appended the first batch that starts at `from` or later.
     pub fn append_at(&self, from: Offset) -> Option<SimTime> {
-        let first = partition_point_near_end(&self.appends, |(base, _)| *base < from);
-        self.appends.get(first).map(|(_, at)| *at)
+        let first = self.appends.partition_point(|(base, _)| *base < from);
+        self.appends.get(first).map(|(_, at)| at)
     }
 }
 

@@ -56,7 +56,7 @@ impl Log {
             end: high_watermark(ledger),
             start: ledger.starts.clone(),
             deleted: partition.deleted.map(|at| at.time),
-            compacted: Vec::from_iter(ledger.compacted.iter().map(|(time, offset)| (*time, offset.0))),
+            compacted: Vec::from_iter(ledger.compacted.iter().map(|(time, offset)| (time, offset.0))),
             probes: Offsets::default(),
             markers: Offsets::default(),
             aborted: Offsets::default(),
