@@ -19,8 +19,8 @@ use super::rope::Rope;
 const LARGE_DISK: u64 = 128 << 20;
 /// So does a disk that has had more operations than this, since small writes take more memory than their bytes.
 const MANY_OPERATIONS: u64 = 100_000;
-/// A segment is compressed each time that it has grown by this much. By default, brokers keep as much in memory anyway.
-const COMPRESSION_INTERVAL: u64 = 4 << 20;
+/// A segment is compressed each time that it has grown by this much.
+const COMPRESSION_INTERVAL: u64 = 1 << 20;
 
 /// All files of a node.
 #[derive(Default)]
