@@ -17,8 +17,8 @@ unsafe extern "C" {
 }
 
 fn main() -> std::process::ExitCode {
-    // The next trial needs the memory of the last, so keep it, unless MIMALLOC_PURGE_DELAY says otherwise.
-    mi_option_set_default(PURGE_DELAY, -1);
+    // The next trial needs the memory of the last, so it goes back to the system only after five seconds.
+    mi_option_set_default(PURGE_DELAY, 5_000);
     // Larger blocks go back to the system. A restart reads whole segments, whose memory little else could reuse.
     mi_option_set_default(MAX_OBJECT_SIZE, 4 << 10);
     sim::command::main()

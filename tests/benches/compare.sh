@@ -16,8 +16,6 @@ mkdir -p target/compare
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 pin=$(command -v taskset >/dev/null && echo "taskset -c 0" || true)
-# As under `cargo run`.
-export MIMALLOC_PURGE_DELAY=-1
 
 # Builds folder $1, and keeps its programs as $2.bench and $2.trial.
 build() (

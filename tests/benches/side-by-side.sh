@@ -10,8 +10,6 @@ shift 2
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 pin=$(command -v taskset >/dev/null && echo "taskset -c 0" || true)
-# As under `cargo run`.
-export MIMALLOC_PURGE_DELAY=-1
 TIMEFORMAT='%U %S'
 
 for side in 0 1; do
