@@ -1,6 +1,5 @@
 //! One trial: a scenario and a seed in, a verdict and a record out.
 
-use core::ops::Range;
 use core::time::Duration;
 use std::path::PathBuf;
 
@@ -14,7 +13,7 @@ use crate::faults::target::EXTERNAL;
 use crate::faults::{FaultPlan, Target};
 use crate::follow::with_logged;
 use crate::gauge::Gauge;
-use crate::history::SimTime;
+use crate::history::{At, SimTime};
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
@@ -167,11 +166,13 @@ pub(crate) fn run_planned(
     plan: FaultPlan,
     wanted: Wanted<'_>,
 ) -> Outcome {
-    let (mut outcome, gaps) = run_attending(scenario, own, seed, plan, wanted, &[]);
-    let record = outcome.record.as_ref();
-    if let Some(times) = record.and_then(|record| timeline::unattended(record, &gaps)) {
+    let (mut outcome, is_long) = run_attending(scenario, own, seed, plan, wanted, &[]);
+    if is_long
+        && let Some((record, timeline)) = outcome.record.as_ref().zip(outcome.timeline.as_ref())
+        && let Some(moments) = timeline::missing_moments(record, timeline)
+    {
         // The seed repeats, so a second run can record what led to the findings. The gauge may cut it off earlier.
-        let again = || run_attending(scenario, own, seed, outcome.plan.clone(), wanted, &times).0;
+        let again = || run_attending(scenario, own, seed, outcome.plan.clone(), wanted, &moments).0;
         let again = on_fresh_thread(again);
         if again.digest == outcome.digest {
             outcome.timeline = again.timeline;
@@ -180,22 +181,21 @@ pub(crate) fn run_planned(
     outcome
 }
 
-/// Runs a trial whose timeline has the routine events around `times`. Also returns the spans for which it has none.
+/// Runs a trial whose timeline has the routine events around `moments`. Also returns whether it skips others.
 fn run_attending(
     scenario: &Scenario,
     own: Own<'_>,
     seed: u64,
     plan: FaultPlan,
     wanted: Wanted<'_>,
-    times: &[SimTime],
-) -> (Outcome, Vec<Range<SimTime>>) {
+    moments: &[At],
+) -> (Outcome, bool) {
     let names = world::names_with(scenario, own.programs);
     let mut observers = observers(scenario, own, names.clone(), wanted);
     // A trace and a user's code would notice a second run.
     let can_repeat = !wanted.trace && own.programs.is_empty() && own.checks.is_none();
-    if can_repeat && let Some(timeline) = &mut observers.timeline {
-        timeline.skip_quiet_spans(scenario, &plan, times);
-    }
+    let timeline = observers.timeline.as_mut().filter(|_| can_repeat);
+    let is_long = timeline.is_some_and(|timeline| timeline.skip_quiet_spans(scenario, &plan, moments));
     let is_logged = observers.timeline.is_some() && !own.programs.is_empty();
     let run = || simulate(scenario, own.programs, seed, &plan, wanted, observers);
     let (mut ran, logged) = if is_logged {
@@ -211,9 +211,8 @@ fn run_attending(
     } else {
         Guests::None
     };
-    let gaps = ran.1.timeline.as_ref().map_or_else(Vec::new, Recorder::gaps);
     let outcome = conclude(scenario, guests, &names, (seed, plan), wanted, ran, None);
-    (outcome, gaps)
+    (outcome, is_long)
 }
 
 /// Gives the findings about real programs their identities.

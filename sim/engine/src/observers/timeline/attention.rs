@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use super::START_UP;
 use crate::faults::PlannedFault;
-use crate::history::SimTime;
+use crate::history::{At, SimTime};
 
 /// About how many events are recorded before and after each moment of interest.
 const MARGIN_EVENTS: f64 = 20_000.0;
@@ -20,8 +20,6 @@ pub(super) struct Attention {
     ahead: Vec<Range<SimTime>>,
     /// Routine events are recorded up to this time.
     until: SimTime,
-    /// The spans in which they were not, in order.
-    gaps: Vec<Range<SimTime>>,
 }
 
 impl Attention {
@@ -31,20 +29,19 @@ impl Attention {
             margin: Duration::ZERO,
             ahead: Vec::new(),
             until: SimTime(u64::MAX),
-            gaps: Vec::new(),
         }
     }
 
     /// Records during the faults of `plan`, at the times in `also`, and from the end of `duration` on. The trial is
     /// expected to have that many `events`.
-    pub fn planned(duration: Duration, events: u64, plan: &[PlannedFault], also: &[SimTime]) -> Attention {
+    pub fn planned(duration: Duration, events: u64, plan: &[PlannedFault], also: &[At]) -> Attention {
         let margin = duration.mul_f64((MARGIN_EVENTS / events as f64).min(1.0));
         let with_margins = |from: Duration, length: Duration| {
             SimTime::after(from.saturating_sub(margin))..SimTime::after(from + length + margin)
         };
         let mut ahead = Vec::new();
         ahead.push(SimTime::after(duration - margin)..SimTime(u64::MAX));
-        for time in also {
+        for At { time, .. } in also {
             ahead.push(with_margins(Duration::from_nanos(time.0), Duration::ZERO));
         }
         for fault in plan {
@@ -61,7 +58,6 @@ impl Attention {
             margin,
             ahead,
             until: SimTime::after(START_UP + margin),
-            gaps: Vec::new(),
         }
     }
 
@@ -72,29 +68,14 @@ impl Attention {
             return true;
         }
         while let Some(span) = self.ahead.pop_if(|span| span.start <= now) {
-            self.extend(span);
+            self.until = self.until.max(span.end);
         }
         now <= self.until
     }
 
     /// Something happened at `now` that is not routine, so its consequences are recorded.
     pub fn attract(&mut self, now: SimTime) {
-        self.is_paid(now);
-        self.extend(now..now + self.margin);
-    }
-
-    fn extend(&mut self, span: Range<SimTime>) {
-        if self.until < span.start {
-            self.gaps.push(self.until..span.start);
-        }
-        self.until = self.until.max(span.end);
-    }
-
-    /// The spans in which routine events were not recorded. The last one is open.
-    pub fn gaps(&self) -> Vec<Range<SimTime>> {
-        let mut gaps = self.gaps.clone();
-        gaps.push(self.until..SimTime(u64::MAX));
-        gaps
+        self.until = self.until.max(now + self.margin);
     }
 }
 
@@ -117,15 +98,16 @@ faults = [{ at = "200s", every = "400s", times = 2, for = "30s", kill = "broker 
         let plan = crate::nemesis::plan(&scenario, 0);
         // The margin is 8 s.
         let mut attention = Attention::planned(scenario.duration, 2_560_000, &plan, &[at(800)]);
-        let mut recorded = 0;
+        let mut recorded = Vec::new();
         for second in 0..1_100 {
             if second == 400 {
                 attention.attract(at(second));
             }
-            recorded += u64::from(attention.is_paid(at(second)));
+            if attention.is_paid(at(second)) {
+                recorded.push(second);
+            }
         }
-        let gaps = [(13, 192), (238, 400), (408, 592), (638, 792), (808, 1_016)];
-        assert_eq!(attention.gaps, gaps.map(|(from, to)| at(from)..at(to)));
-        assert_eq!(recorded, 14 + 47 + 9 + 47 + 17 + 84);
+        let spans = [0..=13, 192..=238, 400..=408, 592..=638, 792..=808, 1_016..=1_099];
+        assert_eq!(recorded, Vec::from_iter(spans.into_iter().flatten()));
     }
 }

@@ -1,6 +1,5 @@
 //! Turns what was recorded into a [`Timeline`], once the findings are known.
 
-use core::ops::Range;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +12,7 @@ use super::focus::{Focus, Observed, seconds, time_of};
 use super::item::{Body, Item};
 use super::names::Directory;
 use super::select::{self, Budget};
-use super::{Recorder, causality, cluster, logs};
+use super::{Recorder, causality, cluster, logs, missing};
 use crate::history::{At, Environment, NOWHERE, Printed, SimTime, What};
 
 /// How many findings get their messages, their logs, and the routine events around them.
@@ -72,8 +71,12 @@ impl Recorder {
                 .filter_map(|(_, index)| *index),
         );
         let is_kept = self.select(record, &focused, &pinned);
-        let logs = explained.iter().filter_map(|index| {
-            let logs = logs::around(&all[*index], observed, &is_kept, self.has_uids)?;
+        let is_whole = self.omitted.total() == 0;
+        let (recorded, unrecorded): (Vec<usize>, Vec<usize>) = explained
+            .iter()
+            .partition(|index| is_whole || missing::is_recorded(observed, all[**index].at));
+        let logs = recorded.iter().filter_map(|index| {
+            let logs = logs::around(&all[*index], observed, &is_kept, self.has_uids, is_whole)?;
             Some((*index, logs))
         });
         let logs: Vec<_> = logs.collect();
@@ -97,6 +100,11 @@ impl Recorder {
             "the findings"
         };
         timeline.omissions.extend(self.omitted.sentence(near));
+        if !unrecorded.is_empty() {
+            let sentence =
+                "The routine events and the logs at a finding were not recorded. `trial replay` prints them.";
+            timeline.omissions.push(sentence.to_owned());
+        }
         self.camera.finish(&mut timeline, &self.names, lost, end.time);
         timeline
     }
@@ -225,7 +233,7 @@ fn order(item: &Item) -> (At, u8) {
 }
 
 /// The indices of the findings that are explained: the one that decides the verdict, and the first with its ruling.
-fn explained(record: &RunRecord) -> Vec<usize> {
+pub(super) fn explained(record: &RunRecord) -> Vec<usize> {
     let findings = &record.findings;
     let deciding = record.deciding_check();
     let mut indices: Vec<usize> = (0..findings.len()).collect();
@@ -234,14 +242,6 @@ fn explained(record: &RunRecord) -> Vec<usize> {
     indices.retain(|index| Some(&findings[*index].ruling) == ruling);
     indices.truncate(EXPLAINED);
     indices
-}
-
-/// The times of the findings that a failed trial's report explains, if one of them lies in the `gaps` of its timeline.
-pub(crate) fn unattended(record: &RunRecord, gaps: &[Range<SimTime>]) -> Option<Vec<SimTime>> {
-    let findings = explained(record).into_iter().map(|index| &record.findings[index]);
-    let times = Vec::from_iter(findings.map(|finding| time_of(finding).time));
-    let is_missed = |time: &SimTime| gaps.iter().any(|gap| gap.start < *time && *time <= gap.end);
-    (!record.verdict.is_as_expected() && times.iter().any(is_missed)).then_some(times)
 }
 
 /// Puts the items that are kept into words. Returns the event of each, by the item's index.

@@ -1,8 +1,8 @@
 //! The replicas' logs of one partition, around one offset.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::mem::{discriminant, take};
-use std::ops::RangeInclusive;
+use std::ops::Range;
 
 use broker_core::protocol::RecordBatch;
 use broker_core::sorted::SortedMap;
@@ -30,8 +30,15 @@ struct Replica {
     log: ReplicaLog,
 }
 
-/// The logs that a finding is about. `is_kept` says which items the timeline has.
-pub(super) fn around(focus: &Focus, observed: Observed<'_>, is_kept: &[bool], has_uids: bool) -> Option<PartitionLogs> {
+/// The logs that a finding is about. `is_kept` says which items the timeline has. Without `is_whole`, some
+/// appends were dropped or never recorded.
+pub(super) fn around(
+    focus: &Focus,
+    observed: Observed<'_>,
+    is_kept: &[bool],
+    has_uids: bool,
+    is_whole: bool,
+) -> Option<PartitionLogs> {
     let (partition, names) = (focus.partition?, observed.names);
     let longest = || {
         appended(observed.until(focus.at), partition)
@@ -39,7 +46,7 @@ pub(super) fn around(focus: &Focus, observed: Observed<'_>, is_kept: &[bool], ha
             .max()
     };
     let offset = focus.offset.or_else(longest)?;
-    let window = window(observed.items, partition, offset);
+    let window = window(observed.items, partition, offset, is_whole);
     let has_uids = has_uids && !names.is_internal(partition);
     let interval = seconds(observed.items.last()?.at) / SAMPLES;
     let mut replicas: SortedMap<NodeId, Replica> = SortedMap::new();
@@ -48,7 +55,14 @@ pub(super) fn around(focus: &Focus, observed: Observed<'_>, is_kept: &[bool], ha
         match &item.body {
             Body::Fact(event) if log_of(event) == Some(partition) => {
                 let replica = replicas.entry(item.node).or_default();
-                replica.change(time, interval, |replica| replica.apply(time, event));
+                replica.change(time, interval, |replica| {
+                    replica.apply(time, event);
+                    if !is_whole && matches!(event, Event::HighWatermarkChanged(_) | Event::Flushed(_)) {
+                        // The appends up to there may be missing.
+                        let ends = &mut replica.ends;
+                        ends.end = ends.end.max(ends.high_watermark).max(ends.flushed);
+                    }
+                });
                 if let Event::Appended(fact) = event
                     && window.contains(&fact.batch.base_offset())
                 {
@@ -109,12 +123,32 @@ fn appended(items: &[Item], partition: TopicPartition) -> impl Iterator<Item = &
     })
 }
 
-/// The base offsets of the batches to show.
-fn window(items: &[Item], partition: TopicPartition, offset: Offset) -> RangeInclusive<Offset> {
-    let bases: BTreeSet<Offset> = appended(items, partition).map(RecordBatch::base_offset).collect();
-    let first = bases.range(..=offset).rev().take(BATCHES + 1).min();
-    let last = bases.range(offset..).take(BATCHES + 1).max();
-    *first.unwrap_or(&offset)..=*last.unwrap_or(&offset)
+/// The base offsets of the batches to show. Without `is_whole`, they end at the first gap on either side.
+fn window(items: &[Item], partition: TopicPartition, offset: Offset, is_whole: bool) -> Range<Offset> {
+    let mut ends: BTreeMap<Offset, Offset> = BTreeMap::new();
+    for batch in appended(items, partition) {
+        let end = ends.entry(batch.base_offset()).or_default();
+        *end = batch.next_offset().max(*end);
+    }
+    let mut window = offset..offset;
+    for (base, end) in ends.range(..=offset).rev().take(BATCHES + 1) {
+        if !is_whole && *end < window.start {
+            break;
+        }
+        window.start = *base;
+    }
+    let mut reached = ends
+        .range(..offset)
+        .next_back()
+        .map_or(offset, |(_, end)| offset.max(*end));
+    for (base, end) in ends.range(offset..).take(BATCHES + 1) {
+        if !is_whole && *base > reached {
+            break;
+        }
+        reached = reached.max(*end);
+        window.end = base.next();
+    }
+    window
 }
 
 fn batch(batch: &RecordBatch, appended: f64, has_uids: bool) -> Batch {

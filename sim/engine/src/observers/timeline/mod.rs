@@ -12,6 +12,7 @@ mod focus;
 mod frames;
 mod item;
 mod logs;
+mod missing;
 mod names;
 mod offsets;
 mod picture;
@@ -19,7 +20,6 @@ mod select;
 mod transactions;
 
 use core::mem::{discriminant, take};
-use core::ops::Range;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -36,8 +36,8 @@ use crate::traced::Line;
 use crate::units::duration;
 use crate::verdict::Finding;
 use attention::Attention;
-pub(crate) use build::unattended;
 use item::{Body, Content, Item, Message};
+pub(crate) use missing::missing_moments;
 use names::Directory;
 use picture::Camera;
 use select::{Budget, Class, Omitted};
@@ -62,6 +62,8 @@ pub(crate) struct Recorder {
     /// Nearly in order: routine traffic may be observed ahead of earlier facts.
     items: Vec<Item>,
     attention: Attention,
+    /// The steps of findings and their witnesses, if an earlier run of the trial has shown them.
+    wanted_steps: Vec<u64>,
     /// The latest skipped facts of each kind that changed a log's offsets. They are added before the next item, so that
     /// the offsets are exact there.
     skipped_offsets: IndexedMap<(NodeId, TopicPartition), Vec<(At, Event)>>,
@@ -95,6 +97,7 @@ impl Recorder {
             names: Directory::new(names, scenario.cluster.first_client()),
             items: Vec::new(),
             attention: Attention::constant(),
+            wanted_steps: Vec::new(),
             skipped_offsets: IndexedMap::new(),
             in_flight: Vec::new(),
             applied: None,
@@ -113,18 +116,16 @@ impl Recorder {
         }
     }
 
-    /// If the trial is long, skips the routine events that are far from its faults, from other changes, and from the
-    /// times in `also`.
-    pub(crate) fn skip_quiet_spans(&mut self, scenario: &Scenario, plan: &[PlannedFault], also: &[SimTime]) {
+    /// If the trial is long, skips the routine events that are far from its faults, from other changes, and from
+    /// `moments`. Returns whether it is.
+    pub(crate) fn skip_quiet_spans(&mut self, scenario: &Scenario, plan: &[PlannedFault], moments: &[At]) -> bool {
         let events = cost::estimate(scenario).events;
-        if events > LONG_TRIAL_EVENTS {
-            self.attention = Attention::planned(scenario.duration, events, plan, also);
+        if events <= LONG_TRIAL_EVENTS {
+            return false;
         }
-    }
-
-    /// The spans in which routine events were skipped.
-    pub(crate) fn gaps(&self) -> Vec<Range<SimTime>> {
-        self.attention.gaps()
+        self.attention = Attention::planned(scenario.duration, events, plan, moments);
+        self.wanted_steps = moments.iter().map(|at| at.step).collect();
+        true
     }
 
     /// Adds the lines that users' programs logged, in order.
@@ -220,6 +221,7 @@ impl Recorder {
         let mut anchors = select::disturbances(&self.items, now);
         anchors.extend(findings.map(|finding| finding.at.step));
         anchors.extend(self.started.map(|at| at.step));
+        anchors.extend(&self.wanted_steps);
         anchors.sort_unstable();
         let mut is_kept = select::nearest(&self.items, budget, |_, item| select::distance(&anchors, item.at.step));
         logs::keep_offsets(&self.items, &mut is_kept);
