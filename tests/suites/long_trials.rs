@@ -128,3 +128,59 @@ consumer = { "max.poll.records" = 5, "max.partition.fetch.bytes" = 20000 }
     assert!(just_before.count() > 10);
     assert!(timeline.omitted > 1_000_000);
 }
+
+/// The checks find the duplicate only at the end, long after the events in the middle of the fault were thinned.
+#[test]
+#[ignore = "takes half a minute"]
+fn a_finding_that_is_judged_late_has_the_events_of_its_witness_and_its_batch() {
+    let text = r#"duration = "8h"
+forbid = ["duplicated"]
+topics = [{ name = "orders" }]
+faults = [{ at = "7h", for = "10m", hold = { to = "client shop/1", from = "leader of orders/0", api = "Produce", response = true } }]
+[[producers]]
+name = "shop"
+topic = "orders"
+rate = 0.1
+config = { "enable.idempotence" = false, "request.timeout.ms" = 400000, "delivery.timeout.ms" = 3600000 }
+"#;
+    let scenario = parse("long", "long.toml", text).unwrap().scenario;
+    let timeline = sim::trial::run(&scenario, 0, Wanted::files()).timeline.unwrap();
+    assert!(timeline.omitted > 1_000_000);
+    let site = &timeline.findings[0];
+    let steps = Vec::from_iter(site.witness.iter().filter(|line| line.step.is_some()));
+    assert!(
+        steps.len() > 2 && steps.iter().all(|line| line.event.is_some()),
+        "{steps:#?}"
+    );
+
+    let logs = &timeline.logs[site.log.unwrap()];
+    for replica in &logs.replicas {
+        let batches = &replica.batches;
+        assert!(
+            batches
+                .iter()
+                .any(|batch| (batch.first..=batch.last).contains(&logs.offset))
+        );
+        assert!(batches.windows(2).all(|pair| pair[0].last + 1 == pair[1].first));
+        let ends = &replica.ends;
+        assert!(
+            ends.high_watermark
+                .iter()
+                .zip(&ends.end)
+                .all(|(committed, end)| committed <= end)
+        );
+    }
+}
+
+/// The old leader truncates and syncs its only segment. Retention deletes that, and the next segment fills up.
+#[test]
+fn a_log_is_flushed_after_retention_has_deleted_a_truncated_segment() {
+    let outcome = run(r#"duration = "5m"
+topics = [{ name = "orders", config = { "retention.ms" = 60000, "segment.bytes" = 1048576 } }]
+producers = [{ name = "shop", topic = "orders", rate = 200, config = { acks = "1", "linger.ms" = 100 } }]
+faults = [{ at = "2m", for = "20s", partition = [["leader of orders/0"]] }]
+cluster = { config = { "log.retention.check.interval.ms" = 10000 } }
+"#);
+    assert!(finding(&outcome, Check::LostWrite).is_some(), "nothing was truncated");
+    assert_eq!(outcome.judgement.word, Word::Allowed, "{:?}", outcome.verdict);
+}

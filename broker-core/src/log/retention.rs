@@ -151,6 +151,8 @@ impl Log {
         }
         let start = self.segments[0].base_offset;
         self.beginning.base = start;
+        // The sync after a truncation can make a segment durable without a flush.
+        self.asked_end = self.asked_end.max(start);
         self.syncs.retain(|sync| sync.segment >= start);
         self.tail.drop_below(start);
         self.transactions.deleted_below(start);
