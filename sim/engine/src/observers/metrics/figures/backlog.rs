@@ -111,15 +111,20 @@ impl<'a> Trial<'a> {
                 normal = normal.min(Curve::level(lag.records, from, until).highest().1);
             }
         }
+        let mut level = Cow::Borrowed(lag.records);
+        if self.calm_end < lag.joined && lag.joined <= self.calm_end_of(lag.name, lag.joined) {
+            // The readers started after a fault, which is not to blame for the backlog that they found.
+            let is_started = Steps::from_iter([(lag.started, 1)]);
+            level = Cow::Owned(
+                lag.records
+                    .combine(&is_started, |records, is_started| records * is_started),
+            );
+        }
         Backlog {
             stopped: self.producers_stopped(lag),
             is_overloaded: lag.is_overloaded,
             progress: lag.consumption.map_or(&[], |consumption| &consumption.progress),
-            ..Backlog::new(
-                Cow::Borrowed(lag.records),
-                Shape::Level,
-                with_margin(normal.max(lag.stride)),
-            )
+            ..Backlog::new(level, Shape::Level, with_margin(normal.max(lag.stride)))
         }
     }
 

@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use broker_core::sorted::SortedSet;
 
+use super::recovery::AFTERMATH;
 use super::{Lag, Trial, with_margin};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::Curve;
@@ -20,13 +21,36 @@ const LATE: f64 = 10.0;
 impl Trial<'_> {
     /// The backlog that readers with a late `start` began with, if it is higher than their peak lag after start-up.
     pub(super) fn starting_lag(&self, lag: &Lag<'_>) -> Option<u64> {
-        let conditions = &self.series.conditions;
-        let starts = conditions.worker_starts.iter().chain(&conditions.consumer_starts);
-        let own_starts = starts.filter(|(name, _)| name == lag.name).map(|(_, start)| *start);
-        let start = from_seconds(own_starts.reduce(f64::min).filter(|start| *start >= LATE)?);
+        let start = self.late_start(lag.name)?;
         let highest = |from, until| Curve::level(lag.records, from, until).highest().1;
         let backlog = highest(start.min(lag.started), lag.started);
         (backlog > highest(lag.started, self.exact.end)).then_some(backlog as u64)
+    }
+
+    /// The `start` of a group's first readers, if it is late.
+    fn late_start(&self, name: &str) -> Option<SimTime> {
+        let conditions = &self.series.conditions;
+        let starts = conditions.worker_starts.iter().chain(&conditions.consumer_starts);
+        let own_starts = starts.filter(|(reader, _)| reader == name).map(|(_, start)| *start);
+        own_starts
+            .reduce(f64::min)
+            .filter(|start| *start >= LATE)
+            .map(from_seconds)
+    }
+
+    /// When the first fault began that can have affected a group, or else the load ended. Faults that were over before
+    /// its readers started do not count, unless they were slow to join.
+    pub(super) fn calm_end_of(&self, name: &str, joined: SimTime) -> SimTime {
+        let is_prompt = |start: &SimTime| *start <= joined && joined.since(*start).as_secs_f64() <= JOINING;
+        let Some(start) = self.late_start(name).filter(is_prompt) else {
+            return self.calm_end;
+        };
+        let faults = self.series.conditions.faults.iter();
+        let later = faults.filter(|fault| from_seconds(fault.to.max(fault.from)) + AFTERMATH > start);
+        later
+            .map(|fault| from_seconds(fault.from))
+            .fold(self.load_end, SimTime::min)
+            .max(self.calm_end)
     }
 
     /// When the first members of a group all had partitions, or consumers got their first record.
@@ -82,7 +106,7 @@ impl Trial<'_> {
     pub(super) fn started(&self, name: &str, lag: &Steps, joined: SimTime, stride: i64) -> SimTime {
         let deadline = self
             .scale_outs(name)
-            .fold(self.calm_end, SimTime::min)
+            .fold(self.calm_end_of(name, joined), SimTime::min)
             .min(joined + DRAINING);
         let joined = self.first_records_arrived(name, joined).min(deadline);
         // The trend of lag shows at intervals. From one event to the next, it rises and falls all the time.
