@@ -7,12 +7,13 @@ use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use super::{Log, LogConfig, LogFiles};
 use crate::machine::Context;
+use crate::protocol::RecordBatch;
 use crate::sorted::SortedMap;
-use crate::trace::Event;
+use crate::trace::{Event, LogRecovered};
 use crate::types::{Offset, TopicPartition};
 
 /// Smaller segments are not worth the time.
@@ -79,18 +80,38 @@ impl PackedSegments {
 
     /// Recovers and repairs the log, and leaves nothing that refers to the unpacked bytes.
     pub fn recover(self, ctx: &mut Context<'_>, partition: TopicPartition, config: LogConfig, files: LogFiles) -> Log {
-        let recover = move || Log::recover(partition, config, self.unpack(files.clone()));
-        // The fact has every batch. Recovery is a pure function, so it can be repeated when the host takes the fact.
-        recover().repair_and(ctx, |out, mut fact| {
+        let recovered = Log::recover(partition, config, self.unpack(files));
+        // The fact has every batch, so it gets them only when the host takes it.
+        recovered.repair_and(ctx, |out, mut fact| {
+            let mut counts = Vec::new();
+            for file in &mut fact.files {
+                let memory = file.bytes.as_ptr_range();
+                let is_of_file = |batch: &&RecordBatch| memory.contains(&batch.bytes().as_ptr());
+                counts.push(fact.batches.iter().filter(is_of_file).count());
+                if self.0.contains_key(&file.base_offset) {
+                    file.bytes = Bytes::new();
+                }
+            }
             fact.batches = Vec::new();
-            fact.files = Vec::new();
-            out.trace_lazily(Box::new(move || {
-                let recovered = recover();
-                fact.batches = recovered.batches;
-                fact.files = recovered.files;
-                Event::LogRecovered(fact)
-            }));
+            out.trace_lazily(Box::new(move || Event::LogRecovered(self.restore(fact, &counts))));
         })
+    }
+
+    /// Gives a fact its content back. `counts` has the number of batches that recovery took from each file.
+    fn restore(&self, mut fact: LogRecovered, counts: &[usize]) -> LogRecovered {
+        fact.batches.reserve_exact(counts.iter().sum());
+        for (file, count) in fact.files.iter_mut().zip(counts) {
+            if let Some(segment) = self.0.get(&file.base_offset) {
+                file.bytes = segment.unpack();
+            }
+            let mut rest = file.bytes.clone();
+            for _ in 0..*count {
+                let batch = RecordBatch::parse_unverified(&rest).expect("recovery has read it");
+                rest.advance(batch.bytes().len());
+                fact.batches.push(batch);
+            }
+        }
+        fact
     }
 }
 
