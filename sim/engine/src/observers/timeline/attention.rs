@@ -96,8 +96,9 @@ producers = [{ name = "shop", topic = "orders", rate = 1 }]
 faults = [{ at = "200s", every = "400s", times = 2, for = "30s", kill = "broker 1" }]"#;
         let scenario = parse("long", "long.toml", text).unwrap().scenario;
         let plan = crate::nemesis::plan(&scenario, 0);
+        let finding = At { step: 0, time: at(800) };
         // The margin is 8 s.
-        let mut attention = Attention::planned(scenario.duration, 2_560_000, &plan, &[at(800)]);
+        let mut attention = Attention::planned(scenario.duration, 2_560_000, &plan, &[finding]);
         let mut recorded = Vec::new();
         for second in 0..1_100 {
             if second == 400 {
