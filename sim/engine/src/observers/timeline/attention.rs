@@ -11,7 +11,7 @@ use crate::faults::PlannedFault;
 use crate::history::{At, SimTime};
 
 /// About how many events are recorded before and after each moment of interest.
-const MARGIN_EVENTS: f64 = 20_000.0;
+const MARGIN_EVENTS: u64 = 20_000;
 
 pub(super) struct Attention {
     /// The time that [`MARGIN_EVENTS`] take.
@@ -35,7 +35,7 @@ impl Attention {
     /// Records during the faults of `plan`, at the times in `also`, and from the end of `duration` on. The trial is
     /// expected to have that many `events`.
     pub fn planned(duration: Duration, events: u64, plan: &[PlannedFault], also: &[At]) -> Attention {
-        let margin = duration.mul_f64((MARGIN_EVENTS / events as f64).min(1.0));
+        let margin = duration / (events / MARGIN_EVENTS).clamp(1, u32::MAX.into()) as u32;
         let with_margins = |from: Duration, length: Duration| {
             SimTime::after(from.saturating_sub(margin))..SimTime::after(from + length + margin)
         };
