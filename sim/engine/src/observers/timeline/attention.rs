@@ -6,10 +6,11 @@
 use core::ops::Range;
 use core::time::Duration;
 
-use super::START_UP;
 use crate::faults::PlannedFault;
 use crate::history::{At, SimTime};
 
+/// A cluster has started by this time, even if no record has been sent and no fault has begun.
+pub(super) const START_UP: Duration = Duration::from_secs(5);
 /// About how many events are recorded before and after each moment of interest.
 const MARGIN_EVENTS: u64 = 20_000;
 

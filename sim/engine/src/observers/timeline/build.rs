@@ -8,15 +8,13 @@ use reports::record::RunRecord;
 use reports_html::timeline::{FORMAT, Kind, Site, Timeline, WitnessLine};
 use sim_check::{LostRecord, Sequence};
 
-use super::focus::{Focus, Observed, seconds, time_of};
+use super::focus::{Focus, Observed, explained, seconds, time_of};
 use super::item::{Body, Item};
 use super::names::Directory;
 use super::select::{self, Budget};
 use super::{Recorder, causality, cluster, logs, missing};
 use crate::history::{At, Environment, NOWHERE, Printed, SimTime, What};
 
-/// How many findings get their messages, their logs, and the routine events around them.
-const EXPLAINED: usize = 3;
 /// How many events of a record's journey are kept. A record may be fetched again without end.
 const JOURNEY: usize = 100;
 /// A message that was sent less than this before the trial ended may still have been on its way.
@@ -125,11 +123,11 @@ impl Recorder {
             kind: Kind::Finding,
             body: Body::Text(finding.evidence.clone()),
         }));
-        self.items.sort_by_cached_key(order);
+        sort(&mut self.items);
         if !self.logged.is_empty() {
             let logged: Vec<Item> = self.logged.iter().filter_map(|line| self.logged_item(line)).collect();
             self.items.extend(logged);
-            self.items.sort_by_cached_key(order);
+            sort(&mut self.items);
         }
     }
 
@@ -177,10 +175,14 @@ impl Recorder {
             true => Budget::AS_EXPECTED,
             false => Budget::FAILED,
         };
+        let mut is_pinned = vec![false; self.items.len()];
+        for index in pinned {
+            is_pinned[*index] = true;
+        }
         let mut is_kept = select::nearest(&self.items, budget, |index, item| {
             let weight = match item.kind {
                 Kind::Finding | Kind::Fault => 0,
-                _ if pinned.contains(&index) => 0,
+                _ if is_pinned[index] => 0,
                 _ if focused.iter().any(|focus| focus.is_related(item)) => 1,
                 _ if item.partition() == Some(TopicPartition::CLUSTER_METADATA) => 64,
                 _ => 8,
@@ -220,7 +222,24 @@ impl Recorder {
     }
 }
 
-/// Sorts items by time. A step begins with the message that it handles, and a program logs before it panics.
+/// Sorts items by [`order`]. They are nearly sorted already, so this splits them wherever nothing has to cross, and sorts
+/// each short run alone.
+fn sort(items: &mut [Item]) {
+    let mut lowest_from = vec![u64::MAX; items.len() + 1];
+    for index in (0..items.len()).rev() {
+        lowest_from[index] = lowest_from[index + 1].min(items[index].at.step);
+    }
+    let (mut start, mut highest) = (0, 0);
+    for end in 1..=items.len() {
+        highest = highest.max(items[end - 1].at.step);
+        if highest < lowest_from[end] {
+            items[start..end].sort_by_cached_key(order);
+            start = end;
+        }
+    }
+}
+
+/// Items are ordered by time. A step begins with the message that it handles, and a program logs before it panics.
 fn order(item: &Item) -> (At, u8) {
     let within_step = match &item.body {
         Body::Message(message) if message.has_arrived => 0,
@@ -230,18 +249,6 @@ fn order(item: &Item) -> (At, u8) {
         _ => 1,
     };
     (item.at, within_step)
-}
-
-/// The indices of the findings that are explained: the one that decides the verdict, and the first with its ruling.
-pub(super) fn explained(record: &RunRecord) -> Vec<usize> {
-    let findings = &record.findings;
-    let deciding = record.deciding_check();
-    let mut indices: Vec<usize> = (0..findings.len()).collect();
-    indices.sort_by_key(|index| Some(&*findings[*index].check) != deciding);
-    let ruling = indices.first().map(|first| &findings[*first].ruling);
-    indices.retain(|index| Some(&findings[*index].ruling) == ruling);
-    indices.truncate(EXPLAINED);
-    indices
 }
 
 /// Puts the items that are kept into words. Returns the event of each, by the item's index.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::types::{NodeId, Offset, TopicPartition};
-use reports::record::FindingLine;
+use reports::record::{FindingLine, RunRecord};
 use reports_html::text::{nodes_in, number_after, position, witness_line};
 use reports_html::timeline::{Figure, FigureKind, Kind, Timeline, WitnessLine};
 use sim_check::{Sequence, Step, StepKind};
@@ -13,6 +13,8 @@ use super::names::Directory;
 use crate::history::{At, Environment, SimTime, Uid, What};
 use crate::words::Names;
 
+/// How many findings get their messages, their logs, and the routine events around them.
+const EXPLAINED: usize = 3;
 /// In a witness that the finding's check did not write: the most steps of a record's journey, …
 const JOURNEY: usize = 12;
 /// … or the most last events of nodes, …
@@ -48,6 +50,18 @@ pub(super) fn time_of(finding: &FindingLine) -> At {
         step: finding.step,
         time: SimTime(finding.time_ns),
     }
+}
+
+/// The indices of the findings that are explained: the one that decides the verdict, and the first with its ruling.
+pub(super) fn explained(record: &RunRecord) -> Vec<usize> {
+    let findings = &record.findings;
+    let deciding = record.deciding_check();
+    let mut indices: Vec<usize> = (0..findings.len()).collect();
+    indices.sort_by_key(|index| Some(&*findings[*index].check) != deciding);
+    let ruling = indices.first().map(|first| &findings[*first].ruling);
+    indices.retain(|index| Some(&findings[*index].ruling) == ruling);
+    indices.truncate(EXPLAINED);
+    indices
 }
 
 impl Focus {

@@ -3,8 +3,7 @@
 use reports::record::RunRecord;
 use reports_html::timeline::{Kind, Timeline};
 
-use super::build::explained;
-use super::focus::{Observed, time_of};
+use super::focus::{Observed, explained, time_of};
 use crate::history::{At, SimTime};
 
 /// Nodes talk all the time. So if no message arrived in this many steps, messages were not recorded.

@@ -20,7 +20,6 @@ mod select;
 mod transactions;
 
 use core::mem::{discriminant, take};
-use core::time::Duration;
 use std::collections::VecDeque;
 
 use broker_core::machine::RequestId;
@@ -35,7 +34,7 @@ use crate::scenario::{Scenario, cost};
 use crate::traced::Line;
 use crate::units::duration;
 use crate::verdict::Finding;
-use attention::Attention;
+use attention::{Attention, START_UP};
 use item::{Body, Content, Item, Message};
 pub(crate) use missing::missing_moments;
 use names::Directory;
@@ -49,9 +48,6 @@ const MEMORY: u64 = 96 << 20;
 const LONG_TRIAL_MEMORY: u64 = 12 << 20;
 /// A trial is long if it is expected to have more events than this.
 const LONG_TRIAL_EVENTS: u64 = 1_000_000;
-
-/// A cluster has started by this time, even if no record has been sent and no fault has begun.
-const START_UP: Duration = Duration::from_secs(5);
 
 /// Exchanges have no ids. A connection has one at a time.
 const EXCHANGE: RequestId = RequestId(u64::MAX);

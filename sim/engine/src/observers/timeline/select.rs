@@ -130,8 +130,16 @@ pub(super) fn disturbances(items: &[Item], last: u64) -> Vec<u64> {
 
 /// How far `step` is from the nearest of the sorted `anchors`. What follows an anchor counts double: causes come before.
 pub(super) fn distance(anchors: &[u64], step: u64) -> u64 {
-    let (earlier, later) = anchors.split_at(anchors.partition_point(|anchor| *anchor < step));
-    let since = earlier.last().map(|anchor| (step - anchor) * 2);
-    let until = later.first().map(|anchor| anchor - step);
-    since.into_iter().chain(until).min().unwrap_or(u64::MAX)
+    let next = anchors.partition_point(|anchor| *anchor < step);
+    let since = if next > 0 {
+        (step - anchors[next - 1]) * 2
+    } else {
+        u64::MAX
+    };
+    let until = if next < anchors.len() {
+        anchors[next] - step
+    } else {
+        u64::MAX
+    };
+    since.min(until)
 }
