@@ -4,7 +4,7 @@
 //! [`SAMPLES`] by [`SAMPLES`] pixels becomes one. Texts are painted here: plotters sets each glyph without the
 //! space to its left.
 
-use std::cell::Cell;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use plotters::backend::BitMapBackend;
 use plotters::element::Rectangle;
@@ -22,7 +22,7 @@ const DENSITY: usize = 2;
 const SAMPLES: usize = 2;
 const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 
-/// An image that is being painted. A thread reuses it, because fresh memory of this size costs more than painting it.
+/// An image that is being painted. It is reused, because fresh memory of this size costs more than painting it.
 #[derive(Default)]
 pub struct Canvas {
     /// White between plots.
@@ -32,14 +32,16 @@ pub struct Canvas {
     glyphs: Glyphs,
 }
 
-thread_local! {
-    static CANVAS: Cell<Canvas> = Cell::default();
+/// The canvases that are not in use. Threads share them, because each trial has a thread of its own.
+fn spare_canvases() -> MutexGuard<'static, Vec<Canvas>> {
+    static SPARE: Mutex<Vec<Canvas>> = Mutex::new(Vec::new());
+    SPARE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Canvas {
     /// A white sheet of this size.
     pub fn new(width: f64, height: f64) -> Canvas {
-        let mut canvas = CANVAS.take();
+        let mut canvas = spare_canvases().pop().unwrap_or_default();
         canvas.width = (width * SCALE) as usize;
         canvas.height = (height * SCALE) as usize;
         canvas.pixels.resize(canvas.width * canvas.height * 3, u8::MAX);
@@ -92,7 +94,7 @@ impl Canvas {
     pub fn into_png(mut self) -> Result<Vec<u8>, png::EncodingError> {
         let runs = reduce(&mut self.pixels, self.width);
         let encoded = encode(runs, self.width / SAMPLES, self.height / SAMPLES);
-        CANVAS.set(self);
+        spare_canvases().push(self);
         encoded
     }
 
