@@ -43,7 +43,8 @@ pub(super) fn of_libraries(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
                 "a transactional {} producer is simulated with the error handling of Java's",
                 title(library)
             );
-            warnings.push(Problem::new(place(marks, &path), message).hint("`trial run --exec` tests the real client"));
+            let hint = "`trial run --exec` tests the real client; see `library-models` in docs/kafka.md";
+            warnings.push(Problem::new(place(marks, &path), message).hint(hint));
         }
         let has_short_timeout = config.delivery_timeout_ms < ProducerConfig::default().delivery_timeout_ms;
         if library == Library::KafkaPython && config.enable_idempotence && has_short_timeout {
