@@ -69,7 +69,9 @@ fn the_shards_of_a_run_are_the_whole(place: &Place) {
         assert_eq!(row(&merged, name), row(&said, name));
     }
     assert!(
-        merged.out.contains("14 of 120 trials (11.7 %), first in b, seed 0\n"),
+        merged
+            .out
+            .contains("14 of 40 trials of b (35.0 %), first with seed 0\n"),
         "{}",
         merged.out
     );
