@@ -219,7 +219,7 @@ impl Rule for LastProducerBatch {
                 gone.numbered.filter(|gone| !gone.is_marker()).is_some_and(|gone| {
                     let mut newer = newer.iter().filter_map(|batch| batch.numbered);
                     // A marker of the same epoch leaves the sequence numbers as they are.
-                    newer.all(|of| of.producer() != gone.producer() || of.is_marker() && of.epoch == gone.epoch)
+                    newer.all(|next| next.producer() != gone.producer() || next.is_marker() && next.epoch == gone.epoch)
                         && !is_expired(scene.nodes, scene.at.time, replica.partition, log, gone.producer)
                 })
             };
