@@ -2,12 +2,12 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::io::Cursor;
 use std::sync::{Arc, Weak};
 
-use broker_core::types::Compression;
 use bytes::Bytes;
-use codecs::CODECS;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
+use xxhash_rust::xxh3::Xxh3Default;
+use zstd::bulk::{Compressor, Decompressor};
 
 /// About how many bytes three replicas need to keep track of one plain piece.
 pub(super) const PIECE_OVERHEAD: usize = 300;
@@ -16,8 +16,12 @@ pub(super) const PIECE_OVERHEAD: usize = 300;
 const BLOCK_BYTES: u64 = 256 << 10;
 /// A lower ratio is not worth the time.
 const MIN_RATIO: usize = 4;
+const ZSTD_LEVEL: i32 = 1;
 
 thread_local! {
+    // Setting these up takes about as long as using them on a block.
+    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(Compressor::new(ZSTD_LEVEL).expect("it is a level"));
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
     /// The blocks of this thread's trial by a hash of their content, so that replicas share them.
     static BLOCKS: RefCell<BTreeMap<u128, Weak<Block>>> = const { RefCell::new(BTreeMap::new()) };
 }
@@ -32,32 +36,39 @@ pub(super) enum Piece {
 pub(super) struct Block {
     compressed: Box<[u8]>,
     len: usize,
+    piece_count: usize,
     /// The length of each original piece in four bytes, compressed. A power loss treats each write on its own.
     lengths: Box<[u8]>,
 }
 
 impl Block {
     /// `None` unless it takes much less memory than the pieces.
-    fn of(pieces: &[Piece]) -> Option<Arc<Block>> {
-        let len = pieces.iter().map(Piece::len).sum();
-        let mut joined = Vec::with_capacity(len);
+    fn of(pieces: &[&Bytes]) -> Option<Arc<Block>> {
+        let mut hasher = Xxh3Default::new();
         let mut lengths = Vec::with_capacity(4 * pieces.len());
         for piece in pieces {
-            joined.extend_from_slice(&piece.bytes());
+            hasher.update(piece);
             lengths.extend_from_slice(&u32::try_from(piece.len()).ok()?.to_le_bytes());
         }
-        let hash = xxh3_128_with_seed(&joined, xxh3_64(&lengths));
+        hasher.update(&lengths);
+        let hash = hasher.digest128();
         if let Some(block) = BLOCKS.with_borrow(|blocks| blocks.get(&hash)?.upgrade()) {
             return Some(block);
         }
-        let compressed = (CODECS.compress)(Compression::Zstd, &joined);
+        let len = pieces.iter().map(|piece| piece.len()).sum();
+        let mut joined = Vec::with_capacity(len);
+        for piece in pieces {
+            joined.extend_from_slice(piece);
+        }
+        let compressed = compress_bytes(&joined);
         if compressed.len() * MIN_RATIO > len + pieces.len() * PIECE_OVERHEAD {
             return None;
         }
         let block = Arc::new(Block {
-            compressed: compressed[..].into(),
+            compressed,
             len,
-            lengths: (CODECS.compress)(Compression::Zstd, &lengths)[..].into(),
+            piece_count: pieces.len(),
+            lengths: compress_bytes(&lengths),
         });
         BLOCKS.with_borrow_mut(|blocks| {
             if blocks.len() % 1_024 == 0 {
@@ -69,9 +80,20 @@ impl Block {
     }
 }
 
-fn decompress(compressed: &[u8], max_len: usize) -> Bytes {
-    let plain = (CODECS.decompress)(Compression::Zstd, compressed, max_len);
-    plain.expect("it was compressed here").into()
+fn compress_bytes(bytes: &[u8]) -> Box<[u8]> {
+    let compressed = COMPRESSOR.with_borrow_mut(|compressor| compressor.compress(bytes));
+    // The vector has room for the worst case, and the allocator may not take that back.
+    compressed.expect("the output has enough room")[..].into()
+}
+
+/// Appends the content to `plain`, which must have the capacity for it.
+fn decompress_into(compressed: &[u8], plain: &mut Vec<u8>) {
+    let start = plain.len() as u64;
+    let mut cursor = Cursor::new(plain);
+    cursor.set_position(start);
+    let result =
+        DECOMPRESSOR.with_borrow_mut(|decompressor| decompressor.decompress_to_buffer(compressed, &mut cursor));
+    result.expect("it was compressed here");
 }
 
 impl Piece {
@@ -86,7 +108,21 @@ impl Piece {
     pub(super) fn bytes(&self) -> Bytes {
         match self {
             Piece::Plain(bytes) => bytes.clone(),
-            Piece::Compressed(block) => decompress(&block.compressed, block.len),
+            Piece::Compressed(block) => {
+                let mut bytes = Vec::with_capacity(block.len);
+                decompress_into(&block.compressed, &mut bytes);
+                bytes.into()
+            }
+        }
+    }
+
+    pub(super) fn append_to(&self, joined: &mut Vec<u8>) {
+        match self {
+            Piece::Plain(bytes) => joined.extend_from_slice(bytes),
+            Piece::Compressed(block) => {
+                joined.reserve(block.len);
+                decompress_into(&block.compressed, joined);
+            }
         }
     }
 
@@ -96,9 +132,11 @@ impl Piece {
         let Piece::Compressed(block) = self else {
             return vec![(at, bytes)];
         };
+        let mut lengths = Vec::with_capacity(4 * block.piece_count);
+        decompress_into(&block.lengths, &mut lengths);
         let mut originals = Vec::new();
         let mut start = 0;
-        for length in decompress(&block.lengths, 4 * block.len).as_chunks().0 {
+        for length in lengths.as_chunks().0 {
             let end = start + u32::from_le_bytes(*length) as usize;
             originals.push((at + start as u64, bytes.slice(start..end)));
             start = end;
@@ -122,23 +160,23 @@ pub(super) fn compress<'a>(mut position: u64, pieces: impl Iterator<Item = &'a P
     for piece in pieces {
         let start = position;
         position += piece.len() as u64;
-        if let Piece::Compressed(_) = piece {
-            // No more pieces can join these.
-            match (plain.len() > 1).then(|| Block::of(&plain)).flatten() {
-                Some(block) => result.push(Piece::Compressed(block)),
-                None => result.append(&mut plain),
-            }
-            result.push(piece.clone());
-        } else {
-            plain.push(piece.clone());
+        if let Piece::Plain(bytes) = piece {
+            plain.push(bytes);
             if start / BLOCK_BYTES == position / BLOCK_BYTES {
                 continue;
             }
             result.push(Piece::Compressed(Block::of(&plain)?));
+        } else {
+            // No more pieces can join these.
+            match (plain.len() > 1).then(|| Block::of(&plain)).flatten() {
+                Some(block) => result.push(Piece::Compressed(block)),
+                None => result.extend(plain.iter().map(|&bytes| Piece::Plain(bytes.clone()))),
+            }
+            result.push(piece.clone());
         }
         plain.clear();
     }
-    result.append(&mut plain);
+    result.extend(plain.into_iter().cloned().map(Piece::Plain));
     Some(result)
 }
 

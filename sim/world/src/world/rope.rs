@@ -78,11 +78,11 @@ impl Rope {
         if let [(_, only)] = &self.pieces[..] {
             return only.bytes();
         }
-        let mut joined = BytesMut::with_capacity(self.len as usize);
+        let mut joined = Vec::with_capacity(self.len as usize);
         for (_, piece) in &self.pieces {
-            joined.extend_from_slice(&piece.bytes());
+            piece.append_to(&mut joined);
         }
-        joined.freeze()
+        joined.into()
     }
 
     /// The same bytes in less memory, or `None` if they do not compress well.
