@@ -20,7 +20,9 @@ const LARGE_DISK: u64 = 128 << 20;
 /// So does a disk that has had more operations than this, since small writes take more memory than their bytes.
 const MANY_OPERATIONS: u64 = 100_000;
 /// A segment is compressed each time that it has grown by this much.
-const COMPRESSION_INTERVAL: u64 = 1 << 20;
+const COMPRESSION_INTERVAL: u64 = 512 << 10;
+/// The number of pending changes for which a file keeps room after a sync.
+const PENDING_CAPACITY: usize = 256;
 
 /// All files of a node.
 #[derive(Default)]
@@ -34,6 +36,8 @@ pub struct Disk {
     size: u64,
     /// How many of these are segments.
     segments: u64,
+    /// Whether it has begun to compress its files.
+    is_compressing: bool,
 }
 
 /// One file, twice.
@@ -168,6 +172,20 @@ impl Disk {
         file.pending.push_back((self.sequence, Pending::Write { at, piece }));
         if file.uncompressed > COMPRESSION_INTERVAL && is_large(self.size, self.sequence) {
             file.compress();
+            if !self.is_compressing {
+                self.start_compressing();
+            }
+        }
+    }
+
+    /// Segments that were closed while the disk was small get no more writes, so they are compressed now.
+    #[cold]
+    fn start_compressing(&mut self) {
+        self.is_compressing = true;
+        for file in self.files.values_mut() {
+            if file.uncompressed > COMPRESSION_INTERVAL {
+                file.compress();
+            }
         }
     }
 
@@ -421,6 +439,10 @@ impl File {
         while self.pending.front().is_some_and(|(sequence, _)| *sequence <= point) {
             let (_, change) = self.pending.pop_front().expect("just seen");
             change.apply(&mut self.durable);
+        }
+        if self.pending.is_empty() {
+            // A closed segment never needs that room again.
+            self.pending.shrink_to(PENDING_CAPACITY);
         }
     }
 

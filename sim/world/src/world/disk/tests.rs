@@ -291,6 +291,26 @@ fn compression_changes_neither_reads_nor_what_a_power_loss_leaves() {
     }
 }
 
+#[test]
+fn a_segment_that_was_closed_early_is_compressed_when_the_disk_becomes_large() {
+    let segment = |base| FileName::Segment {
+        partition: TopicPartition::CLUSTER_METADATA,
+        base_offset: Offset(base),
+    };
+    let mut disk = Disk::default();
+    let fill = |disk: &mut Disk, name, writes| {
+        for index in 0..writes {
+            disk.write(name, index * 100, vec![7; 100].into());
+        }
+    };
+    let pending = |disk: &Disk| disk.files[&segment(0)].pending.len();
+    fill(&mut disk, segment(0), 8_000);
+    assert_eq!(pending(&disk), 8_000);
+    fill(&mut disk, segment(8_000), MANY_OPERATIONS);
+    assert!(pending(&disk) < 200, "{}", pending(&disk));
+    assert!(disk.read(segment(0), 0, u64::MAX) == vec![7; 800_000]);
+}
+
 /// Only what a sync has covered is durable, and nothing behind a cut that none has.
 #[test]
 fn a_log_is_durable_as_far_as_its_files_are_synced() {
