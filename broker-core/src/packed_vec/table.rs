@@ -1,6 +1,7 @@
 //! Rows of numbers, each in as many bits as the range of its column needs.
 
 use alloc::boxed::Box;
+use alloc::vec;
 use alloc::vec::Vec;
 
 #[derive(Clone, Debug)]
@@ -17,6 +18,20 @@ struct Column {
     bits: u32,
 }
 
+impl Column {
+    /// The column of the first of `values`, and of every `width`th one after it.
+    fn of(values: &[i64], width: usize) -> Column {
+        let mut lowest = i64::MAX;
+        let mut highest = i64::MIN;
+        for &value in values.iter().step_by(width) {
+            lowest = lowest.min(value);
+            highest = highest.max(value);
+        }
+        let bits = u64::BITS - highest.abs_diff(lowest).leading_zeros();
+        Column { lowest, bits }
+    }
+}
+
 /// Reads the numbers of one row. After the last one, it yields zeros.
 pub struct Values<'a> {
     columns: &'a [Column],
@@ -28,38 +43,30 @@ pub struct Values<'a> {
 impl Table {
     /// Packs `values`, which has one row of `width` numbers after the other.
     pub fn new(values: &[i64], width: usize) -> Table {
-        let mut ranges = Vec::from_iter(values[..width].iter().map(|value| (*value, *value)));
-        for row in values.chunks_exact(width) {
-            for ((lowest, highest), value) in ranges.iter_mut().zip(row) {
-                *lowest = (*lowest).min(*value);
-                *highest = (*highest).max(*value);
-            }
-        }
-        let columns: Box<[Column]> = ranges
-            .into_iter()
-            .map(|(lowest, highest)| Column {
-                lowest,
-                bits: u64::BITS - highest.abs_diff(lowest).leading_zeros(),
-            })
-            .collect();
+        let columns: Box<[Column]> = (0..width).map(|index| Column::of(&values[index..], width)).collect();
         let row_bits: usize = columns.iter().map(|column| column.bits as usize).sum();
 
-        let mut bytes = Vec::with_capacity(row_bits * (values.len() / width) / 64 * 8 + 24);
-        let mut pending = 0u128;
+        // Many columns are constant, and take no bits.
+        let varying = Vec::from_iter(columns.iter().enumerate().filter(|(_, column)| column.bits > 0));
+        let mut bytes = vec![0; row_bits * (values.len() / width) / 64 * 8 + 24];
+        let words = bytes.as_chunks_mut().0;
+        let mut filled = 0;
+        let mut pending = 0u64;
         let mut pending_bits = 0;
         for row in values.chunks_exact(width) {
-            for (column, value) in columns.iter().zip(row) {
-                pending |= u128::from(value.abs_diff(column.lowest)) << pending_bits;
+            for &(index, column) in &varying {
+                let difference = row[index].wrapping_sub(column.lowest) as u64;
+                pending |= difference << pending_bits;
                 pending_bits += column.bits;
-                if pending_bits >= 64 {
-                    bytes.extend_from_slice(&(pending as u64).to_le_bytes());
-                    pending >>= 64;
-                    pending_bits -= 64;
+                if pending_bits >= u64::BITS {
+                    words[filled] = pending.to_le_bytes();
+                    filled += 1;
+                    pending_bits -= u64::BITS;
+                    pending = difference.unbounded_shr(column.bits - pending_bits);
                 }
             }
         }
-        bytes.extend_from_slice(&pending.to_le_bytes());
-        bytes.extend_from_slice(&[0; 8]);
+        words[filled] = pending.to_le_bytes();
         Table {
             columns,
             row_bits,
