@@ -404,7 +404,7 @@ impl RecordBatch {
         Records::new(self)
     }
 
-    #[inline]
+    #[inline(always)]
     fn field<const N: usize>(&self, at: usize) -> [u8; N] {
         field(&self.0, at)
     }
@@ -423,9 +423,9 @@ fn seal(bytes: &mut [u8]) {
     bytes[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
 }
 
-#[inline]
+#[inline(always)]
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
-    bytes[at..at + N].try_into().expect("a batch has a whole header")
+    *bytes[at..].first_chunk().expect("a batch has a whole header")
 }
 
 impl Hash for RecordBatch {
