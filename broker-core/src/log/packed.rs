@@ -17,7 +17,7 @@ use crate::trace::{Event, LogRecovered};
 use crate::types::{Offset, TopicPartition};
 
 /// Smaller segments are not worth the time.
-const MIN_BYTES: usize = 8 << 20;
+const MIN_BYTES: usize = 2 << 20;
 /// A segment is compressed in blocks of this size, so that compressing it needs little memory.
 const BLOCK_BYTES: usize = 1 << 20;
 
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn a_packed_segment_with_a_torn_end_is_recovered_like_a_plain_one() {
         let mut segment = Vec::new();
-        for offset in 0..90 {
+        for offset in 0..24 {
             let mut builder = BatchBuilder::new();
             builder.push(Timestamp(1), None, Some(&vec![offset as u8; 100_001]), &[]);
             segment.extend_from_slice(builder.build().stamped(Offset(offset), LeaderEpoch(0)).bytes());
@@ -156,7 +156,7 @@ mod tests {
         };
         let mut out = Outbox::default();
         let log = recover(&mut Context::new(now, &mut Random::new(0, "test"), &mut out));
-        assert_eq!(log.log_end_offset(), Offset(83));
+        assert_eq!(log.log_end_offset(), Offset(20));
         out.listen(true);
         let describe = |output| match output {
             Output::Trace(Event::LogRecovered(fact)) => {
