@@ -196,13 +196,16 @@ pub(crate) fn longest_prefix(files: &[FoundSegment]) -> (Vec<Intact>, u64) {
 pub(crate) fn segment_bases(files: &[FoundSegment]) -> Vec<Offset> {
     let mut bases = Vec::new();
     let mut end = Offset::ZERO;
-    for file in files {
+    for (index, file) in files.iter().enumerate() {
         if file.base_offset < end {
             continue;
         }
         bases.push(file.base_offset);
-        let (batches, _) = longest_prefix(core::slice::from_ref(file));
-        end = batches.last().map_or(file.known_end, |last| last.next);
+        // Reading a file takes long, and the end of the last one does not matter.
+        if index + 1 < files.len() {
+            let (batches, _) = longest_prefix(core::slice::from_ref(file));
+            end = batches.last().map_or(file.known_end, |last| last.next);
+        }
     }
     bases
 }
