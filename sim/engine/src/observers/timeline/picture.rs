@@ -36,6 +36,8 @@ struct Replica {
     copied: i64,
     /// Most logs start at 0 throughout, and their starts would only use up samples.
     was_trimmed: bool,
+    /// Its topic was deleted, so later facts about it are ignored.
+    is_deleted: bool,
 }
 
 impl Replica {
@@ -130,16 +132,20 @@ impl Camera {
             }
             Event::TopicDeleted(fact) if self.deleted.insert(fact.topic) => self.delete(now, fact.topic),
             _ => {
-                let is_shown = |id: &TopicPartition| !names.is_internal(*id) && !self.deleted.contains(&id.topic);
-                if let Some(partition) = log_of(event).filter(is_shown) {
-                    self.change_log(now, node, partition, event);
+                if let Some(partition) = log_of(event) {
+                    self.change_log(now, node, partition, event, names);
                 }
             }
         }
     }
 
-    fn change_log(&mut self, now: u64, node: NodeId, partition: TopicPartition, event: &Event) {
-        let replica = self.replicas.entry((node, partition)).or_default();
+    fn change_log(&mut self, now: u64, node: NodeId, partition: TopicPartition, event: &Event, names: &Directory) {
+        let replica = match self.replicas.get_mut(&(node, partition)) {
+            Some(replica) if replica.is_deleted => return,
+            Some(replica) => replica,
+            None if names.is_internal(partition) || self.deleted.contains(&partition.topic) => return,
+            None => self.replicas.entry((node, partition)).or_default(),
+        };
         let before = replica.ends;
         replica.ends.apply(event);
         let end = Offset(replica.ends.end);
@@ -190,6 +196,7 @@ impl Camera {
         let mut partitions = BTreeSet::new();
         for ((_, partition), replica) in self.replicas.iter_mut().filter(|((_, id), _)| id.topic == topic) {
             replica.ends = Ends::default();
+            replica.is_deleted = true;
             partitions.insert(*partition);
         }
         self.marks
