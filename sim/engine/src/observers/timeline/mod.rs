@@ -45,7 +45,7 @@ use transactions::Transactions;
 /// About how many bytes of routine events are held before those far from findings and faults are dropped.
 const MEMORY: u64 = 96 << 20;
 /// The same in a long trial, which needs the memory for its logs. It still holds more events than a report shows.
-const LONG_TRIAL_MEMORY: u64 = 12 << 20;
+const LONG_TRIAL_MEMORY: u64 = 8 << 20;
 /// A trial is long if it is expected to have more events than this.
 const LONG_TRIAL_EVENTS: u64 = 1_000_000;
 
