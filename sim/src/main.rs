@@ -1,19 +1,63 @@
 //! The `trial` command. Its verbs are in the crate `sim-command`.
 
+use core::alloc::{GlobalAlloc, Layout};
 use core::ffi::{c_int, c_long};
 
-/// A trial makes and drops many small things: this one is quicker at that than the system's.
+use mimalloc::MiMalloc;
+
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 /// `mi_option_purge_delay` in `mimalloc.h`. The Rust bindings do not name it.
 const PURGE_DELAY: c_int = 15;
 /// `mi_option_arena_max_object_size`, in KiB.
 const MAX_OBJECT_SIZE: c_int = 45;
 
-// SAFETY: this is its signature in `mimalloc.h`. It checks the option's range, and is called before any thread starts.
+/// A trial's memory peaks with blocks of this size, when a restart reads a large segment.
+const HUGE_BLOCK: usize = 16 << 20;
+
+// SAFETY: these are their signatures in `mimalloc.h`.
 unsafe extern "C" {
+    /// It checks the option's range, and is called before any thread starts.
     safe fn mi_option_set_default(option: c_int, value: c_long);
+    safe fn mi_collect(force: bool);
+}
+
+/// mimalloc, which is quicker than the system's allocator at the many small blocks of a trial.
+struct Allocator;
+
+/// A huge block cannot reuse the memory that smaller ones have left, so that memory goes back to the system first.
+#[inline(always)]
+fn make_room(size: usize) {
+    if size >= HUGE_BLOCK {
+        mi_collect(true);
+    }
+}
+
+// SAFETY: each method passes its arguments on to mimalloc, and returns its result.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline(always)]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        make_room(layout.size());
+        unsafe { MiMalloc.alloc(layout) }
+    }
+
+    #[inline(always)]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        make_room(layout.size());
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline(always)]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        make_room(new_size);
+        unsafe { MiMalloc.realloc(block, layout, new_size) }
+    }
+
+    #[inline(always)]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        unsafe { MiMalloc.dealloc(block, layout) }
+    }
 }
 
 fn main() -> std::process::ExitCode {
