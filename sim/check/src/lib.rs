@@ -551,6 +551,8 @@ impl Observer for Checks {
     }
 
     fn is_settled(&self, now: At) -> bool {
-        !self.model.groups.is_any_behind(&self.nodes, &self.model) && self.settled_at(now).is_ok()
+        !self.model.groups.is_any_behind(&self.nodes, &self.model)
+            && !external::backlog::has_unanswered_input(&self.model, &self.nodes, now)
+            && self.settled_at(now).is_ok()
     }
 }

@@ -136,16 +136,25 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
                 .filter_map(|(id, group)| unfinished(model, nodes, id, group)),
         );
     }
-    if is_any_working(model, nodes) {
-        tasks.extend(
-            external
-                .pipelines
-                .iter()
-                .filter(|pipeline| pipeline.spec.sink.is_none())
-                .filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims, now)),
-        );
-    }
+    tasks.extend(answering(model, nodes).filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims, now)));
     tasks
+}
+
+/// The pipelines that answer their inputs with records, as long as a service is there to do so.
+fn answering<'a>(model: &'a Model, nodes: &Nodes) -> impl Iterator<Item = &'a Pipelined> + use<'a> {
+    let is_working = is_any_working(model, nodes);
+    let pipelines = model.external.pipelines.iter();
+    pipelines.filter(move |pipeline| is_working && pipeline.spec.sink.is_none())
+}
+
+/// Whether [`waits`] would name an unanswered input. Unlike naming the first, this need not go through a long backlog.
+pub(crate) fn has_unanswered_input(model: &Model, nodes: &Nodes, now: At) -> bool {
+    !model.external.is_decided
+        && answering(model, nodes).any(|pipeline| {
+            let partitions = pipeline.input_partitions(model);
+            let ahead = partitions.filter_map(|partition| inputs_ahead(model, pipeline, partition, now));
+            ahead.flatten().next().is_some()
+        })
 }
 
 /// The partitions that members own, and have not fetched to the end.
@@ -275,21 +284,30 @@ pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &Pipelined) -> Ve
     tasks.collect()
 }
 
+/// The offsets of a partition's inputs that have no output, and that the service has not passed. They are not in order.
+fn inputs_ahead<'a>(
+    model: &Model,
+    pipeline: &'a Pipelined,
+    partition: &'a Partition,
+    now: At,
+) -> Option<impl Iterator<Item = Offset> + use<'a>> {
+    let groups = pipeline.groups(model);
+    let offsets = groups.iter().map(|group| model.done_below(group, partition));
+    let resets = model.resets_of(&groups, partition.id).map(|reset| reset.skipped.end);
+    let position = resets.chain(offsets.min().flatten()).max().unwrap_or_default();
+    if model.is_caught_up(partition, position, IsolationLevel::ReadCommitted) || may_be_unknown(model, partition, now) {
+        return None;
+    }
+    let inputs = pipeline.open.iter().flat_map(|id| &pipeline.by_id[id].inputs);
+    let ahead = inputs.filter(move |input| input.partition == partition.index && input.offset >= position);
+    Some(ahead.map(|input| input.offset))
+}
+
 /// The first input that has no output, and that the service has not passed.
 fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim], now: At) -> Option<Task> {
     let groups = pipeline.groups(model);
     pipeline.input_partitions(model).find_map(|partition| {
-        let offsets = groups.iter().map(|group| model.done_below(group, partition));
-        let resets = model.resets_of(&groups, partition.id).map(|reset| reset.skipped.end);
-        let position = resets.chain(offsets.min().flatten()).max().unwrap_or_default();
-        if model.is_caught_up(partition, position, IsolationLevel::ReadCommitted)
-            || may_be_unknown(model, partition, now)
-        {
-            return None;
-        }
-        let inputs = pipeline.open.iter().flat_map(|id| &pipeline.by_id[id].inputs);
-        let ahead = inputs.filter(|input| input.partition == partition.index && input.offset >= position);
-        let offset = ahead.map(|input| input.offset).min()?;
+        let offset = inputs_ahead(model, pipeline, partition, now)?.min()?;
         let claim = claims.iter().find(|claim| {
             let is_of_service =
                 groups.contains(&claim.group) || groups.is_empty() && model.contract.is_under_test(claim.node);
