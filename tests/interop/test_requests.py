@@ -130,7 +130,8 @@ def test_secrets_are_sent_but_not_stored(tmp_path: Path) -> None:
 def test_outcomes_are_plotted_and_a_seed_repeats_from_another_path(tmp_path: Path) -> None:
     shop = Shop(tmp_path, load("/orders") + RESTART)
     digests = set()
-    for trial in [TRIAL, str(shutil.copy(TRIAL, tmp_path / "a-copy-of-trial"))]:
+    # A long path changes the heap of the load generator, which holds it.
+    for trial in [TRIAL, str(shutil.copy(TRIAL, tmp_path / ("a-copy-of-trial" * 16)))]:
         digests.add(json.loads(shop.run(0, "--keep", "--json", trial=trial).splitlines()[0])["digest"])
     assert len(digests) == 1
     indicators = json.loads((shop.out / "shop/0/record.json").read_text())["indicators"]

@@ -63,6 +63,9 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
 pub fn host(command: &mut Command, kind: &str, plan: &impl Serialize) -> io::Result<()> {
     command.argv = vec![env::current_exe()?.into(), ARGUMENT.into(), kind.into()];
     command.plan = Some(serde_json::to_vec(plan)?);
+    // To delay a purge, the allocator reads the clock, which takes virtual time. When it does depends on the heap, and
+    // so on the length of this executable's path.
+    command.env.push(("MIMALLOC_PURGE_DELAY".to_owned(), "0".to_owned()));
     // It starts in less time than a snapshot takes to restore.
     command.wants_snapshot = false;
     Ok(())
