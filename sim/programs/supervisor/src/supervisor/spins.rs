@@ -78,11 +78,21 @@ impl Loop {
         })
     }
 
-    /// Finds a loop that keeps to the same instructions.
+    /// Finds a loop that keeps to the same instructions. If they come in the same order in every turn, it leaves the
+    /// thread at a fixed one, so that the moment of the interruption does not decide which locks the thread holds.
     fn counting(stepper: &mut Stepper<'_>) -> Option<Loop> {
-        let addresses = (0..MAX_PERIOD).map(|_| Some(stepper.step()?.address));
+        let trace = (0..2 * MAX_PERIOD).map(|_| Some(stepper.step()?.address));
+        let trace = trace.collect::<Option<Vec<u64>>>()?;
+        if let Some(period) = (1..=MAX_PERIOD).find(|period| trace.starts_with(&trace[*period..])) {
+            // An address may occur several times in a turn, so whole turns are compared.
+            let start = (0..period).min_by_key(|index| &trace[*index..index + period])?;
+            let position = (trace.len() - 1) % period;
+            for _ in 0..(start + period - position) % period {
+                stepper.step()?;
+            }
+        }
         let found = Loop {
-            addresses: addresses.collect::<Option<_>>()?,
+            addresses: trace.into_iter().collect(),
             steps_per_turn: MAX_PERIOD / 2,
         };
         found.turn(stepper).then_some(found)

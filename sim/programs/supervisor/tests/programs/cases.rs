@@ -52,6 +52,7 @@ const EXPECTED: &[(&str, &str)] = &[
     ("status", "2 threads, tracer 0"),
     ("spin_waits", "10 10 ms, signal at 1"),
     ("counting_spin_wait", "10"),
+    ("parked_phase", "1"),
     ("main_exits_first", "the last thread ended at 2"),
     ("file_times", "modified at 1700000005"),
     ("host", "1 core, load 0.00, host localhost, rdrand false"),

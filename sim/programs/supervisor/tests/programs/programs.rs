@@ -111,7 +111,7 @@ pub fn run(name: &str, arguments: &[String]) {
         file_changes folder_changes stores caches
         copied_timerfd cpu_time status
         random_device
-        spin_waits counting_spin_wait long_spin_wait computes abandons_a_loop
+        spin_waits counting_spin_wait parked_phase long_spin_wait computes abandons_a_loop
         crashes busy unsupported
     );
 }
@@ -728,6 +728,35 @@ fn counting_spin_wait() {
         turns = std::hint::black_box(turns + 1);
         std::hint::spin_loop();
     });
+}
+
+/// Prints how many different places of its loop a counting thread was found in, over two spins.
+fn parked_phase() {
+    static PHASE: AtomicU32 = AtomicU32::new(0);
+    let mut phases = std::collections::BTreeSet::new();
+    for _ in 0..2 {
+        let is_done = AtomicBool::new(false);
+        thread::scope(|scope| {
+            let observer = scope.spawn(|| {
+                thread::sleep(Duration::from_millis(1));
+                let phase = PHASE.load(Ordering::Relaxed);
+                is_done.store(true, Ordering::Relaxed);
+                phase
+            });
+            let mut turns = 0_u64;
+            while !is_done.load(Ordering::Relaxed) {
+                turns = std::hint::black_box(turns + 1);
+                PHASE.store(1, Ordering::Relaxed);
+                std::hint::spin_loop();
+                PHASE.store(2, Ordering::Relaxed);
+                std::hint::spin_loop();
+                PHASE.store(3, Ordering::Relaxed);
+                std::hint::spin_loop();
+            }
+            phases.insert(observer.join().unwrap());
+        });
+    }
+    println!("{}", phases.len());
 }
 
 /// Nothing tells this loop from a computation.
