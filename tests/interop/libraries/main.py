@@ -3,6 +3,7 @@
 import argparse
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import product
 from pathlib import Path
@@ -11,7 +12,7 @@ import model
 import real
 import stored
 import table
-from outcomes import describe, kinds, waits_agree
+from outcomes import Outcome, describe, kinds, waits_agree
 from programs import BUILT, PROGRAMS
 from situations import FURTHER, SEEDS, USUAL, VARIANTS, Cell
 
@@ -72,23 +73,26 @@ def write_table(only_check: bool) -> bool:
 
 def compare(cells: list[Cell], is_fresh: bool, folder: Path) -> bool:
     """The kinds must agree in every cell, and the waits in nine of ten."""
-    same_kinds, same_waits = [], []
-    for cell in filter(is_owed, cells):
+
+    def run(cell: Cell) -> tuple[list[Outcome], list[Outcome]]:
         if is_fresh:
             library = [real.run(cell, seed, folder / f"fresh/{cell}/{seed}") for seed in SEEDS]
         else:
             library = stored.outcomes(cell)
-        if not library:
-            print(f"{cell}: no real result is stored")
-            same_kinds.append(False)
-            same_waits.append(False)
-            continue
-        simulated = model.run(cell, folder / f"model/{cell}")
-        same_kinds.append(kinds(library) == kinds(simulated))
-        same_waits.append(waits_agree(library, simulated))
-        differences = [name for name, same in (("KINDS", same_kinds), ("WAITS", same_waits)) if not same[-1]]
-        print(f"{cell}: {' and '.join(differences) + ' DIFFER' if differences else 'agree'}")
-        print(f"    real   {describe(library)}\n    model  {describe(simulated)}", flush=True)
+        return library, model.run(cell, folder / f"model/{cell}") if library else []
+
+    owed = list(filter(is_owed, cells))
+    same_kinds, same_waits = [], []
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        for cell, (library, simulated) in zip(owed, pool.map(run, owed), strict=True):
+            same_kinds.append(bool(library) and kinds(library) == kinds(simulated))
+            same_waits.append(bool(library) and waits_agree(library, simulated))
+            if not library:
+                print(f"{cell}: no real result is stored")
+                continue
+            differences = [name for name, same in (("KINDS", same_kinds), ("WAITS", same_waits)) if not same[-1]]
+            print(f"{cell}: {' and '.join(differences) + ' DIFFER' if differences else 'agree'}")
+            print(f"    real   {describe(library)}\n    model  {describe(simulated)}", flush=True)
     print(f"of {len(same_kinds)} cells, {sum(same_kinds)} agree in their kinds, and {sum(same_waits)} in their waits")
     return all(same_kinds) and sum(same_waits) >= 0.9 * len(same_waits)
 
