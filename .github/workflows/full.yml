@@ -14,7 +14,7 @@ jobs:
       matrix:
         stage: [lint, test, interop, containers, packages, kafka]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
       - uses: actions/cache@v4
