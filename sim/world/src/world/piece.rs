@@ -19,7 +19,7 @@ const MIN_RATIO: usize = 4;
 const ZSTD_LEVEL: i32 = 1;
 
 thread_local! {
-    // Setting these up takes about as long as using them on a block.
+    // They are reused, because each new one allocates and clears its tables.
     static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(Compressor::new(ZSTD_LEVEL).expect("it is a level"));
     static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
     /// The blocks of this thread's trial by a hash of their content, so that replicas share them.
