@@ -68,6 +68,17 @@ def test_a_failed_step_fails_the_gate_and_hides_no_other(chosen: str, step: str,
     assert outcome.results == run(tmp_path / "passed").results | {step: "FAILED"}
 
 
+def test_a_failed_stage_beside_the_rust_tests_fails_the_full_run(tmp_path: Path) -> None:
+    outcome = run(tmp_path / "failed", "full", chosen="tests/containers/run")
+    assert outcome.exit_code == 1
+    assert outcome.results == run(tmp_path / "passed", "full").results | {"containers": "FAILED"}
+
+
+def test_interop_waits_for_the_stages_that_share_its_tools(tmp_path: Path) -> None:
+    steps = list(run(tmp_path, "full", chosen="tests/containers/run", action="sleep 1").results)
+    assert steps.index("comparison with Kafka") < steps.index("interop")
+
+
 def test_a_failed_build_ends_the_gate(tmp_path: Path) -> None:
     outcome = run(tmp_path, chosen="cargo build")
     assert (outcome.exit_code, outcome.results["build"]) == (7, "FAILED")
