@@ -44,7 +44,8 @@ install_tool() {
 require_postgresql() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || require initdb postgresql 17; }
 
 install_python() {
-    [[ -x $installed/python/bin/python ]] || python3 -m venv "$installed/python"
+    # An interrupted run can leave an environment that has Python but no pip.
+    [[ -x $installed/python/bin/python && -x $installed/python/bin/pip ]] || python3 -m venv "$installed/python"
     "$installed/python/bin/python" -m pip install --quiet --disable-pip-version-check -r "$interop/requirements.txt"
 }
 
