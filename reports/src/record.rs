@@ -7,6 +7,7 @@
 //! review.
 
 mod backlog;
+mod delay;
 mod file;
 mod json;
 mod miss;
@@ -14,6 +15,7 @@ mod operations;
 mod owners;
 mod share;
 
+pub use delay::DelaySeries;
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
 pub use miss::Miss;
@@ -220,11 +222,12 @@ pub struct Throughput {
 /// How far a consumer is behind in one partition.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct LagSeries {
-    /// The consumers' name in the scenario.
+    /// The consumers' name in the scenario, or the group's id.
     pub consumer: String,
     /// `topic/partition`.
     pub partition: String,
-    /// Committed records not yet given to the program, at the end of each bucket.
+    /// In [`RunRecord::lag`], committed records not yet given to the program, at the end of each bucket. In
+    /// [`Operations::partition_lag_peaks`], the highest lag of each bucket.
     pub records: Vec<u64>,
 }
 

@@ -45,6 +45,12 @@ pub struct Operations {
     /// The extremes of each group's lag, which the values at the ends of buckets can miss.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lag_ranges: Vec<LagRange>,
+    /// The highest lag of each partition at any moment of each bucket, for each group and for consumers without one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub partition_lag_peaks: Vec<super::LagSeries>,
+    /// The delays of records, by group and topic. These series have their own buckets.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub delays: Vec<super::DelaySeries>,
 }
 
 /// The lag of a group or of plain consumers, summed over their partitions.
