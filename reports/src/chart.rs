@@ -75,38 +75,6 @@ pub fn load_end(record: &RunRecord) -> Option<f64> {
     record.healed_at.filter(|at| *at < 0.9 * record.sim_seconds)
 }
 
-/// Where a chart marks the recovery: at the first point from then on at which the drawn lag is normal.
-///
-/// A point is the highest lag of the bucket that ends there, so the curve comes down a bucket or two after the lag did.
-#[doc(hidden)]
-#[must_use]
-pub fn recovery_mark(record: &RunRecord) -> Option<f64> {
-    /// Lag that stays up for more buckets is not an effect of how it is drawn.
-    const SMEARED: usize = 4;
-    let recovered = record.recovered_at()?;
-    let bucket_of = |seconds: f64| (seconds / record.bucket_seconds) as usize;
-    let first_fault = record.details.figures.trials().first()?.recoveries.first()?.at;
-    let calm = bucket_of(start_up(record)) + 1..bucket_of(first_fault);
-    let bucket = bucket_of(recovered);
-    let mut mark = recovered;
-    for peaks in record.lag_peaks().values() {
-        // Without a calm time before the fault, the time after the recovery shows what is normal.
-        let usual = peaks.get(calm.clone()).filter(|calm| !calm.is_empty());
-        let usual = usual.or_else(|| peaks.get(bucket.saturating_add(SMEARED)..));
-        let level = usual.into_iter().flatten().copied().max().unwrap_or(0);
-        let limit = level.saturating_add(level / 10 + 3 * level.isqrt());
-        let is_normal = |bucket: usize| peaks.get(bucket).is_none_or(|peak| *peak <= limit);
-        if is_normal(bucket.saturating_sub(1)) && is_normal(bucket) {
-            continue;
-        }
-        let mut following = (0..=SMEARED).map(|later| bucket.saturating_add(later));
-        if let Some(normal) = following.find(|bucket| is_normal(*bucket)) {
-            mark = mark.max((normal as f64 + 1.0) * record.bucket_seconds);
-        }
-    }
-    Some(mark.min(record.sim_seconds.max(recovered)))
-}
-
 /// The highest of a series' values in the buckets that end after start-up.
 #[must_use]
 pub fn peak_after_start_up(record: &RunRecord, values: &[u64]) -> u64 {

@@ -31,8 +31,6 @@ interface ReportData {
   healed_at: number | null;
   /** When clients had recovered from them. Null if they did not, or had no need to. */
   recovered_at: number | null;
-  /** Where the drawn lag is back to normal, which can be a bucket or two later. */
-  recovery_mark: number | null;
   /** When start-up ended. */
   start_up: number;
   /** The records that were lost, duplicated and so on, worst first. */

@@ -84,11 +84,11 @@ function boundsOf({ below, above }) {
 
 /** The time axis of a large chart, and the moments of misses and of recovery. @param {Miss[]} misses @param {Span} zoom @param {number} width */
 function moments(misses, zoom, width) {
-  /** @param {string} what @param {number} time @param {number} limit Beyond so many pixels, the label is on the left. @param {number} mark */
-  const moment = (what, time, limit, mark = time) =>
-    rule(`moment ${what}${shareOf(mark, zoom) * width > limit ? " late" : ""}`, mark, zoom, html("span", {}, `${what} at ${Number(time.toFixed(3))} s`));
+  /** @param {string} what @param {number} time @param {number} limit Beyond so many pixels, the label is on the left. */
+  const moment = (what, time, limit) =>
+    rule(`moment ${what}${shareOf(time, zoom) * width > limit ? " late" : ""}`, time, zoom, html("span", {}, `${what} at ${Number(time.toFixed(3))} s`));
   const room = Math.min(150, width / 2);
-  const recovered = report.recovered_at !== null && moment("recovered", report.recovered_at, width - room, report.recovery_mark ?? report.recovered_at);
+  const recovered = report.recovered_at !== null && moment("recovered", report.recovered_at, width - room);
   const marks = [...misses.map(({ at }) => moment("missed", at, room)), recovered];
   const startUp = report.start_up > 0 && band("start-up", { from: 0, to: report.start_up }, zoom, "start-up");
   return [html("div", { class: "levels" }, startUp, marks), html("div", { class: "times" }, axisTicks(zoom, width, ""))];

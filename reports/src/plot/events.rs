@@ -130,7 +130,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
             dots: Vec::new(),
         }
     };
-    let mut events = Vec::from_iter(chart::recovery_mark(record).map(|at| line(at, "recovered", GOOD)));
+    let mut events = Vec::from_iter(record.recovered_at().map(|at| line(at, "recovered", GOOD)));
     for (measured, miss) in record.misses().take(MISSES) {
         let label = format!("missed at {} s: {}", decimal(miss.at), measured.what);
         events.push(line(miss.at, &text::cut(&label, SMALL, true, RIGHT - LEFT), BAD));

@@ -762,8 +762,8 @@ fn recovery_is_marked_when_it_happened_and_only_if_it_did() {
     let timeline = sheet::Timeline::of(&record);
     let cases = [
         (18.0, true, Some(28.0)),
-        // The drawn lag is high until 33 s, and its first normal point follows a bucket later.
-        (22.2, true, Some(33.5)),
+        // The mark follows the figure, although the drawn lag is high until 33 s.
+        (22.25, true, Some(32.25)),
         (50.0, false, None),
         (0.0, true, None),
     ];

@@ -1,7 +1,5 @@
 //! Labels and plots say what happened.
 
-use reports::chart;
-
 use crate::Test;
 use crate::place::Place;
 
@@ -9,7 +7,6 @@ pub const TESTS: &[(&str, Test)] = tests![
     labels_blame_a_group_for_overload_but_not_for_records_without_a_key,
     labels_name_idle_retention_and_the_backlog_of_a_late_group,
     labels_blame_a_fault_for_a_late_backlog_only_if_it_was_in_effect,
-    labels_of_recovery_stand_where_the_drawn_lag_is_normal,
     labels_of_throughput_set_retries_apart,
 ];
 
@@ -79,18 +76,6 @@ fn labels_blame_a_fault_for_a_late_backlog_only_if_it_was_in_effect(place: &Plac
 
     let in_effect = figures("75s");
     assert!(recovery(&in_effect) >= 70.0, "{in_effect}");
-}
-
-fn labels_of_recovery_stand_where_the_drawn_lag_is_normal(place: &Place) {
-    for name in ["tour/01-crash-acks-all", "tour/04-consumer-dies"] {
-        place.real(&format!("run shipped:{name} --seed 0 --out out")).ended(0);
-        let record = reports::record::load(&place.0.join(format!("out/{name}/0/record.json"))).unwrap();
-        let (recovered, mark) = (record.recovered_at().unwrap(), chart::recovery_mark(&record).unwrap());
-        assert!((recovered..recovered + 2.0).contains(&mark), "{recovered}, {mark}");
-        let peaks = record.lag_peaks().into_values().next().unwrap();
-        let drawn_at = |seconds: f64| peaks[(seconds / record.bucket_seconds) as usize - 1];
-        assert!(drawn_at(recovered) > 400 && drawn_at(mark) < 120, "{name}: {peaks:?}");
-    }
 }
 
 fn labels_of_throughput_set_retries_apart(place: &Place) {
