@@ -75,11 +75,16 @@ pub fn load_end(record: &RunRecord) -> Option<f64> {
     record.healed_at.filter(|at| *at < 0.9 * record.sim_seconds)
 }
 
-/// The highest of a series' values in the buckets that end after start-up.
+/// The highest of a series of lag in the buckets that end after start-up.
 #[must_use]
 pub fn peak_after_start_up(record: &RunRecord, values: &[u64]) -> u64 {
     let first = (start_up(record) / record.bucket_seconds) as usize;
-    values.iter().skip(first).copied().max().unwrap_or(0)
+    let mut values = values.iter().skip(first).copied();
+    // Start-up can end within the first of them. A lag above the trial's peak is then the backlog of start-up.
+    let at_start = values
+        .next()
+        .filter(|lag| peak_lag(record).is_none_or(|peak| *lag <= peak));
+    values.chain(at_start).max().unwrap_or(0)
 }
 
 /// The peak lag that the terminal prints.

@@ -184,7 +184,8 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
 /// The series as a report draws them, with the extremes that the values of buckets can miss.
 pub(crate) fn drawn(record: &RunRecord) -> Vec<Series> {
     let mut all = series(record, Lag::PerConsumer);
-    for (reader, peaks) in record.lag_peaks() {
+    for range in &record.operations.lag_ranges {
+        let reader = range.of.clone();
         let is_group = record
             .groups
             .iter()
@@ -194,7 +195,7 @@ pub(crate) fn drawn(record: &RunRecord) -> Vec<Series> {
             .iter_mut()
             .find(|series| series.chart == "lag" && series.name == name)
         {
-            series.values = counts(&peaks).collect();
+            series.values = counts(&range.highest).collect();
         }
     }
     let (lowest, highest): (Vec<f64>, Vec<f64>) = record.operations.useful_range.iter().copied().unzip();

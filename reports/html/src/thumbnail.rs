@@ -85,8 +85,8 @@ fn lag(record: &RunRecord) -> String {
         0.0
     };
     let mut chart = Chart::new(record, (highest as f64).max(2.0 * healthy).max(10.0));
-    let partitions = record.groups.iter().flat_map(|group| &group.lag);
-    if (2..=PARTITIONS).contains(&partitions.clone().count()) {
+    let partitions = record.group_lag_peaks();
+    if (2..=PARTITIONS).contains(&partitions.len()) {
         for partition in partitions {
             chart.line("detail", partition.records.iter().map(|records| *records as f64));
         }

@@ -28,7 +28,7 @@ const SMOOTHED: usize = 9;
 /// One run: its partitions' lag, the worst first.
 struct Field<'a> {
     record: &'a RunRecord,
-    series: Vec<(String, &'a [u64])>,
+    series: Vec<(String, Vec<u64>)>,
 }
 
 /// Fields in a grid, the worst first, in the same scale: what is low in one is low in all.
@@ -47,7 +47,7 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
     let drawn = fields
         .iter()
         .flat_map(|field| &field.series)
-        .flat_map(|(_, records)| *records);
+        .flat_map(|(_, records)| records);
     let worst = drawn.copied().max().unwrap_or(0);
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
     let mut scene = Scene {
@@ -225,15 +225,11 @@ fn total_lag(record: &RunRecord) -> Vec<Line> {
 impl<'a> Field<'a> {
     /// Groups' lag if there are groups: what they have not committed yet they have not done.
     fn of(record: &'a RunRecord) -> Field<'a> {
-        let of_groups = record.groups.iter().flat_map(|group| &group.lag);
-        let mut series: Vec<(String, &[u64])> =
-            of_groups.map(|lag| (lag.partition.clone(), &lag.records[..])).collect();
-        if series.is_empty() {
-            let of_consumers = record.lag.iter();
-            series = of_consumers
-                .map(|lag| (lag.partition.clone(), &lag.records[..]))
-                .collect();
+        let mut lag = record.group_lag_peaks();
+        if lag.is_empty() {
+            lag = record.lag_peaks_by_partition();
         }
+        let mut series = Vec::from_iter(lag.into_iter().map(|lag| (lag.partition, lag.records)));
         series.sort_by_key(|(_, records)| core::cmp::Reverse(chart::peak_after_start_up(record, records)));
         Field { record, series }
     }

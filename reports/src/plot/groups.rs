@@ -10,7 +10,7 @@ use super::throughput::{CUT, label_peak, mean_while_active};
 use super::{rebalances, share, text};
 use crate::chart;
 use crate::numbers::{counted, decimal, rate, thousands};
-use crate::record::{GroupSeries, LagSeries, OwnerBand, RunRecord};
+use crate::record::{GroupSeries, OwnerBand, RunRecord};
 
 const PROCESSED: (Colour, f64) = (Colour::hex(0x1b_6ca8), 2.4);
 const RETRIED: (Colour, f64) = (Colour::hex(0xe0_7b14), 2.0);
@@ -37,7 +37,7 @@ const LINE: f64 = 21.0;
 
 /// The lag of each group's committed positions.
 pub fn lag_scene(record: &RunRecord) -> Scene {
-    let series: Vec<LagSeries> = record.group_lag().collect();
+    let series = record.group_lag_peaks();
     let words = Words {
         title: "Group lag by partition",
         subtitle: if record.operations.share_groups.is_empty() {

@@ -60,7 +60,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         nobody: "no consumer read anything: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
-    let mut lag = record.lag_by_partition();
+    let mut lag = record.lag_peaks_by_partition();
     let mut totals = Totals {
         sum: None,
         misses: record.misses().filter(|(_, miss)| miss.lag_of.is_some()).collect(),
@@ -152,9 +152,8 @@ pub(super) fn scene_of(
             .map(|line| (line.series, line.colour, line.width));
         for (series, colour, width) in totals.sum.iter().map(|sum| (sum, TOTAL, TOTAL_WIDTH)).chain(lines) {
             let at_end = |(bucket, records): (usize, &u64)| at_end_of(&frame, record, bucket, *records);
-            let mut ranges = record.operations.lag_ranges.iter();
             if series.partition == ALL_PARTITIONS
-                && let Some(range) = ranges.find(|range| range.of == series.consumer)
+                && let Some(range) = record.lag_range(&series.consumer)
             {
                 let lowest = range.lowest.iter().enumerate().map(at_end);
                 let highest = range.highest.iter().enumerate().map(at_end);
@@ -243,13 +242,15 @@ fn peak(record: &RunRecord, series: &LagSeries) -> u64 {
     // Older records have the figure only for the group that was furthest behind.
     let mut trials = record.details.figures.trials().iter();
     let headline = trials.find(|trial| trial.peak_lag_group.as_ref() == Some(&series.consumer));
+    // A partition that has all of the lag must not show another peak than the total does.
+    let has_all = (record.lag_range(&series.consumer)).is_some_and(|range| range.highest == series.records);
     match group.and_then(|group| group.peak_lag).or_else(|| headline?.peak_lag) {
-        Some(peak) if series.partition == ALL_PARTITIONS => peak,
+        Some(peak) if has_all || series.partition == ALL_PARTITIONS => peak,
         _ => chart::peak_after_start_up(record, &series.records),
     }
 }
 
-/// Lag is taken at the end of its bucket.
+/// The lag of a bucket stands at its end.
 fn at_end_of(frame: &Frame, record: &RunRecord, bucket: usize, records: u64) -> (f64, f64) {
     frame.at((bucket + 1) as f64 * record.bucket_seconds, records as f64)
 }

@@ -1,7 +1,7 @@
 use super::scene::Mark;
 use super::*;
 use crate::latency::Span;
-use crate::record::tests::{distribution, sample, scratch};
+use crate::record::tests::{HANG, day_with_hang, distribution, sample, scratch};
 use crate::record::{
     DiskSeries, FaultBand, FindingLine, GroupSeries, GroupTotals, LagSeries, LatencyPart, LatencySeries, OwnerBand,
     PartitionLag, Throughput, Totals,
@@ -803,6 +803,71 @@ fn lag_counts_from_a_groups_committed_offsets_and_from_the_position_of_others() 
     });
     assert_eq!(peaks(&record), [222]);
     assert!(lag::scene(&record).texts().any(|text| text.text == "222"));
+}
+
+/// The heights above the time axis of each curve, which is a line of more than two points.
+fn curves(scene: &scene::Scene) -> Vec<Vec<f64>> {
+    let heights = |mark: &Mark| match mark {
+        Mark::Line { points, .. } if points.len() > 2 => Some(points.iter().map(|at| sheet::BOTTOM - at.1).collect()),
+        _ => None,
+    };
+    scene.marks.iter().filter_map(heights).collect()
+}
+
+fn says(scene: &scene::Scene, wanted: &str) -> bool {
+    scene.texts().any(|text| text.text == wanted)
+}
+
+#[test]
+fn a_hang_between_two_samples_shows_in_each_plot_of_a_partitions_lag() {
+    let record = day_with_hang(2);
+    let compared = compare::scene("day", std::slice::from_ref(&record));
+    for (scene, peak) in [
+        (lag::scene(&record), "240"),
+        (groups::lag_scene(&record), "240"),
+        (compared, "orders/0: peak lag 240 records"),
+    ] {
+        assert!(says(&scene, peak), "{}", scene.title);
+        let has_spike = |curve: &Vec<f64>| curve[HANG + 1] > 50.0 * curve[HANG];
+        assert!(curves(&scene).last().is_some_and(has_spike), "{}", scene.title);
+    }
+    assert_eq!(record.lag_totals()["billing"][HANG], 4, "totals stay samples");
+    let mut short = record;
+    short.operations.partition_lag_peaks[0].records.pop();
+    assert!(matches!(short.validate(), Err(Invalid::Length { .. })));
+}
+
+#[test]
+fn a_single_partition_has_one_curve_in_both_plots_of_lag() {
+    let mut older = day_with_hang(1);
+    older.operations.partition_lag_peaks.clear();
+    for record in [day_with_hang(1), older] {
+        let (total, partition) = (lag::scene(&record), groups::lag_scene(&record));
+        assert_eq!(curves(&total), curves(&partition));
+        assert!(says(&total, "240") && says(&partition, "240"));
+    }
+}
+
+#[test]
+fn the_backlog_of_start_up_is_not_the_peak_of_a_partition() {
+    let mut record = day_with_hang(2);
+    record.operations.partition_lag_peaks[1].records[0] = 777;
+    let figures = crate::figures::Figures {
+        from: 10.0,
+        peak_lag: Some(242),
+        ..Default::default()
+    };
+    record.details.figures = figures.into();
+    let scene = groups::lag_scene(&record);
+    assert!(says(&scene, "240") && !says(&scene, "777"));
+}
+
+#[test]
+fn the_curves_of_seeds_keep_a_hang() {
+    let thinned = Curves::of(&day_with_hang(2));
+    assert_eq!(thinned.lag.len(), 169);
+    assert_eq!(thinned.lag[HANG / 2], 242.0);
+    assert_eq!(thinned.useful_range[HANG / 2], (0.0, 180.0));
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Lag as exporters report it, and when it was back to normal.
+//! Lag as exporters report it and as charts draw it, and when clients had recovered.
 
 use std::collections::BTreeMap;
 
-use super::{LagSeries, RunRecord};
+use super::{LagRange, LagSeries, RunRecord};
 
 impl RunRecord {
     /// Whether the lag of a group covers the consumers with this name.
@@ -12,6 +12,14 @@ impl RunRecord {
             let mut owners = group.owners.iter().filter_map(|band| band.owner.rsplit_once('/'));
             group.group == consumer || owners.any(|(program, _)| program == consumer)
         })
+    }
+
+    /// The groups' part of [`RunRecord::lag_peaks_by_partition`].
+    #[must_use]
+    pub fn group_lag_peaks(&self) -> Vec<LagSeries> {
+        let mut peaks = self.lag_peaks_by_partition();
+        peaks.truncate(self.groups.iter().map(|group| group.lag.len()).sum());
+        peaks
     }
 
     /// The records past each group's committed offsets.
@@ -26,9 +34,36 @@ impl RunRecord {
     }
 
     /// The same, and what consumers without a group have not polled yet.
-    pub(crate) fn lag_by_partition(&self) -> Vec<LagSeries> {
+    fn lag_by_partition(&self) -> Vec<LagSeries> {
         let plain = self.lag.iter().filter(|lag| !self.is_in_group(&lag.consumer));
         self.group_lag().chain(plain.cloned()).collect()
+    }
+
+    /// The lag to draw for each partition of each group, and then of consumers without one: the highest within each
+    /// bucket. Older records have that only for a reader of one partition, and else the lag at the bucket's end.
+    #[must_use]
+    pub fn lag_peaks_by_partition(&self) -> Vec<LagSeries> {
+        // Reversed, so that a group wins over its members if they have its name.
+        let peaks = self.operations.partition_lag_peaks.iter().rev();
+        let peaks = BTreeMap::from_iter(peaks.map(|lag| ((&*lag.consumer, &*lag.partition), &lag.records)));
+        let mut all = self.lag_by_partition();
+        for partitions in all.chunk_by_mut(|one, other| one.consumer == other.consumer) {
+            let total = match partitions {
+                [only] => self.lag_range(&only.consumer).map(|range| &range.highest),
+                _ => None,
+            };
+            for lag in partitions {
+                if let Some(highest) = peaks.get(&(&*lag.consumer, &*lag.partition)).copied().or(total) {
+                    lag.records.clone_from(highest);
+                }
+            }
+        }
+        all
+    }
+
+    /// The extremes of the total lag of a group, or of the consumers with this name.
+    pub(crate) fn lag_range(&self, reader: &str) -> Option<&LagRange> {
+        self.operations.lag_ranges.iter().find(|range| range.of == reader)
     }
 
     /// What `lag(NAME)` measures, for each group and for consumers without one: the sum over their partitions.

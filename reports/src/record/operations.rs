@@ -223,8 +223,10 @@ impl Operations {
                 ("highest lag", &range.of, &range.highest),
             ]
         });
+        let partitions = self.partition_lag_peaks.iter();
+        let partitions = partitions.map(|lag| ("a partition's highest lag", &lag.consumer, &lag.records));
         let all = network.chain(moves).chain(throttles).chain(shares).chain(indicators);
-        let all = all.chain(peaks).chain(ranges);
+        let all = all.chain(peaks).chain(ranges).chain(partitions);
         let all = all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]));
         all.chain((!self.cross_zone.is_empty()).then(|| ("bytes across zones".to_owned(), &self.cross_zone[..])))
     }

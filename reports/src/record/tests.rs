@@ -147,6 +147,70 @@ pub(crate) fn sample() -> RunRecord {
     }
 }
 
+/// The bucket of [`day_with_hang`] that has the hang.
+pub(crate) const HANG: usize = 183;
+
+/// A day in which a group hangs for two minutes in its first partition, and catches up within the same bucket.
+pub(crate) fn day_with_hang(partitions: u64) -> RunRecord {
+    fn series<T: Copy>(usual: T, hung: T) -> Vec<T> {
+        (0..338)
+            .map(|bucket| if bucket == HANG { hung } else { usual })
+            .collect()
+    }
+    let samples = (0..partitions).map(|index| PartitionLag {
+        partition: format!("orders/{index}"),
+        records: series(2, 2),
+    });
+    let peaks = (0..partitions).map(|index| LagSeries {
+        consumer: "billing".into(),
+        partition: format!("orders/{index}"),
+        records: series(2, if index == 0 { 240 } else { 2 }),
+    });
+    let mut time_lag = IndicatorSeries::new(Indicator::TimeLag, "billing".into(), series(500, 500));
+    time_lag.highest = series(500, 120_000);
+    RunRecord {
+        scenario: "day".into(),
+        seed: 0,
+        sim_seconds: 86_400.0,
+        bucket_seconds: 256.0,
+        healed_at: None,
+        details: Details::default(),
+        findings: vec![],
+        measures: vec![],
+        faults: vec![],
+        throughput: Throughput {
+            produced: series(2.0, 2.0),
+            committed: series(2.0, 2.0),
+            consumed: series(2.0, 2.0),
+        },
+        lag: vec![],
+        groups: vec![GroupSeries {
+            group: "billing".into(),
+            processed: series(2.0, 2.0),
+            retried: series(0.0, 0.0),
+            dead_lettered: series(0.0, 0.0),
+            lag: samples.collect(),
+            ..GroupSeries::default()
+        }],
+        storage: vec![],
+        latencies: vec![],
+        stable: vec![],
+        operations: Operations {
+            useful_throughput: series(2.0, 2.0),
+            useful_range: series((1.0, 3.0), (0.0, 180.0)),
+            lag_ranges: vec![LagRange {
+                of: "billing".into(),
+                lowest: series(0, 0),
+                highest: series(2 * partitions, 238 + 2 * partitions),
+            }],
+            partition_lag_peaks: peaks.collect(),
+            indicators: vec![time_lag],
+            ..Operations::default()
+        },
+        ..sample()
+    }
+}
+
 #[test]
 fn the_json_is_what_readers_of_version_1_know() {
     insta::assert_snapshot!(to_json(&sample()));
