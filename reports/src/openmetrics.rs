@@ -1,6 +1,9 @@
 //! The series and figures of trials in the `OpenMetrics` text format, which Prometheus imports.
 //!
 //! Every metric is a gauge. Timestamps are whole simulated seconds, which Prometheus's older text format accepts too.
+//!
+//! A level is sampled as an exporter would, so that partitions add up. A short outage can fall between two samples of a
+//! long trial, and so the levels that show outages also have a `peak_` metric.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -28,6 +31,30 @@ const UNDER_REPLICATED: Family = (
     "Partitions with a replica outside the ISR.",
 );
 const OFFLINE: Family = ("offline_partitions", "Partitions without a leader.");
+const PEAK_GROUP_LAG: Family = (
+    "peak_consumergroup_lag",
+    "Highest lag of a partition since the last sample.",
+);
+const PEAK_CONSUMER_LAG: Family = (
+    "peak_consumer_unpolled_records",
+    "Most unpolled records since the last sample.",
+);
+const PEAK_TIME_LAG: Family = (
+    "peak_consumergroup_lag_seconds",
+    "Highest age of lag since the last sample.",
+);
+const PEAK_UNDER_REPLICATED: Family = (
+    "peak_under_replicated_partitions",
+    "Most under-replicated partitions since the last sample.",
+);
+const PEAK_OFFLINE: Family = (
+    "peak_offline_partitions",
+    "Most partitions without a leader since the last sample.",
+);
+const USEFUL_RATE: Family = (
+    "useful_records_per_second",
+    "Lowest and highest rate of useful work since the last sample.",
+);
 const ERRORS: Family = (
     "produce_errors_per_second",
     "Batches that brokers answered with an error.",
@@ -68,6 +95,7 @@ impl Exposition {
                 samples: &mut self.samples,
             };
             writer.all_series();
+            writer.extremes();
             writer.figures();
         }
     }
@@ -108,11 +136,23 @@ impl Writer<'_> {
         }
         for group in &record.groups {
             for lag in &group.lag {
-                self.lag(GROUP_LAG, ("consumergroup", &group.group), &lag.partition, &lag.records);
+                self.lag(
+                    GROUP_LAG,
+                    ("consumergroup", &group.group),
+                    &lag.partition,
+                    &lag.records,
+                    last,
+                );
             }
         }
         for lag in &record.lag {
-            self.lag(CONSUMER_LAG, ("program", &lag.consumer), &lag.partition, &lag.records);
+            self.lag(
+                CONSUMER_LAG,
+                ("program", &lag.consumer),
+                &lag.partition,
+                &lag.records,
+                last,
+            );
         }
         let rate =
             |counts: &[u64]| Some(counts.iter().sum::<u64>() as f64 / counts.len() as f64 / record.bucket_seconds);
@@ -149,6 +189,35 @@ impl Writer<'_> {
         }
     }
 
+    fn extremes(&mut self) {
+        let record = self.record;
+        for lag in record.lag_peaks_by_partition() {
+            let (family, label) = match record.is_in_group(&lag.consumer) {
+                true => (PEAK_GROUP_LAG, "consumergroup"),
+                false => (PEAK_CONSUMER_LAG, "program"),
+            };
+            self.lag(family, (label, &lag.consumer), &lag.partition, &lag.records, peak);
+        }
+        for series in &record.operations.indicators {
+            let (family, label, divisor) = match series.indicator {
+                Indicator::TimeLag => (PEAK_TIME_LAG, "consumergroup", 1e3),
+                Indicator::UnderReplicated => (PEAK_UNDER_REPLICATED, "topic", 1.0),
+                Indicator::Offline => (PEAK_OFFLINE, "topic", 1.0),
+                _ => continue,
+            };
+            self.series(family, &[(label, &series.of)], series.peaks(), |levels| {
+                Some(peak(levels)? / divisor)
+            });
+        }
+        let range = &record.operations.useful_range;
+        self.series(USEFUL_RATE, &[("statistic", "min")], range, |rates| {
+            rates.iter().map(|rate| rate.0).reduce(f64::min)
+        });
+        self.series(USEFUL_RATE, &[("statistic", "max")], range, |rates| {
+            rates.iter().map(|rate| rate.1).reduce(f64::max)
+        });
+    }
+
     fn figures(&mut self) {
         let record = self.record;
         let Some(figures) = record.details.figures.trials().first() else {
@@ -167,9 +236,21 @@ impl Writer<'_> {
         }
     }
 
-    fn lag(&mut self, family: Family, reader: (&str, &str), partition: &str, records: &[u64]) {
+    fn lag(
+        &mut self,
+        family: Family,
+        reader: (&str, &str),
+        partition: &str,
+        records: &[u64],
+        combine: fn(&[u64]) -> Option<f64>,
+    ) {
         let (topic, index) = partition.rsplit_once('/').unwrap_or((partition, ""));
-        self.series(family, &[reader, ("topic", topic), ("partition", index)], records, last);
+        self.series(
+            family,
+            &[reader, ("topic", topic), ("partition", index)],
+            records,
+            combine,
+        );
     }
 
     /// Writes at most one sample a second, which `combine` makes of that second's buckets.
@@ -209,4 +290,32 @@ impl Writer<'_> {
 
 fn last(levels: &[u64]) -> Option<f64> {
     levels.last().map(|level| *level as f64)
+}
+
+fn peak(levels: &[u64]) -> Option<f64> {
+    levels.iter().max().map(|level| *level as f64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::tests::day_with_hang;
+
+    #[test]
+    fn a_hang_between_two_samples_is_exported() {
+        let mut metrics = Exposition::default();
+        metrics.add(&day_with_hang(2));
+        let text = metrics.to_string();
+        let partition = r#"consumergroup="billing",topic="orders",partition="0""#;
+        for (name, labels, value) in [
+            ("consumergroup_lag", partition, 2),
+            ("peak_consumergroup_lag", partition, 240),
+            ("peak_consumergroup_lag_seconds", r#"consumergroup="billing""#, 120),
+            ("useful_records_per_second", r#"statistic="min""#, 0),
+            ("useful_records_per_second", r#"statistic="max""#, 180),
+        ] {
+            let sample = format!(r#"trial_{name}{{scenario="day",seed="0",{labels}}} {value} 47104"#);
+            assert!(text.lines().any(|line| line == sample), "{sample}");
+        }
+    }
 }
