@@ -1,13 +1,14 @@
 //! What plots, thumbnails and the HTML report agree on: the scale of rates, start-up, peaks and marked records.
 
 use core::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 
 use crate::account::Count;
 use crate::figures::Figures;
 use crate::numbers::thousands;
-use crate::record::RunRecord;
+use crate::record::{DelaySeries, RunRecord};
 
 /// The records of one kind that a chart marks.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -50,6 +51,98 @@ pub fn anomalies(record: &RunRecord) -> Vec<Anomaly> {
 #[must_use]
 pub fn is_loss(kind: Count) -> bool {
     matches!(kind, Count::Lost | Count::Skipped)
+}
+
+/// Each series of delays with its name. The worst comes first: by its records that were given up, then by those that
+/// remain, and then by its longest delay.
+#[must_use]
+pub fn delays(record: &RunRecord) -> Vec<(String, &DelaySeries)> {
+    let all = &record.operations.delays;
+    let name = |series: &DelaySeries| match &series.group {
+        None => format!("{} (not read)", series.topic),
+        Some(group) if all.iter().filter(|other| other.group == series.group).count() == 1 => group.clone(),
+        Some(group) => format!("{group} · {}", series.topic),
+    };
+    let mut named = Vec::from_iter(all.iter().map(|series| (name(series), series)));
+    named.sort_by_cached_key(|(_, series)| {
+        let longest = series.longest_ms.iter().copied().max();
+        Reverse((sum(&series.given_up), sum(&series.remaining), longest))
+    });
+    named
+}
+
+/// Records that have no delay, because they were never done.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Unfinished {
+    /// `given up` or `remaining`.
+    pub name: &'static str,
+    /// How many there are, counted once for each group.
+    pub records: u64,
+    /// `12 given up`
+    pub label: String,
+    /// Whether they were given up, and not merely waiting at the end.
+    pub is_loss: bool,
+    /// From when to when they were due, in seconds: ascending, disjoint and never empty.
+    pub spans: Vec<(f64, f64)>,
+    /// The parts of those in which a series has no finished record at all.
+    pub gaps: Vec<(f64, f64)>,
+}
+
+/// The records of these series that were given up, and those that remain, if there are any.
+#[must_use]
+pub fn unfinished<'a>(all: impl Iterator<Item = &'a DelaySeries> + Clone) -> Vec<Unfinished> {
+    let of_kind = |(name, is_loss)| {
+        let (mut records, mut groups, mut spans, mut gaps) = (0_u64, BTreeSet::new(), Vec::new(), Vec::new());
+        for series in all.clone() {
+            let counts = if is_loss { &series.given_up } else { &series.remaining };
+            records = records.saturating_add(sum(counts));
+            for bucket in (0..counts.len()).filter(|bucket| counts[*bucket] > 0) {
+                let span = [bucket, bucket + 1]
+                    .map(|edge| edge as f64 * series.bucket_seconds)
+                    .into();
+                groups.extend(&series.group);
+                spans.push(span);
+                if series.longest_ms.get(bucket).is_none_or(Option::is_none) {
+                    gaps.push(span);
+                }
+            }
+        }
+        // A record that was never written counts for each group that would have read it.
+        let label = match groups.len() {
+            0 | 1 => format!("{} {name}", thousands(records)),
+            groups => format!("{} {name}, summed over {groups} groups", thousands(records)),
+        };
+        (records > 0).then(|| Unfinished {
+            name,
+            records,
+            label,
+            is_loss,
+            spans: merged(spans),
+            gaps: merged(gaps),
+        })
+    };
+    [("given up", true), ("remaining", false)]
+        .into_iter()
+        .filter_map(of_kind)
+        .collect()
+}
+
+fn sum(counts: &[u64]) -> u64 {
+    counts.iter().copied().fold(0, u64::saturating_add)
+}
+
+/// Sorts spans, and joins those that touch.
+fn merged(mut spans: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
+    spans.sort_by(|one, other| one.0.total_cmp(&other.0));
+    spans.dedup_by(|next, kept| {
+        let touches = next.0 <= kept.1;
+        if touches {
+            kept.1 = kept.1.max(next.1);
+        }
+        touches
+    });
+    spans
 }
 
 /// Sorts the worst trial last: by its gravest kind of anomaly, the number of those, and then its peak lag.

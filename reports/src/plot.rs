@@ -1,4 +1,4 @@
-//! Throughput, lag, latency, storage and groups over time, as SVG and PNG.
+//! Throughput, lag, delay, latency, storage and groups over time, as SVG and PNG.
 //!
 //! A record becomes a `Scene`, the scene becomes files: `throughput`, `lag`, `latency`, `storage`, `operations` and
 //! `groups` decide what is shown, `compare` draws several records side by side, `table` figures that somebody has made
@@ -8,6 +8,7 @@
 mod bands;
 mod capacity;
 mod compare;
+mod delay;
 mod events;
 mod frame;
 mod grid;
@@ -70,8 +71,8 @@ pub enum PlotError {
     },
 }
 
-/// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
-/// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
+/// Draws `throughput` and `lag`, if records were timed `delay`, `latency` and `latency-distribution`, if there were
+/// disks `storage`, if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
 /// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment`,
 /// `throttle-time`, `cross-zone`, `in-flight`, `redeliveries`, `dead-letters`, `requests` and `request-latency`, and
 /// `measure-N` if the Nth measure was missed, each as `.svg` and `.png`, into the folder `dir`, which is created if
@@ -93,6 +94,9 @@ pub fn write_chosen(record: &RunRecord, dir: &Path, names: &[&str]) -> Result<Ve
         ("throughput".to_owned(), throughput::scene(record)),
         ("lag".to_owned(), lag::scene(record)),
     ];
+    if !record.operations.delays.is_empty() {
+        scenes.push(("delay".to_owned(), delay::scene(record)));
+    }
     if !record.latencies.is_empty() {
         scenes.push(("latency".to_owned(), latency::scene(record)));
         scenes.push(("latency-distribution".to_owned(), latency::distribution_scene(record)));

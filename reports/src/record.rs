@@ -32,6 +32,7 @@ use crate::verdict::Word;
 pub const PLOTS: &[&str] = &[
     "throughput",
     "lag",
+    "delay",
     "latency",
     "latency-distribution",
     "storage",
@@ -560,6 +561,11 @@ impl RunRecord {
         }
         for (name, values) in self.operations.all() {
             same(name, values.len())?;
+        }
+        for series in &self.operations.delays {
+            if !(series.bucket_seconds.is_finite() && series.bucket_seconds > 0.0) {
+                return Err(Invalid::Bucket(series.bucket_seconds));
+            }
         }
         for latency in &self.latencies {
             let values = [("p50", &latency.p50), ("p99", &latency.p99), ("max", &latency.max)];

@@ -9,7 +9,7 @@ use crate::numbers::{counted, decimal, thousands};
 use crate::record::RunRecord;
 use crate::verdict::Word;
 
-const TOLERATED: Colour = Colour::hex(0xb2_6a00);
+pub(super) const TOLERATED: Colour = Colour::hex(0xb2_6a00);
 const GRID: Colour = Colour::hex(0xe3_e6ea);
 const AXIS: Colour = Colour::hex(0x9a_a1ab);
 const AXIS_TEXT: f64 = 13.0;
@@ -40,6 +40,8 @@ pub struct Frame {
     nines: Option<u32>,
     /// The plot's upper side.
     pub top: f64,
+    /// The room between that side and the end of the axis of values.
+    headroom: f64,
     least: Option<f64>,
     max: f64,
 }
@@ -47,13 +49,25 @@ pub struct Frame {
 impl Frame {
     /// Paints everything but the values.
     pub fn paint(scene: &mut Scene, record: &RunRecord, values: &Values<'_>) -> Frame {
-        let below = heading(scene, record);
-        let timeline = Timeline::of(record);
-        let events = values.nines.is_none().then(|| Events::of(record, timeline));
         let ticks = match values.least {
             Some(least) => ticks::decades(least, values.max),
             None => ticks::upto(values.max, 6),
         };
+        Frame::paint_with_axis(scene, record, values, &ticks, decimal, 0.0)
+    }
+
+    /// The same with these ticks and labels, on an axis of values that ends `headroom` below the plot's upper side.
+    pub fn paint_with_axis(
+        scene: &mut Scene,
+        record: &RunRecord,
+        values: &Values<'_>,
+        ticks: &[f64],
+        label: fn(f64) -> String,
+        headroom: f64,
+    ) -> Frame {
+        let below = heading(scene, record);
+        let timeline = Timeline::of(record);
+        let events = values.nines.is_none().then(|| Events::of(record, timeline));
         let max = match values.rows.len() {
             0 => *ticks.last().expect("an axis has ticks"),
             rows => rows as f64,
@@ -62,6 +76,7 @@ impl Frame {
             timeline,
             nines: values.nines,
             top: below + events.as_ref().map_or(10.0, Events::height) + 14.0,
+            headroom,
             least: values.least.map(|_| ticks[0]),
             max,
         };
@@ -70,7 +85,7 @@ impl Frame {
             events.shade(scene, frame.top);
         }
         match values.rows {
-            [] => frame.value_axis(scene, &ticks, values.unit),
+            [] => frame.value_axis(scene, ticks, label, values.unit),
             rows => frame.row_axis(scene, rows, values.unit),
         }
         match values.nines {
@@ -99,7 +114,7 @@ impl Frame {
             Some(least) => ticks::height(value, least, self.max),
             None => value.min(self.max) / self.max,
         };
-        (x, BOTTOM - (BOTTOM - self.top) * height)
+        (x, BOTTOM - (BOTTOM - self.top - self.headroom) * height)
     }
 
     /// Whether a value lies beyond the axis.
@@ -112,11 +127,11 @@ impl Frame {
         self.top + 58.0
     }
 
-    fn value_axis(&self, scene: &mut Scene, ticks: &[f64], unit: &str) {
+    fn value_axis(&self, scene: &mut Scene, ticks: &[f64], label: fn(f64) -> String, unit: &str) {
         for tick in ticks {
             let (x, y) = self.at(0.0, *tick);
             scene.line(vec![(x, y), (RIGHT, y)], GRID, 1.0);
-            let label = Text::new((x - 10.0, y + 4.5), AXIS_TEXT, QUIET, decimal(*tick));
+            let label = Text::new((x - 10.0, y + 4.5), AXIS_TEXT, QUIET, label(*tick));
             scene.text(label.anchored(Anchor::End));
         }
         let unit = Text::new((LEFT - 10.0, self.top - 15.0), AXIS_TEXT, INK, unit);

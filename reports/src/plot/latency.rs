@@ -82,7 +82,14 @@ pub(super) fn ends(values: impl Iterator<Item = f64>) -> (f64, f64) {
 }
 
 /// Joins the values of neighbouring buckets, each in the middle of its own; one that stands alone is a dot.
-fn line(scene: &mut Scene, frame: &Frame, width: f64, values: &[Option<f64>], colour: Colour, thickness: f64) {
+pub(super) fn line(
+    scene: &mut Scene,
+    frame: &Frame,
+    width: f64,
+    values: &[Option<f64>],
+    colour: Colour,
+    thickness: f64,
+) {
     let mut points: Vec<Point> = Vec::new();
     let ends = values.iter().copied().chain([None]);
     for (bucket, value) in ends.enumerate() {

@@ -3,8 +3,8 @@ use super::*;
 use crate::latency::Span;
 use crate::record::tests::{HANG, day_with_hang, distribution, sample, scratch};
 use crate::record::{
-    DiskSeries, FaultBand, FindingLine, GroupSeries, GroupTotals, LagSeries, LatencyPart, LatencySeries, OwnerBand,
-    PartitionLag, Throughput, Totals,
+    DelaySeries, DiskSeries, FaultBand, FindingLine, GroupSeries, GroupTotals, LagSeries, LatencyPart, LatencySeries,
+    OwnerBand, PartitionLag, Throughput, Totals,
 };
 use crate::verdict::Word;
 
@@ -868,6 +868,139 @@ fn the_curves_of_seeds_keep_a_hang() {
     assert_eq!(thinned.lag.len(), 169);
     assert_eq!(thinned.lag[HANG / 2], 242.0);
     assert_eq!(thinned.useful_range[HANG / 2], (0.0, 180.0));
+}
+
+/// The delays of a group in `orders`, for each of so many buckets.
+fn delays(group: &str, bucket_seconds: f64, buckets: usize, delay: impl Fn(usize) -> Option<u64>) -> DelaySeries {
+    DelaySeries {
+        group: Some(group.into()),
+        topic: "orders".into(),
+        bucket_seconds,
+        longest_ms: (0..buckets).map(delay).collect(),
+        ..DelaySeries::default()
+    }
+}
+
+/// The left and right sides of the rectangles of a colour, without those of the legend.
+fn rectangles(scene: &scene::Scene, wanted: scene::Colour) -> Vec<(f64, f64)> {
+    let sides = scene.marks.iter().filter_map(|mark| match mark {
+        Mark::Area { points, colour } if *colour == wanted => Some((points[0].0, points[1].0)),
+        _ => None,
+    });
+    sides
+        .filter(|(left, _)| (sheet::LEFT..sheet::LEGEND).contains(left))
+        .collect()
+}
+
+/// Draws `delay`, which leaves its files to be looked at, and returns its scene.
+fn delay_plot(name: &str, record: &RunRecord) -> scene::Scene {
+    let dir = scratch(&format!("plots-delay-{name}"));
+    let paths = write_chosen(record, &dir, &["delay"]).expect("draws");
+    assert_eq!(paths, ["delay.svg", "delay.png"].map(|file| dir.join(file)));
+    let svg = fs::read_to_string(&paths[0]).expect("reads");
+    roxmltree::Document::parse(&svg).expect("is XML");
+    let scene = delay::scene(record).fitted();
+    apart(name, &scene);
+    scene
+}
+
+#[test]
+fn a_hang_of_two_minutes_shows_in_the_delays_of_a_day() {
+    let mut record = day_with_hang(1);
+    let dir = scratch("plots-delay-older");
+    assert!(write_chosen(&record, &dir, &["delay"]).expect("draws").is_empty());
+
+    let delay = |bucket| Some(if bucket == HANG { 120_000 } else { 10 });
+    record.operations.delays = vec![delays("<b>&billing", 256.0, 338, delay)];
+    let scene = delay_plot("day", &record);
+    for text in ["<b>&billing", "max 2 min", "10 ms", "10 min"] {
+        assert!(says(&scene, text), "{text}");
+    }
+    let height = |tick: &str| sheet::BOTTOM + 4.5 - scene.texts().find(|text| text.text == tick).unwrap().at.1;
+    let curve = &curves(&scene)[0];
+    assert!((height("1 min")..height("10 min")).contains(&curve[HANG]));
+    assert_eq!(curve[HANG - 1], height("10 ms"));
+    assert!(!says(&scene, "given up") && !says(&scene, "remaining"));
+
+    record.operations.delays[0].bucket_seconds = 0.0;
+    assert_eq!(record.validate(), Err(Invalid::Bucket(0.0)));
+}
+
+#[test]
+fn unfinished_records_are_marked_when_they_were_due_and_interrupt_the_line() {
+    let mut record = calm();
+    let is_done = |second| !(20..30).contains(&second) && second < 50;
+    let mut series = delays("billing", 1.0, 60, |second| {
+        is_done(second).then_some(8 + second as u64 % 3)
+    });
+    series.given_up = (0..60)
+        .map(|second| 100 * u64::from((20..35).contains(&second)))
+        .collect();
+    series.remaining = (0..60).map(|second| 7 * u64::from(second >= 50)).collect();
+    record.operations.delays = vec![series];
+    let scene = delay_plot("unfinished", &record);
+    let timeline = sheet::Timeline::of(&record);
+    for (colour, from, to) in [
+        (sheet::BAD, 20.0, 35.0),
+        (sheet::BAD.alpha(0.12), 20.0, 30.0),
+        (frame::TOLERATED, 50.0, 60.0),
+    ] {
+        assert_eq!(rectangles(&scene, colour), [(timeline.x(from), timeline.x(to))]);
+    }
+    assert_eq!(Vec::from_iter(curves(&scene).iter().map(Vec::len)), [20, 20]);
+    for text in [
+        "1,500 given up",
+        "70 remaining",
+        "max 10 ms · 1,500 given up · 70 remaining",
+    ] {
+        assert!(says(&scene, text), "{text}");
+    }
+
+    record.operations.delays[0].longest_ms.fill(None);
+    let scene = delay_plot("none", &record);
+    assert!(says(&scene, "no record was done") && says(&scene, "none done · 1,500 given up · 70 remaining"));
+    assert!(curves(&scene).is_empty());
+}
+
+#[test]
+fn the_delays_of_thirty_groups_name_the_worst_and_keep_the_extremes_of_the_rest() {
+    for (name, mut record) in [("crowd", calm()), ("faulty", faulty())] {
+        let of_group = |number: usize| {
+            let width = 1 + number % 2;
+            let usual = |bucket: usize| (number as f64 + 2.0) * (9.0 + 3.0 * ripple((bucket + number) as f64));
+            let delay = |bucket| {
+                Some(if (number, bucket) == (20, 41) {
+                    7_200_000
+                } else {
+                    usual(bucket) as u64
+                })
+            };
+            let mut series = delays(&format!("group-{number}"), width as f64, 60 / width, delay);
+            if number < 10 {
+                series.given_up = vec![0; 60 / width];
+                series.given_up[12 / width] = 10 - number as u64;
+            }
+            series
+        };
+        record.operations.delays = (0..30).map(of_group).collect();
+        record.operations.delays[1].group = Some("group-0".into());
+        record.operations.delays[1].topic = "refunds".into();
+        record.operations.delays[2].group = None;
+        let scene = delay_plot(name, &record);
+        for text in [
+            "group-0 · orders",
+            "group-0 · refunds",
+            "orders (not read)",
+            "55 given up, summed over 8 groups",
+            "longest of 24 others",
+            "max 2 h · 10 given up",
+            "6 h",
+        ] {
+            assert!(says(&scene, text), "{name}: {text}");
+        }
+        let rest = &curves(&scene)[0];
+        assert!(rest[20] > 2.0 * rest[19], "{rest:?}");
+    }
 }
 
 #[test]

@@ -20,6 +20,16 @@ pub fn decades(least: f64, max: f64) -> Vec<f64> {
     (first..=last).map(|power| pow(10.0, power.into())).collect()
 }
 
+/// The same for milliseconds, from 1 on, at round times that are about a power of ten apart.
+pub fn durations(least: f64, max: f64) -> Vec<f64> {
+    let below_a_day = [1.0, 10.0, 100.0, 1e3, 10e3, 60e3, 600e3, 3_600e3, 21_600e3];
+    let days = (0..14).map(|power| 86_400e3 * pow(10.0, power.into()));
+    let all: Vec<f64> = below_a_day.into_iter().chain(days).collect();
+    let first = all.partition_point(|tick| *tick <= least).saturating_sub(1);
+    let last = all.partition_point(|tick| *tick < max).max(first + 1);
+    all.into_iter().take(last + 1).skip(first).collect()
+}
+
 /// Where `value` stands between two others on a logarithmic axis, from 0 to 1.
 pub fn height(value: f64, least: f64, max: f64) -> f64 {
     log10(value.clamp(least, max) / least) / log10(max / least)
