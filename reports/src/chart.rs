@@ -54,20 +54,21 @@ pub fn is_loss(kind: Count) -> bool {
 }
 
 /// Each series of delays with its name. The worst comes first: by its records that were given up, then by those that
-/// remain, and then by its longest delay.
+/// remain, and then by its longest delay. The longest delay of all comes no later than second, so that legends name it.
 #[must_use]
 pub fn delays(record: &RunRecord) -> Vec<(String, &DelaySeries)> {
     let all = &record.operations.delays;
     let name = |series: &DelaySeries| match &series.group {
-        None => format!("{} (not read)", series.topic),
+        None => format!("{} (no reader)", series.topic),
         Some(group) if all.iter().filter(|other| other.group == series.group).count() == 1 => group.clone(),
         Some(group) => format!("{group} · {}", series.topic),
     };
     let mut named = Vec::from_iter(all.iter().map(|series| (name(series), series)));
-    named.sort_by_cached_key(|(_, series)| {
-        let longest = series.longest_ms.iter().copied().max();
-        Reverse((sum(&series.given_up), sum(&series.remaining), longest))
-    });
+    let longest = |series: &DelaySeries| series.longest_ms.iter().copied().max();
+    named.sort_by_cached_key(|(_, series)| Reverse((sum(&series.given_up), sum(&series.remaining), longest(series))));
+    if let Some(slowest @ 1..) = (0..named.len()).min_by_key(|index| Reverse(longest(named[*index].1))) {
+        named[1..=slowest].rotate_right(1);
+    }
     named
 }
 

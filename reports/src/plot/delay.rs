@@ -11,7 +11,7 @@ use crate::record::{DelaySeries, RunRecord};
 
 /// No line is red or amber, which mark unfinished records.
 const COLOURS: [Colour; 6] = [OTHERS[0], OTHERS[1], OTHERS[4], OTHERS[6], OTHERS[7], OTHERS[9]];
-const REST: Colour = OTHERS[11];
+const REST: Colour = OTHERS[10];
 const WIDTH: f64 = 1.8;
 /// The height of a row of marks, and of its key in the legend.
 const ROW: f64 = 20.0;
@@ -23,11 +23,11 @@ pub fn scene(record: &RunRecord) -> Scene {
     let all = &record.operations.delays;
     let unfinished = chart::unfinished(all.iter());
     let mut delays = all.iter().flat_map(|series| millis(series).flatten()).peekable();
-    let empty = delays.peek().is_none().then_some("no record was done");
+    let empty = delays.peek().is_none().then_some("no record was finished");
     let (least, max) = latency::ends(delays);
     let values = Values {
         title: "Delay",
-        subtitle: "the longest, by due time",
+        subtitle: "longest by due time, log scale",
         unit: "delay",
         max,
         least: Some(least),
@@ -64,7 +64,7 @@ pub fn scene(record: &RunRecord) -> Scene {
             (LEGEND, y),
             SMALL,
             QUIET,
-            "tinted: none of a line's were done",
+            "tint: a line has no finished record",
         ));
         y += ROW;
     }
@@ -126,7 +126,7 @@ fn lines(scene: &mut Scene, frame: &Frame, record: &RunRecord, top: f64) {
         // The longest delay is of the survivors, so it never stands without the number that it leaves out.
         let max = delays.into_iter().flatten().reduce(f64::max);
         let unfinished = chart::unfinished(series.into_iter());
-        let mut said = vec![max.map_or("none done".to_owned(), |max| format!("max {}", time(max)))];
+        let mut said = vec![max.map_or("none finished".to_owned(), |max| format!("max {}", time(max)))];
         said.extend(
             unfinished
                 .iter()

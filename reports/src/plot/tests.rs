@@ -958,7 +958,7 @@ fn unfinished_records_are_marked_when_they_were_due_and_interrupt_the_line() {
 
     record.operations.delays[0].longest_ms.fill(None);
     let scene = delay_plot("none", &record);
-    assert!(says(&scene, "no record was done") && says(&scene, "none done · 1,500 given up · 70 remaining"));
+    assert!(says(&scene, "no record was finished") && says(&scene, "none finished · 1,500 given up · 70 remaining"));
     assert!(curves(&scene).is_empty());
 }
 
@@ -968,12 +968,10 @@ fn the_delays_of_thirty_groups_name_the_worst_and_keep_the_extremes_of_the_rest(
         let of_group = |number: usize| {
             let width = 1 + number % 2;
             let usual = |bucket: usize| (number as f64 + 2.0) * (9.0 + 3.0 * ripple((bucket + number) as f64));
-            let delay = |bucket| {
-                Some(if (number, bucket) == (20, 41) {
-                    7_200_000
-                } else {
-                    usual(bucket) as u64
-                })
+            let delay = |bucket| match (number, bucket) {
+                (20, 41) => Some(3_600_000),
+                (21, 25) => Some(7_200_000),
+                _ => Some(usual(bucket) as u64),
             };
             let mut series = delays(&format!("group-{number}"), width as f64, 60 / width, delay);
             if number < 10 {
@@ -990,10 +988,12 @@ fn the_delays_of_thirty_groups_name_the_worst_and_keep_the_extremes_of_the_rest(
         for text in [
             "group-0 · orders",
             "group-0 · refunds",
-            "orders (not read)",
+            "orders (no reader)",
             "55 given up, summed over 8 groups",
             "longest of 24 others",
-            "max 2 h · 10 given up",
+            "max 1 h · 15 given up",
+            "group-21",
+            "max 2 h",
             "6 h",
         ] {
             assert!(says(&scene, text), "{name}: {text}");
