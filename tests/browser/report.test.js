@@ -280,6 +280,20 @@ describe("other trials", () => {
     });
   });
 
+  test("delays have a chart, which marks the records that were given up", () => {
+    const data = readData(failure);
+    data.series = data.series.filter(({ chart }) => chart !== "delay");
+    data.series.push({ chart: "delay", name: HOSTILE, meaning: null, is_detail: false, unit: "ms", step: 1, values: [5, 5, null, 7_200_000] });
+    data.unfinished = [{ name: "given up", records: 12, label: "12 given up", is_loss: true, spans: [[2, 3]], gaps: [[2, 3]] }];
+    return visit(browser, withData(failure, "delays", data), async (page) => {
+      const chart = page.locator("#timeline .chart.large").nth(1);
+      assert.equal(await track(page, "12 given up").locator(".bar.violation").count(), 1);
+      assert.equal(await chart.locator("path").count(), 1);
+      assert.match(await chart.innerText(), /\d min/);
+      assert.equal(await page.locator("#timeline").getByRole("button", { name: HOSTILE }).count(), 1);
+    });
+  });
+
   test("transactions have a lane for each id, and a chart of what they hold back", () =>
     visit(browser, makeReport("transactions", 0, "run", "shipped:transactions/zombie-producer"), async (page) => {
       assert.match(await text(page, "#timeline"), /Beyond the LSO.*payments.*Transactions/s);

@@ -35,6 +35,8 @@ interface ReportData {
   start_up: number;
   /** The records that were lost, duplicated and so on, worst first. */
   marks: { kind: string; label: string; is_loss: boolean; times: number[] }[];
+  /** The records that were given up, and those that remain. They were due in `spans`; in `gaps`, a series has no delay. */
+  unfinished: { name: string; records: number; label: string; is_loss: boolean; spans: [from: number, to: number][]; gaps: [from: number, to: number][] }[];
   /** Delivered events, which steps count. */
   steps: number;
   totals: { sent: number; acked: number; failed: number; unknown: number; committed: number; consumed: number };
@@ -145,7 +147,7 @@ interface Link {
 }
 
 interface Series {
-  chart: "throughput" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle"
+  chart: "throughput" | "delay" | "lag" | "unstable" | "latency" | "disk" | "received" | "sent" | "zones" | "moving" | "uncopied" | "throttle"
     | "inflight" | "redelivered" | "dead" | "timelag" | "underreplicated" | "offline" | "errors" | "retries"
     | "requests" | "requestlatency";
   name: string;

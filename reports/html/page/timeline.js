@@ -1,7 +1,7 @@
 // The timeline: charts of the trial's series over the lanes.
 
 /** @type {[Series["chart"], string][]} */
-const CHARTS = [["throughput", "Throughput"], ["lag", "Lag"], ["timelag", "Lag in time"],
+const CHARTS = [["throughput", "Throughput"], ["delay", "Delay"], ["lag", "Lag"], ["timelag", "Lag in time"],
   ["requests", "HTTP requests"], ["requestlatency", "HTTP latency"],
   ["errors", "Produce errors"], ["retries", "Produce retries"], ["underreplicated", "Under-replicated"], ["offline", "Offline"],
   ["unstable", "Beyond the LSO"], ["latency", "Latency"], ["disk", "Disk"],
@@ -115,6 +115,12 @@ function recordMarks(zoom) {
   }));
 }
 
+/** Records that were given up or remain have no delay, so they stand below its chart. */
+function unfinishedLanes() {
+  return report.unfinished.map(({ name, label, is_loss, spans }) =>
+    lane(label, spans.map(([from, to]) => ({ from, to, text: name, tone: is_loss ? "violation" : "unknown", detail: `${label} in the whole trial` }))));
+}
+
 /** @param {Series} series */
 function isShown(series) {
   return series.is_detail ? state.show.includes(seriesKey(series)) : !state.hide.includes(seriesKey(series));
@@ -136,8 +142,8 @@ function chartTracks(chart, title) {
   const legend = all.slice(0, NAMED_SERIES).map(({ series, tone }) =>
     button([swatch(tone), series.name, series.meaning && ` (${series.meaning})`], () => toggleSeries(series),
       { class: "legend", "aria-pressed": String(isShown(series)) }));
-  const isLarge = chart === "throughput" || chart === "lag";
-  const isLogarithmic = chart === "latency";
+  const isLarge = ["throughput", "delay", "lag"].includes(chart);
+  const isLogarithmic = chart === "latency" || chart === "delay";
   const misses = report.measures.flatMap(({ miss }) => (chart === "lag" && miss?.lag_of ? miss : []));
   /** @param {Span} zoom @param {number} width */
   const draw = (zoom, width) => {
@@ -151,7 +157,9 @@ function chartTracks(chart, title) {
     }), ...(isLarge ? [...moments(misses, zoom, width), spike(lines, scale, zoom)] : []), chart === "throughput" && recordMarks(zoom)];
   };
   const unnamed = all.length > NAMED_SERIES && `and ${all.length - NAMED_SERIES} more`;
-  return laneGroup(title, [{ label: isLogarithmic ? "log scale" : axisName(unit), kind: isLarge ? "chart large" : "chart", draw }], ...legend, unnamed);
+  const [lanes, caption] = chart === "delay" ? [unfinishedLanes(), "the longest, by the time at which records were due"] : [[], null];
+  return laneGroup(title, [{ label: isLogarithmic ? "log scale" : axisName(unit), kind: isLarge ? "chart large" : "chart", draw }, ...lanes], ...legend, unnamed,
+    caption && html("span", {}, caption));
 }
 
 /** The chart of a missed measure, unless the lag chart shows it. @param {Measure} measure @returns {Track[]} */

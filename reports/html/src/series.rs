@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use reports::chart;
 use reports::record::{Indicator, RunRecord};
 use serde::Serialize;
 
@@ -181,7 +182,8 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
     all
 }
 
-/// The series as a report draws them, with the extremes that the values of buckets can miss.
+/// The series as a report draws them, with the extremes that the values of buckets can miss, and with the delays,
+/// which have buckets of their own.
 pub(crate) fn drawn(record: &RunRecord) -> Vec<Series> {
     let mut all = series(record, Lag::PerConsumer);
     for range in &record.operations.lag_ranges {
@@ -210,6 +212,13 @@ pub(crate) fn drawn(record: &RunRecord) -> Vec<Series> {
             });
         }
     }
+    all.extend(chart::delays(record).into_iter().map(|(name, series)| Series {
+        chart: "delay",
+        name,
+        unit: "ms",
+        step: series.bucket_seconds,
+        values: Vec::from_iter(series.longest_ms.iter().map(|delay| delay.map(|delay| delay as f64))),
+    }));
     all
 }
 
