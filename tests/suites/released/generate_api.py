@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes Rust code that compiles only while the public API of a release is intact.
 
-Usage: generate_api.py RUSTDOC_JSON_FOLDER OUTPUT_FOLDER (see README.md)
+Usage: generate_api.py RUSTDOC_JSON_FOLDER SAME_WITH_HIDDEN_ITEMS OUTPUT_FOLDER (see README.md)
 
 The code uses every item as a caller would, so additions and generalisations pass. An item whose signature mentions a
 type without a public path is checked as far as it can be named. Checks that an earlier release's files have, in or below
@@ -13,6 +13,7 @@ import re
 import sys
 from collections import Counter
 from pathlib import Path
+from typing import Any
 
 CRATES = ["broker_core", "reports", "sim"]
 # The core is locked as 0.7.0 had it. It is read only to name its types in the others' signatures.
@@ -23,21 +24,24 @@ Into IntoIterator Iterator Option Ord PartialEq PartialOrd Result Send Sized Str
 DEPENDENCIES = {"bytes": "bytes", "serde": "serde", "serde_core": "serde", "serde_json": "serde_json"}
 # Traits that nobody names, or that follow from how a type is laid out.
 IGNORED_TRAITS = {"Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "Unpin", "UnsafeUnpin", "UnwindSafe"}
-# Users get these from a parser, and they grow with their file formats.
-PARSED = {"RunRecord", "Scenario"}
+# Users write a scenario as text, and the struct gains a field with each new key.
+PARSED = {"Scenario"}
 TYPES = {"struct", "enum", "trait", "type_alias"}
+
+Json = dict[str, Any]
+Key = tuple[tuple[str, ...], str]
 
 
 class Unnameable(Exception):
     """A type has no path that the test crate could write."""
 
 
-def split(tagged):
+def split(tagged: str | Json) -> tuple[str, Any]:
     """Rustdoc writes an enum as its variant's name, or as a map with one entry."""
     return (tagged, None) if isinstance(tagged, str) else next(iter(tagged.items()))
 
 
-def angled(parts):
+def angled(parts: list[str]) -> str:
     return f"<{', '.join(parts)}>" if parts else ""
 
 
@@ -46,13 +50,13 @@ def tupled(parts):
 
 
 class Crate:
-    def __init__(self, file):
+    def __init__(self, file: Path) -> None:
         self.json = json.loads(file.read_text())
 
-    def item(self, id):
+    def item(self, id: int) -> Any:
         return self.json["index"].get(str(id))
 
-    def key(self, id):
+    def key(self, id: int) -> Any:
         """Identifies an item across crates: where it is defined, and its kind."""
         summary = self.json["paths"].get(str(id))
         return summary and (tuple(summary["path"]), summary["kind"])
@@ -76,18 +80,33 @@ class Crate:
                 yield from crate.walk(id, f"{path}::{name}", defined)
 
 
+def literal_fields(folder: Path) -> dict[Key, list[str]]:
+    """The fields of each struct that has no private ones. A literal needs the hidden fields too."""
+    structs = {}
+    for crate in map(Crate, folder.glob("*.json")):
+        for item in crate.json["index"].values():
+            if "struct" not in item["inner"] or "non_exhaustive" in item["attrs"]:
+                continue
+            kind, shape = split(item["inner"]["struct"]["kind"])
+            ids = shape["fields"] if kind == "plain" else shape or []
+            if None not in ids and not (kind == "plain" and shape["has_stripped_fields"]):
+                structs[crate.key(item["id"])] = [crate.item(id)["name"] for id in ids]
+    return structs
+
+
 class Writer:
     """Writes the file for one crate."""
 
-    def __init__(self, public, locked):
-        self.crate, self.public, self.locked = None, public, locked
+    def __init__(self, public, locked, literals):
+        self.crate: Crate
+        self.public, self.locked, self.literals = public, locked, literals
         names = Counter(path[-1] for path, kind in public if kind in TYPES)
         self.unique = {name for name, count in names.items() if count == 1 and name not in PRELUDE}
         self.imports = set()
         # What `Self` and an elided lifetime stand for.
         self.own, self.elided = "Self", None
 
-    def name(self, id):
+    def name(self, id: int) -> str:
         key = self.crate.key(id)
         if key in self.public:
             path = self.public[key]
@@ -148,7 +167,7 @@ class Writer:
                 parts.append(self.lifetime(inner))
         return " + ".join(parts)
 
-    def type(self, type):
+    def type(self, type: Json) -> str:
         kind, inner = split(type)
         if kind == "resolved_path":
             return self.path(inner)
@@ -176,7 +195,7 @@ class Writer:
             return f"{self.type(inner['self_type'])}::{inner['name']}"
         raise Unnameable
 
-    def generics(self, *all):
+    def generics(self, *all: Json) -> tuple[list[str], list[str], str]:
         """The parameters, the names of those that are no lifetimes, and the where clause."""
         lifetimes, others, names, clauses = [], [], [], []
         for generics in all:
@@ -273,26 +292,34 @@ class Writer:
     def literal(self, id: int) -> list[str]:
         """A struct that has neither a constructor nor a default can only be built by a literal, so it cannot grow."""
         item = self.crate.item(id)
-        struct = item["inner"].get("struct")
-        if not struct or item["name"] in PARSED or "non_exhaustive" in item["attrs"] or struct["generics"]["params"]:
+        struct, fields = item["inner"].get("struct"), self.literals.get(self.crate.key(id))
+        if fields is None or item["name"] in PARSED:
             return []
-        kind, shape = split(struct["kind"])
-        if kind != "plain" or shape["has_stripped_fields"]:
-            return []
+        name = self.name(id)
         for block in (self.crate.item(impl)["inner"]["impl"] for impl in struct["impls"]):
             if block["trait"]:
                 if block["trait"]["path"] == "Default":
                     return []
-            elif any(self.is_constructor(self.crate.item(member), item["name"]) for member in block["items"]):
+            elif any(self.is_constructor(self.crate.item(member), name) for member in block["items"]):
                 return []
-        fields = ", ".join(f"{field}: value.{field}" for field, _ in self.fields(struct["kind"]))
-        return [f"fn _literal(value: {self.name(id)}) {{ {self.name(id)} {{ {fields} }}; }}"]
+        params, _, where = self.generics(struct["generics"])
+        own = name + angled([param["name"] for param in struct["generics"]["params"]])
+        values = ", ".join(f"{field}: value.{field}" for field in fields)
+        return [f"fn _literal{angled(params)}(value: {own}){where} {{ {name} {{ {values} }}; }}"]
 
-    def is_constructor(self, member: dict, owner: str) -> bool:
+    def is_constructor(self, member: Json, owner: str) -> bool:
+        """Whether a function makes a value from arguments that a user can supply without having one.
+
+        One that can fail does not count: it loads or parses a value that something else has built.
+        """
         signature = member["inner"].get("function", {}).get("sig")
-        if not signature or not signature["output"] or any(name == "self" for name, _ in signature["inputs"]):
+        if not signature or not signature["output"]:
             return False
-        return owner in re.findall(r"\w+", self.or_any(signature["output"]))
+        try:
+            output, *inputs = map(self.type, [signature["output"], *(type for _, type in signature["inputs"])])
+        except Unnameable:
+            return False
+        return output.split("<")[0] == owner and owner not in re.findall(r"[\w:]+", " ".join(inputs))
 
     def members(self, block, seen):
         self.own = self.type(block["for"])
@@ -389,7 +416,7 @@ class Writer:
 
 
 def main():
-    source, output = map(Path, sys.argv[1:])
+    source, with_hidden, output = map(Path, sys.argv[1:])
     crates = {file.stem: Crate(file) for file in source.glob("*.json")}
     defined = {crate.key(id): (crate, id) for crate in crates.values() for id in crate.json["paths"] if crate.item(id)}
     exports = {
@@ -402,9 +429,10 @@ def main():
         for path, crate, id in sorted(exports[name], key=lambda export: export[0].count("::")):
             public.setdefault(crate.key(id), path)
     public.pop(None, None)
+    literals = literal_fields(with_hidden)
     output.mkdir(parents=True, exist_ok=True)
     for name in WRITTEN:
-        (output / f"{name}.rs").write_text(Writer(public, locked).file(exports[name]))
+        (output / f"{name}.rs").write_text(Writer(public, locked, literals).file(exports[name]))
 
 
 if __name__ == "__main__":
