@@ -29,13 +29,17 @@ pub const TESTS: &[(&str, Test)] = tests![
     released_0_8_files_open_whole,
     released_0_9_files_open_whole,
     released_0_10_files_open_whole,
+    released_0_11_files_open_whole,
     released_0_10_drill_opens_whole_and_serves_as_a_baseline,
+    released_0_11_drill_opens_whole_and_serves_as_a_baseline,
     released_0_10_run_opens_whole_and_serves_as_a_baseline,
+    released_0_11_run_opens_whole_and_serves_as_a_baseline,
     released_0_9_run_opens_whole_and_serves_as_a_baseline,
     released_0_7_recording_in_virtual_time_keeps_its_verdict,
     released_0_8_recording_in_virtual_time_keeps_its_verdict,
     released_0_9_recording_in_virtual_time_keeps_its_verdict,
     released_0_10_recording_in_virtual_time_keeps_its_verdict,
+    released_0_11_recording_in_virtual_time_keeps_its_verdict,
     released_recordings_with_a_database_keep_their_findings,
 ];
 
@@ -47,10 +51,12 @@ pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_0_8_hunt_with_derived_faults_resumes,
     released_0_9_hunt_with_derived_faults_resumes,
     released_0_10_hunt_with_derived_faults_resumes,
+    released_0_11_hunt_with_derived_faults_resumes,
     released_0_10_known_findings_are_still_accepted,
+    released_0_11_known_findings_are_still_accepted,
 ];
 
-const VERSIONS: [&str; 5] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"];
+const VERSIONS: [&str; 6] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"];
 /// The binary of the release, to write the latest archive with.
 const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
 
@@ -406,11 +412,11 @@ fn assert_opens_whole(place: &Place, folder: &str, parts: &[&str]) {
 }
 
 fn released_0_6_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.6.0");
+    assert_files_open_whole(place, "0.6.0", "why/duplicates/0");
 }
 
 fn released_0_8_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.8.0");
+    assert_files_open_whole(place, "0.8.0", "why/duplicates/0");
     assert_opens_whole(place, "share/queue/0", &["timeline"]);
     place
         .real("acls share")
@@ -419,17 +425,32 @@ fn released_0_8_files_open_whole(place: &Place) {
 }
 
 fn released_0_9_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.9.0");
+    assert_files_open_whole(place, "0.9.0", "why/duplicates/0");
     assert_opens_whole(place, "share/queue/0", &["timeline"]);
 }
 
 fn released_0_10_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.10.0");
+    assert_files_open_whole(place, "0.10.0", "why/duplicates/0");
+    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+}
+
+fn released_0_11_files_open_whole(place: &Place) {
+    assert_files_open_whole(place, "0.11.0", "why/duplicates/0/shrunk");
+    assert_opens_whole(place, "why/duplicates/0", &["timeline"]);
     assert_opens_whole(place, "share/queue/0", &["timeline"]);
 }
 
 fn released_0_10_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    unpack(place, &release("0.10.0").files);
+    assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
+}
+
+fn released_0_11_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.11.0");
+    assert!(place.text("merged/runbook.md").contains("acks=all"));
+}
+
+fn assert_drill_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str) {
+    unpack(place, &release(version).files);
     place.real("merge drill --out merged").ended(1).prints("Cure: acks=all");
     assert_keeps_values(&stored(place, "drill/drill.json"), &stored(place, "merged/drill.json"));
     place.real("report drill").ended(0);
@@ -452,7 +473,40 @@ fn released_0_10_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
     assert_run_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
 }
 
-fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str) {
+/// A later release may measure times and rates differently, and then does not compare them. Counts keep their meaning.
+fn released_0_11_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    assert_run_opens_whole(place, "0.11.0");
+    let selection = |folder: &str| stored(place, &format!("{folder}/summary.json"))["selection"].take();
+    assert!(selection("seeds").is_string());
+    assert_eq!(selection("seeds"), selection("merged"));
+    place
+        .real("report seeds --strict --no-plots")
+        .ended(0)
+        .prints("1 requirement met");
+
+    place.write("scenarios/dead-worker.toml", DEAD_WORKER);
+    let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds --no-plots";
+    place.real(&format!("{run} --out same")).ended(0);
+
+    // The producer loses some responses, and sends those records again.
+    let retries = r#"rate = 10, config = { "enable.idempotence" = false, "request.timeout.ms" = 500 }"#;
+    let drop = r#"drop = { from = "broker 1", to = "client shop/1", api = "Produce", response = true }"#;
+    let duplicating = DEAD_WORKER
+        .replace("allow = [", r#"allow = ["duplicate", "#)
+        .replace("rate = 10", retries)
+        .replace(
+            "faults = [",
+            &format!(r#"faults = [{{ at = "30s", for = "1s", {drop} }}, "#),
+        );
+    place.write("scenarios/dead-worker.toml", &duplicating);
+    place.real(&format!("{run} --out duplicating")).ended(1);
+    let table = place.text("duplicating/baseline.md");
+    for count in ["duplicated in orders", "repeated in billing"] {
+        assert!(table.contains(&format!("**{count}**")), "{table}");
+    }
+}
+
+fn assert_run_opens_whole(place: &Place, version: &str) {
     place.draw_plots();
     unpack(place, &release(version).files);
     place.real("merge seeds --out merged").ended(0);
@@ -463,7 +517,10 @@ fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str)
     let row = |folder: &str| stored(place, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
     assert_eq!(row("seeds")["figures"].as_array().unwrap().len(), 6);
     assert_keeps_values(&row("seeds"), &row("merged"));
+}
 
+fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str) {
+    assert_run_opens_whole(place, version);
     place.write("scenarios/dead-worker.toml", DEAD_WORKER);
     let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds";
     place.real(&format!("{run} --no-plots --out same")).ended(0);
@@ -477,12 +534,13 @@ fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str)
     );
 }
 
-fn assert_files_open_whole(place: &Place, version: &str) {
+/// `explained` is the trial that `trial why` explained, which is the shrunk one since 0.11.0.
+fn assert_files_open_whole(place: &Place, version: &str, explained: &str) {
     unpack(place, &release(version).files);
     for (folder, parts) in [
         ("run/duplicates/0", &["timeline"][..]),
         ("shrink/duplicates/0", &["timeline", "diagnosis"]),
-        ("why/duplicates/0", &["timeline", "diagnosis"]),
+        (explained, &["timeline", "diagnosis"]),
         ("exec/empty/0", &["timeline"]),
     ] {
         assert_opens_whole(place, folder, parts);
@@ -507,6 +565,10 @@ fn released_0_9_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
 
 fn released_0_10_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
     assert_recording_keeps_its_verdict(place, "0.10.0");
+}
+
+fn released_0_11_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    assert_recording_keeps_its_verdict(place, "0.11.0");
 }
 
 fn released_recordings_with_a_database_keep_their_findings(place: &Place) {
@@ -576,8 +638,23 @@ fn released_0_10_hunt_with_derived_faults_resumes(place: &Place) {
 }
 
 #[cfg(virtual_time)]
+fn released_0_11_hunt_with_derived_faults_resumes(place: &Place) {
+    assert_hunt_resumes(place, "0.11.0");
+}
+
+#[cfg(virtual_time)]
 fn released_0_10_known_findings_are_still_accepted(place: &Place) {
-    let release = release("0.10.0");
+    assert_known_findings_are_accepted(place, "0.10.0");
+}
+
+#[cfg(virtual_time)]
+fn released_0_11_known_findings_are_still_accepted(place: &Place) {
+    assert_known_findings_are_accepted(place, "0.11.0");
+}
+
+#[cfg(virtual_time)]
+fn assert_known_findings_are_accepted(place: &Place, version: &str) {
+    let release = release(version);
     write_service(place);
     unpack(place, &[("derived/hunt.json".to_owned(), Some(release.hunt))].into());
     place.write("known-findings.toml", &release.known_findings);

@@ -1,4 +1,4 @@
-"""Uses everything that 0.10.0 offers. It only has to type-check: an error here means that a released API broke."""
+"""Uses everything that 0.11.0 offers. It only has to type-check: an error here means that a released API broke."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -45,3 +45,10 @@ mod v0_10 {
     mod reports;
     mod sim;
 }
+
+/// What 0.11.0 adds, except in the core, and the literals of structs that users can otherwise only load or get as results.
+#[rustfmt::skip]
+mod v0_11 {
+    mod reports;
+    mod sim;
+}

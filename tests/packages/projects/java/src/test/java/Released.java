@@ -10,7 +10,7 @@ import trial.junit.TrialCluster;
 import trial.junit.TrialExtension;
 import trial.junit.Verdict;
 
-/** Uses everything that 0.10.0 offers. It only has to compile: an error here means that a released API broke. */
+/** Uses everything that 0.11.0 offers. It only has to compile: an error here means that a released API broke. */
 final class Released {
     static List<TrialCluster> start(String[] arguments) {
         Extension extension = new TrialExtension("cluster.toml", "--quiet");
