@@ -77,7 +77,7 @@ pub struct Group {
     pub skipped: Amount,
     /// It had not finished them when the trial ended.
     pub remaining: Amount,
-    /// It processed them more than once.
+    /// It processed them more than once, or its calls of a service for them took effect more than once.
     pub repeated: Amount,
     /// It processed them after a later record with the same key.
     pub out_of_order: Amount,

@@ -89,8 +89,9 @@ causes! {
     Unexplained = "unexplained": "Nothing that Kafka allows explains it. Look for a violation in the same trial.";
 }
 
-/// How many records each cause accounts for, by count. The causes of a count add up to it, unless a part of it comes
-/// from files that were written before 0.11.0.
+/// How many records each cause accounts for, by count. A record has two causes if removing either would not have saved
+/// it, so they can add up to more than the count. They add up to less if a part of it comes from files that were written
+/// before 0.11.0.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Causes(BTreeMap<Count, BTreeMap<Cause, u64>>);
 

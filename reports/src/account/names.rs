@@ -63,7 +63,7 @@ impl Count {
             Count::Reordered => "follow a record of the same partition that their producer sent later",
             Count::Failed => "ended with an error, or with their producer's process",
             Count::NotSent => "the load offered, but their producer never sent",
-            Count::Repeated => "a group processed more than once",
+            Count::Repeated => "a group processed more than once, or for which two calls of a service took effect",
             Count::OutOfOrder => "a group processed after a later record with the same key",
             Count::Remaining => "a group had not finished when the trial ended",
             Count::DeadLettered => "ended in a dead-letter topic",

@@ -79,6 +79,8 @@ pub struct Contract {
     /// After how many sends settled records are forgotten, if ever.
     #[doc(hidden)]
     pub forget_every: Option<usize>,
+    /// What is noted about each record.
+    pub(crate) records: crate::records::Wanted,
     /// The commands that judge the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
@@ -174,6 +176,7 @@ impl Contract {
             policy: Policy::of(scenario),
             // That many sends take about a twentieth of the limit, or of its default.
             forget_every: (!is_from_wire).then_some((scenario.limits.memory >> 12).min(1 << 18) as usize),
+            records: Default::default(),
             invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),

@@ -90,7 +90,7 @@ use programs::{Comparison, Observed, Reported, Reporter, linked_judge};
 use rules::Rules;
 
 #[doc(hidden)]
-pub use account::LostRecord;
+pub use account::{LostRecord, delays, records};
 pub use contract::{Contract, TopicContract};
 pub use model::external::Derived;
 #[doc(hidden)]
@@ -159,6 +159,9 @@ pub struct Judged {
     /// The records that `account` counts as lost.
     #[doc(hidden)]
     pub lost: Vec<LostRecord>,
+    /// When each record was due and done, as far as [`Checks::with_records`] asked for that.
+    #[doc(hidden)]
+    pub records: records::Records,
     /// What the scenario's producers were offered.
     #[doc(hidden)]
     pub load: OfferedLoad,
@@ -245,6 +248,18 @@ impl Checks {
         self
     }
 
+    /// Asks for [`Judged::records`]. Only the list of sends can still be asked for after the first event.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_records(mut self, change: impl FnOnce(&mut records::Wanted)) -> Checks {
+        let contract = &mut self.model.contract;
+        change(&mut contract.records);
+        if contract.records.readings {
+            contract.forget_every = None;
+        }
+        self
+    }
+
     /// Switches off the [`RULES`] for which `keep` returns false. Call it before the first event.
     #[must_use]
     pub fn with_rules(mut self, keep: impl Fn(RuleInfo) -> bool) -> Checks {
@@ -328,7 +343,9 @@ impl Checks {
         let invariants = self.rules.invariants.take().unwrap_or_default();
         let shares = self.rules.share_outcomes.take().unwrap_or_default();
         let load = self.counter.topics.load.clone();
-        let (account, lost) = self.counter.finish(&self.model, &self.nodes, &self.rules, is_drained);
+        let (account, lost, records) =
+            self.counter
+                .finish(&self.model, &self.nodes, &self.rules, self.now.time, is_drained);
         let contract = &self.model.contract;
         let observed = Observed::new(&self.model, &self.nodes, self.now);
         let has_programs = !contract.real_clients.is_empty();
@@ -359,6 +376,7 @@ impl Checks {
             load,
             account,
             lost,
+            records,
             groups: self.model.groups.totals(),
             warnings: pipelines.warnings,
             compared: pipelines.counts,

@@ -194,7 +194,7 @@ impl Checks {
                     self.counter.readers.share_process_ended(model, at, &event.group, ended);
                 }
             }
-            What::Transformed(step) => model.transactions.outputs.push((at, step.clone())),
+            What::Transformed(step) => model.transformed(at, step),
             _ => self.route_other_entry(entry),
         }
     }
@@ -229,11 +229,13 @@ impl Checks {
             What::SendFailed(failed) => {
                 let failures = &mut self.counter.topics.failures;
                 failures.send_failed(model, (at, node), failed.uid, failed.partition, failed.error);
+                self.counter.topics.writes.send_failed(model, failed.uid);
                 model.sends.failed(at, failed);
             }
             What::SendUnknown(unknown) => {
                 let failures = &mut self.counter.topics.failures;
                 failures.send_failed(model, (at, node), unknown.uid, unknown.partition, unknown.error);
+                self.counter.topics.writes.send_failed(model, unknown.uid);
                 model.sends.unknown(at, unknown);
             }
             // The wire's deliveries are already in the model, and do not show what a poll returned.
@@ -245,6 +247,7 @@ impl Checks {
                     rules.polled(scene, model, run, &poll);
                 }
             }
+            What::ServiceCalled(call) => self.counter.readers.service_called(model, at, node, call),
             What::Sought(sought) => {
                 model.stream(scene, sought.partition).seek(sought.to);
                 model.clients.has_position(node, sought.partition);

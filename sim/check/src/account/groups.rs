@@ -2,26 +2,26 @@
 //!
 //! The wire does not show what a program has processed, so only simulated readers are counted.
 
-use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::PositionReset;
 use broker_core::types::{GroupId, NodeId, Offset, TopicId};
-use reports::account::{self, Account, Amount, Cause, Count};
+use reports::account::{self, Account, Cause, Count};
 
 use super::Marks;
-use super::send_order::{Processed, SendOrder, Senders, senders};
+use super::delays::Fate;
+use super::records::{Records, due};
+use super::send_order::{Processed, Senders, senders};
 use super::skips::{Omissions, Reader, Skips};
-use super::topics::removed_before_loss;
-use super::undone::{Attempts, is_due_again};
+use super::undone::is_due_again;
+use super::work::{Ended, Inputs, Work};
 use crate::client_libraries::reset_policy;
 use crate::contract::Contract;
-use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, SimTime, Uid};
+use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, ServiceCalled, SimTime, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::placement::PlacedBatch;
-use crate::model::records::Committed;
 use crate::model::sends::Send;
-use crate::model::uid_set::{RecordsByCause, UidSet};
+use crate::model::uid_set::UidSet;
 use crate::model::{Model, Nodes, Partition, grown};
 use crate::rules::Rules;
 use crate::scenario::CommitMode;
@@ -44,33 +44,6 @@ pub(crate) struct Readers {
     sends: Vec<Vec<usize>>,
 }
 
-/// The model keeps a group's work by offset, where a loss replaces a record and a duplicate counts as another.
-#[derive(Default)]
-struct Work {
-    processed: UidSet,
-    repeated: UidSet,
-    attempts: Attempts,
-    send_order: SendOrder,
-}
-
-/// The records that are there for a reader.
-struct Inputs<'a> {
-    topics: SortedSet<&'a str>,
-    isolation: IsolationLevel,
-    omissions: &'a Omissions,
-    /// See [`Readers::sends`].
-    sends: &'a [Vec<usize>],
-}
-
-/// What became of a record that was not processed.
-enum Fate {
-    DeadLettered,
-    Skipped,
-    Remaining,
-    /// It is one of the group's retries.
-    Copy,
-}
-
 impl Readers {
     pub fn new(contract: &Contract) -> Readers {
         Readers {
@@ -84,11 +57,15 @@ impl Readers {
         let Some(uid) = ended.processing.uid else { return };
         let read_at = (ended.processing.partition, ended.processing.offset);
         let (original, location) = model.groups.copies.input(group, uid, read_at);
+        let work = grown(&mut self.groups, group);
+        let is_processed = ended.outcome == ProcessOutcome::Processed;
+        let is_done = is_processed
+            && work
+                .attempts
+                .processed(model, node, (original, at.time, read_at.0.topic));
+        work.time(model, original, at.time, is_processed, is_done);
         match ended.outcome {
             ProcessOutcome::Processed => {
-                let work = grown(&mut self.groups, group);
-                work.attempts
-                    .processed(model, node, (original, at.time, read_at.0.topic));
                 if work.add(model, at, original, &mut self.marks) && !self.senders.is_empty() {
                     let record = Processed {
                         uid: original,
@@ -107,6 +84,14 @@ impl Readers {
     pub fn share_process_ended(&mut self, model: &Model, at: At, group: &GroupId, ended: &ProcessEnded) {
         let work = self.share_groups.entry(group.clone()).or_default();
         let Some(uid) = ended.processing.uid else { return };
+        let is_processed = ended.outcome == ProcessOutcome::Processed;
+        work.time(
+            model,
+            uid,
+            at.time,
+            is_processed,
+            is_processed && !work.processed.contains(uid),
+        );
         match ended.outcome {
             ProcessOutcome::Processed => {
                 let is_new = work.add(model, at, uid, &mut self.marks);
@@ -122,6 +107,30 @@ impl Readers {
             }
             ProcessOutcome::Skipped => self.gave_up(model, group, uid),
             _ => {}
+        }
+    }
+
+    /// A call can take effect although it fails. The record is repeated if another call for it takes effect too.
+    pub fn service_called(&mut self, model: &Model, at: At, node: NodeId, call: &ServiceCalled) {
+        let uid = call.uid.filter(|uid| call.effect && *uid < model.sends.next_uid());
+        let Some((mut uid, workers)) = uid.zip(model.groups.workers.of(node)) else {
+            return;
+        };
+        let work = if workers.is_share() {
+            self.share_groups.entry(workers.group.as_str().into()).or_default()
+        } else if let Some(group) = model.groups.named(&workers.group) {
+            let retry = model
+                .groups
+                .copies
+                .get(uid)
+                .filter(|copy| copy.is_retry_of(group.index));
+            uid = retry.map_or(uid, |retry| retry.input);
+            grown(&mut self.groups, group.index)
+        } else {
+            return;
+        };
+        if !work.effects.insert(uid) && work.repeated.insert(uid) {
+            self.marks.add(Count::Repeated, at);
         }
     }
 
@@ -183,9 +192,12 @@ impl Readers {
             for placed in &batch.records {
                 if let (Some(uid), Some(send)) = (placed.record.uid, placed.send)
                     && !work.is_some_and(|work| work.processed.contains(uid))
+                    && !omissions.forgotten.contains(uid)
                 {
-                    let cause = skips.cause(omissions, model.sends.sends.at(send));
+                    let send = model.sends.sends.at(send);
+                    let cause = skips.cause(omissions, send);
                     omissions.forgotten.insert(uid, cause);
+                    omissions.forgotten_sends.push((send, model.sends.offered(send)));
                 }
             }
         };
@@ -223,6 +235,7 @@ impl Readers {
         let work = grown(&mut self.consumers, entry);
         for polled in records.iter().filter(|record| !record.is_probe) {
             let Some(uid) = polled.uid else { continue };
+            work.time(model, uid, at.time, true, !work.processed.contains(uid));
             if work.add(model, at, uid, &mut self.marks) && !self.senders.is_empty() {
                 let record = Processed {
                     uid,
@@ -235,48 +248,61 @@ impl Readers {
         }
     }
 
-    pub(super) fn finish(
-        mut self,
-        model: &Model,
-        nodes: &Nodes,
-        rules: &Rules,
-        is_drained: bool,
-        account: &mut Account,
-    ) {
+    pub(super) fn finish(mut self, trial: &Ended<'_>, rules: &Rules, account: &mut Account, records: &mut Records) {
+        let model = trial.model;
+        let mut add = |name: String, work: &mut Work, counts: account::Group| {
+            let reader = core::mem::take(&mut work.timing).finish(model);
+            records.readers.insert(name.clone(), reader);
+            account.groups.insert(name, counts);
+        };
         self.sends.resize(model.sends.topic_count(), Vec::new());
         for (index, send) in model.sends.sends.iter() {
             self.sends[send.topic as usize].push(index);
         }
         for group in model.groups.list().iter().filter(|group| group.work.is_reported) {
-            let mut counts = self.count_group(model, nodes, group, is_drained);
+            let mut counts = self.count_group(trial, group);
             let late = rules.key_order.as_ref().and_then(|rule| rule.late.get(&group.id));
             self.groups[group.index].count_out_of_order(late, &mut counts);
             counts.out_of_order.is_exact = rules.key_order.is_some();
-            account.groups.insert(group.id.0.to_string(), counts);
+            add(group.id.0.to_string(), &mut self.groups[group.index], counts);
         }
         for id in model.shares.groups.keys() {
             if self.share_groups.contains_key(id) || model.groups.workers.of_group(id).next().is_some() {
-                let mut counts = self.count_share_group(model, nodes, id);
+                let mut counts = self.count_share_group(trial, id);
                 let late = rules.share_processing.as_ref().and_then(|rule| rule.late.get(id));
-                self.share_groups[id].count_out_of_order(late, &mut counts);
+                let work = self.share_groups.entry(id.clone()).or_default();
+                work.count_out_of_order(late, &mut counts);
                 counts.out_of_order.is_exact = rules.share_processing.is_some();
-                account.groups.insert(id.0.to_string(), counts);
+                add(id.0.to_string(), work, counts);
             }
         }
         for (entry, consumers) in model.contract.consumers.iter().enumerate() {
             let mut name = consumers.name.clone();
-            if account.groups.contains_key(&name) {
+            if model.groups.named(&name).is_some_and(|group| group.work.is_reported)
+                || self.share_groups.contains_key(&GroupId::from(name.as_str()))
+            {
                 name += " (no group)";
             }
-            let mut counts = self.count_consumers(model, nodes, entry);
+            let mut counts = self.count_consumers(trial, entry);
             self.consumers[entry].count_out_of_order(None, &mut counts);
-            account.groups.insert(name, counts);
+            add(name, &mut self.consumers[entry], counts);
         }
         account.marks.extend(self.marks.0.into_values());
     }
 
-    fn count_group(&mut self, model: &Model, nodes: &Nodes, group: &Group, is_drained: bool) -> account::Group {
+    fn count_group(&mut self, trial: &Ended<'_>, group: &Group) -> account::Group {
+        let Ended {
+            model,
+            nodes,
+            is_drained,
+            ..
+        } = *trial;
         let work = grown(&mut self.groups, group.index);
+        for (uid, committed) in work.attempts.committed(model) {
+            if let Some(due) = due(model, uid) {
+                work.timing.done(model, due, committed);
+            }
+        }
         for (uid, ..) in work.attempts.undone(model) {
             work.processed.remove(uid);
             work.repeated.remove(uid);
@@ -329,7 +355,7 @@ impl Readers {
         };
         let forwarded = |send: Send| {
             if copies.contains(send.uid) {
-                Some(Fate::Copy)
+                Some(Fate::Retried)
             } else if dead_letters.contains(send.uid) {
                 Some(Fate::DeadLettered)
             } else {
@@ -337,10 +363,11 @@ impl Readers {
             }
         };
         let skips = Skips::new(model, nodes, Reader::Group(group));
-        grown(&mut self.groups, group.index).count(model, &inputs, skips, &mut self.marks, &forwarded, &has_passed)
+        grown(&mut self.groups, group.index).count(trial, &inputs, skips, &mut self.marks, &forwarded, &has_passed)
     }
 
-    fn count_share_group(&mut self, model: &Model, nodes: &Nodes, id: &GroupId) -> account::Group {
+    fn count_share_group(&mut self, trial: &Ended<'_>, id: &GroupId) -> account::Group {
+        let Ended { model, nodes, .. } = *trial;
         let inputs = Inputs {
             sends: &self.sends,
             topics: model.shares.groups[id].topics(),
@@ -354,14 +381,15 @@ impl Readers {
             share.has_dead_letter(model, offset).then_some(Fate::DeadLettered)
         };
         let skips = Skips::new(model, nodes, Reader::ShareGroup(id));
-        work.count(model, &inputs, skips, &mut self.marks, &forwarded, &|_, log, offset| {
+        work.count(trial, &inputs, skips, &mut self.marks, &forwarded, &|_, log, offset| {
             let share = model.shares.find(id, log.id);
             is_deleted(log, offset)
                 || share.is_some_and(|share| offset < share.start() || share.ending(model, offset).is_some())
         })
     }
 
-    fn count_consumers(&mut self, model: &Model, nodes: &Nodes, entry: usize) -> account::Group {
+    fn count_consumers(&mut self, trial: &Ended<'_>, entry: usize) -> account::Group {
+        let Ended { model, nodes, .. } = *trial;
         let consumers = &model.contract.consumers[entry];
         let mut positions = vec![None; model.partitions.len()];
         for stream in model.reads.streams() {
@@ -376,101 +404,9 @@ impl Readers {
             omissions: grown(&mut self.consumer_omissions, entry),
         };
         let skips = Skips::new(model, nodes, Reader::Consumers(&positions));
-        grown(&mut self.consumers, entry).count(model, &inputs, skips, &mut self.marks, &|_| None, &|_, log, offset| {
+        grown(&mut self.consumers, entry).count(trial, &inputs, skips, &mut self.marks, &|_| None, &|_, log, offset| {
             Some(offset) < positions[log.index] || is_deleted(log, offset)
         })
-    }
-}
-
-impl Work {
-    /// Returns whether the record was processed for the first time.
-    #[inline]
-    fn add(&mut self, model: &Model, at: At, uid: Uid, marks: &mut Marks) -> bool {
-        // A corrupt value reads as an arbitrary uid.
-        if uid >= model.sends.next_uid() {
-            return false;
-        }
-        let is_new = self.processed.insert(uid);
-        if !is_new && self.repeated.insert(uid) {
-            marks.add(Count::Repeated, at);
-        }
-        is_new
-    }
-
-    /// Counts the records that were late by the order of the log, and those that were only by the order of their sends.
-    fn count_out_of_order(&self, by_key: Option<&RecordsByCause>, counts: &mut account::Group) {
-        let is_counted = |uid| by_key.is_some_and(|late| late.contains(uid));
-        let by_send = self.send_order.late.iter().filter(|(uid, _)| !is_counted(*uid));
-        for (uid, cause) in by_key.into_iter().flat_map(RecordsByCause::iter).chain(by_send) {
-            // An aborted transaction may have undone the work.
-            if self.processed.contains(uid) {
-                counts.out_of_order.records += 1;
-                counts.causes.add(Count::OutOfOrder, cause, 1);
-            }
-        }
-    }
-
-    /// `forwarded` knows the fate of retries and dead letters. `is_over` says that the reader will not get a record.
-    fn count<'a>(
-        &self,
-        model: &'a Model,
-        inputs: &Inputs<'_>,
-        mut skips: Skips<'a>,
-        marks: &mut Marks,
-        forwarded: &dyn Fn(Send) -> Option<Fate>,
-        is_over: &dyn Fn(Uid, &Partition, Offset) -> bool,
-    ) -> account::Group {
-        let topics = Vec::from_iter(inputs.topics.iter().copied());
-        let mut counts = account::Group::default();
-        counts.processed = Amount::exact(self.processed.len());
-        counts.repeated = Amount::exact(self.repeated.len());
-        counts.skipped = Amount::exact(0);
-        counts.dead_lettered = Amount::exact(0);
-        counts.remaining = Amount::exact(0);
-        counts.out_of_order = Amount::exact(0);
-        // Every forgotten record has been deleted, so those that were not processed never will be.
-        for (uid, cause) in inputs.omissions.forgotten.iter() {
-            if model.sends.has_forgotten(uid) && !self.processed.contains(uid) {
-                counts.skipped.records += 1;
-                counts.causes.add(Count::Skipped, cause, 1);
-            }
-        }
-        let is_input = |record: Committed| record.is_for_programs(inputs.isolation);
-        let mut unprocessed = Vec::new();
-        for topic in topics.iter().filter_map(|topic| model.sends.topic_index(topic)) {
-            let indexes = inputs.sends[topic as usize].iter().copied();
-            unprocessed.extend(indexes.filter(|index| !self.processed.contains(model.sends.sends.at(*index).uid)));
-        }
-        unprocessed.sort_unstable();
-        for send in unprocessed.into_iter().map(|index| model.sends.sends.at(index)) {
-            let stored = send
-                .location()
-                .map(|(index, offset)| (&model.partitions[index], offset));
-            let record = match stored {
-                Some((log, offset)) => log.ledger.at(offset),
-                None => removed_before_loss(model, send.uid),
-            };
-            if !record.is_some_and(is_input) {
-                continue;
-            }
-            let usual = || match stored {
-                Some((log, offset)) if !is_over(send.uid, log, offset) => Fate::Remaining,
-                _ => Fate::Skipped,
-            };
-            match forwarded(send).unwrap_or_else(usual) {
-                Fate::DeadLettered => counts.dead_lettered.records += 1,
-                Fate::Remaining => counts.remaining.records += 1,
-                Fate::Skipped => {
-                    counts.skipped.records += 1;
-                    counts
-                        .causes
-                        .add(Count::Skipped, skips.cause(inputs.omissions, send), 1);
-                    marks.add(Count::Skipped, send.invoked);
-                }
-                Fate::Copy => {}
-            }
-        }
-        counts
     }
 }
 

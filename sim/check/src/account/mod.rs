@@ -1,15 +1,22 @@
-//! Counts what happened to the records of each topic and group. Unlike a rule, it asks for no excuse.
+//! Counts what happened to the records of each topic and group. Unlike a rule, it asks for no excuse. The
+//! same pass notes how late each record was, so counts and figures of time cannot disagree.
 //!
 //! Nearly everything is read from the model when the trial ends. Only what the model overwrites or forgets is noted on
 //! the way, in a few bits for each record.
 
+#[doc(hidden)]
+pub mod delays;
 mod failures;
 mod groups;
 mod losses;
+#[doc(hidden)]
+pub mod records;
 mod send_order;
 mod skips;
 mod topics;
 mod undone;
+mod work;
+mod writes;
 
 use std::collections::BTreeMap;
 
@@ -20,6 +27,8 @@ use crate::contract::Contract;
 use crate::history::{At, SimTime};
 use crate::model::{Model, Nodes};
 use crate::rules::Rules;
+use delays::{Fate, Setback};
+use records::Records;
 
 pub(crate) struct Counter {
     pub topics: topics::Topics,
@@ -34,12 +43,38 @@ impl Counter {
         }
     }
 
-    /// The sends must have been placed. Unless `is_drained`, records may still have been on their way.
-    pub fn finish(self, model: &Model, nodes: &Nodes, rules: &Rules, is_drained: bool) -> (Account, Vec<LostRecord>) {
+    /// The sends must have been placed. Unless `is_drained`, records may still have been on their way at the `end`.
+    pub fn finish(
+        mut self,
+        model: &Model,
+        nodes: &Nodes,
+        rules: &Rules,
+        end: SimTime,
+        is_drained: bool,
+    ) -> (Account, Vec<LostRecord>, Records) {
         let mut account = Account::default();
-        let lost = self.topics.finish(model, nodes, is_drained, &mut account);
-        self.readers.finish(model, nodes, rules, is_drained, &mut account);
-        (account, lost)
+        let mut records = Records::default();
+        let lost = self.topics.finish(model, nodes, is_drained, &mut account, &mut records);
+        let trial = work::Ended {
+            model,
+            nodes,
+            unwritten: &self.topics.writes.unwritten,
+            end,
+            is_drained,
+        };
+        self.readers.finish(&trial, rules, &mut account, &mut records);
+        for unsent in self.topics.load.unsent.iter().filter(|_| model.contract.records.delays) {
+            let setback = Setback::new(unsent.at, unsent.records, Fate::NotSent);
+            let of_topic = records.topics.entry(unsent.topic.clone()).or_default();
+            let readers = records.readers.values_mut();
+            for delays in readers
+                .filter_map(|reader| reader.delays.get_mut(&unsent.topic))
+                .chain([of_topic])
+            {
+                delays.setbacks.push(setback);
+            }
+        }
+        (account, lost, records)
     }
 }
 

@@ -1,19 +1,20 @@
 //! Why a reader never processed a record.
 //!
-//! The cause is the first event that put the record out of the reader's reach. A record that was deleted and then
-//! jumped over was skipped because of the deletion. One that was jumped over and then deleted was skipped because of
-//! the jump.
+//! The cause is the first event that put the record out of the reader's reach. If that was a deletion, and the reader
+//! would have jumped over the record anyway, then removing either would not have saved it, and it has both causes.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
 
 use broker_core::config::AutoOffsetReset;
+use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{GroupId, Offset, TopicPartition};
 use reports::account::Cause;
 
 use super::losses::cause_of_loss;
+use super::records::Due;
 use super::topics::removed_before_loss;
 use crate::history::{At, Uid};
 use crate::model::groups::Group;
@@ -31,6 +32,8 @@ pub(super) struct Omissions {
     pub given_up: UidSet,
     /// The records that it had not processed when the model was about to forget them.
     pub forgotten: RecordsByCause,
+    /// Their sends.
+    pub forgotten_sends: PackedVec<Due>,
     /// Oldest first.
     jumps: SortedMap<TopicPartition, Vec<Jump>>,
 }
@@ -40,6 +43,8 @@ struct Jump {
     at: At,
     offsets: Range<Offset>,
     cause: Cause,
+    /// Whether it happened only because the position had been deleted.
+    is_out_of_range: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -88,7 +93,12 @@ impl Omissions {
         if from < fact.to {
             let offsets = from..fact.to;
             let jumps = self.jumps.entry(fact.partition).or_default();
-            jumps.push(Jump { at, offsets, cause });
+            jumps.push(Jump {
+                at,
+                offsets,
+                cause,
+                is_out_of_range: fact.cause == ResetCause::OutOfRange,
+            });
         }
     }
 }
@@ -127,7 +137,8 @@ impl<'a> Skips<'a> {
                 let has_passed = positions.get(index).is_some_and(|position| Some(offset) < *position);
                 let stale_position = || record.stale_position(model).filter(|_| has_passed);
                 let jump = record.first_jump(omissions);
-                jump.map(|jump| record.deletion_or(jump)).or_else(stale_position)
+                jump.map(|jump| record.deletion_or((jump.at, jump.cause)))
+                    .or_else(stale_position)
             }
         };
         let deletion = || record.deletion().map(|(_, cause)| cause);
@@ -153,10 +164,8 @@ impl<'a> Skips<'a> {
                 workers.any(|workers| matches!(workers.commit, CommitMode::Before | CommitMode::AsyncPool { .. }));
             return Some(stale_position.filter(|_| !commits_early).unwrap_or(Cause::EarlyCommit));
         }
-        let mut resets = group.offsets.resets_of(log.id);
-        let reset = resets.find(|reset| reset.at >= send.invoked && (reset.from..reset.to).contains(&offset));
-        let reset = reset.map(|reset| (reset.at, Cause::OperatorReset));
-        if let Some(jump) = reset.into_iter().chain(record.first_jump(omissions)).min() {
+        let jump = record.first_jump(omissions).map(|jump| (jump.at, jump.cause));
+        if let Some(jump) = record.operator_reset(group).into_iter().chain(jump).min() {
             return Some(record.deletion_or(jump));
         }
         let progress = group.work.of(log.id).filter(|progress| offset < progress.frontier())?;
@@ -182,15 +191,38 @@ impl<'a> Skips<'a> {
             Ending::Rejected => Some(Cause::GaveUp),
             Ending::Exhausted(_) => Some(Cause::DeliveryLimit),
             Ending::Deleted => None,
-            Ending::BeforeStart(_) | Ending::ResetAgain(_) => {
-                let cause = match model.share_settings(id).reset {
-                    _ if model.shares.groups[id].altered.is_some() => Cause::OperatorReset,
-                    AutoOffsetReset::Latest => Cause::ShareStartedAtLatest,
-                    AutoOffsetReset::ByDuration(_) => Cause::ResetByDuration,
-                    AutoOffsetReset::Earliest | AutoOffsetReset::None => return None,
-                };
-                Some(record.deletion_or((at, cause)))
-            }
+            Ending::BeforeStart(_) | Ending::ResetAgain(_) => Some(record.deletion_or((at, self.share_reset(id)?))),
+        }
+    }
+
+    /// Why a share group started after some records, unless it starts at the earliest.
+    fn share_reset(&self, id: &GroupId) -> Option<Cause> {
+        match self.model.share_settings(id).reset {
+            _ if self.model.shares.groups[id].altered.is_some() => Some(Cause::OperatorReset),
+            AutoOffsetReset::Latest => Some(Cause::ShareStartedAtLatest),
+            AutoOffsetReset::ByDuration(_) => Some(Cause::ResetByDuration),
+            AutoOffsetReset::Earliest | AutoOffsetReset::None => None,
+        }
+    }
+
+    /// The jump that would have skipped a record even if its `first` cause, a deletion, had not happened.
+    pub fn second_cause(&self, omissions: &Omissions, send: Send, first: Cause) -> Option<Cause> {
+        if !matches!(first, Cause::Retention | Cause::DeleteRecords) {
+            return None;
+        }
+        let (index, offset) = send.location()?;
+        let log = &self.model.partitions[index];
+        let record = Stored { send, log, offset };
+        let jump = record.first_jump(omissions);
+        let jump = jump.filter(|jump| !jump.is_out_of_range && jump.cause != Cause::Unexplained);
+        let jump = jump.map(|jump| jump.cause);
+        match self.reader {
+            Reader::Group(group) => jump.or_else(|| Some(record.operator_reset(group)?.1)),
+            Reader::Consumers(_) => jump,
+            Reader::ShareGroup(id) => match self.model.shares.find(id, log.id)?.ending(self.model, offset)? {
+                (_, Ending::BeforeStart(_) | Ending::ResetAgain(_)) => self.share_reset(id),
+                _ => None,
+            },
         }
     }
 
@@ -216,11 +248,16 @@ impl<'a> Skips<'a> {
 
 impl Stored<'_> {
     /// An event before the send concerned another record at the same offset.
-    fn first_jump(&self, omissions: &Omissions) -> Option<(At, Cause)> {
+    fn first_jump<'a>(&self, omissions: &'a Omissions) -> Option<&'a Jump> {
         let jumps = omissions.jumps.get(&self.log.id)?;
         let later = &jumps[jumps.partition_point(|jump| jump.at < self.send.invoked)..];
-        let jump = later.iter().find(|jump| jump.offsets.contains(&self.offset))?;
-        Some((jump.at, jump.cause))
+        later.iter().find(|jump| jump.offsets.contains(&self.offset))
+    }
+
+    fn operator_reset(&self, group: &Group) -> Option<(At, Cause)> {
+        let mut resets = group.offsets.resets_of(self.log.id);
+        let reset = resets.find(|reset| reset.at >= self.send.invoked && (reset.from..reset.to).contains(&self.offset));
+        reset.map(|reset| (reset.at, Cause::OperatorReset))
     }
 
     /// When and why it was deleted, alone or with its topic.

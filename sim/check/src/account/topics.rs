@@ -6,11 +6,14 @@
 use broker_core::protocol::Acks;
 use broker_core::sorted::SortedMap;
 use broker_core::types::ProducerId;
-use reports::account::{Account, Amount, Count, Topic};
+use reports::account::{Account, Amount, Cause, Count, Topic};
 use sim_history::history::OfferedLoad;
 
+use super::delays::Fate;
 use super::failures::Failures;
 use super::losses::cause_of_loss;
+use super::records::{Records, SendOutcome, Sent};
+use super::writes::Writes;
 use super::{LostRecord, Marks};
 use crate::history::{Decision, Uid};
 use crate::model::placement::PlacedBatch;
@@ -31,6 +34,8 @@ pub(crate) struct Topics {
     /// The records that have taken effect.
     stored: UidSet,
     duplicated: UidSet,
+    reordered: UidSet,
+    pub writes: Writes,
     marks: Marks,
     lost: Vec<LostRecord>,
 }
@@ -52,6 +57,10 @@ impl Topics {
         } else {
             None
         };
+        let is_timed = model.contract.records.delays;
+        if is_timed {
+            self.writes.batch_placed(model, batch);
+        }
         for placed in &batch.records {
             let Some(index) = placed.send else { continue };
             if placed.record.is_probe || !placed.record.status.is_effective() {
@@ -62,7 +71,11 @@ impl Topics {
             let latest = grown(&mut self.latest, batch.partition)
                 .entry((send.program, producer))
                 .or_insert(uid);
-            if !self.stored.insert(uid) {
+            let is_first_copy = self.stored.insert(uid);
+            if is_first_copy && is_timed {
+                self.writes.stored(model, send, committed.time);
+            }
+            if !is_first_copy {
                 if self.duplicated.insert(uid) {
                     self.topic(send.topic).duplicated.records += 1;
                     self.marks.add(Count::Duplicated, committed);
@@ -71,21 +84,27 @@ impl Topics {
                 *latest = uid;
             } else if producer.is_some() || !are_concurrent(model, uid, *latest) {
                 self.topic(send.topic).reordered.records += 1;
+                self.reordered.insert(uid);
                 self.marks.add(Count::Reordered, committed);
             }
         }
     }
 
     pub(super) fn finish(
-        mut self,
+        &mut self,
         model: &Model,
         nodes: &Nodes,
         is_drained: bool,
         account: &mut Account,
+        records: &mut Records,
     ) -> Vec<LostRecord> {
         for send in model.sends.sends.values().filter(|send| !send.is_probe) {
-            self.count(model, nodes, send, is_drained);
+            let (outcome, cause) = self.count(model, nodes, send, is_drained);
+            if model.contract.records.delays {
+                self.time(model, send, outcome, cause, records);
+            }
         }
+        self.writes.finish(model, records);
         if model.contract.is_from_wire {
             self.note_hidden_retries(model);
         }
@@ -120,40 +139,92 @@ impl Topics {
                 topic.lost.is_exact = false;
             }
         }
-        account.marks.extend(self.marks.0.into_values());
-        self.lost
+        account.marks.extend(self.marks.0.values());
+        core::mem::take(&mut self.lost)
     }
 
-    fn count(&mut self, model: &Model, nodes: &Nodes, send: Send, is_drained: bool) {
-        let is_stored = self.stored.contains(first_attempt(model, send.uid));
-        if matches!(send.outcome, Outcome::Failed(_) | Outcome::Unknown)
-            && let Some(cause) = self.failures.cause(send.uid)
-        {
-            self.topic(send.topic).causes.add(Count::Failed, cause, 1);
-        }
-        let topic = self.topic(send.topic);
-        match send.outcome {
-            Outcome::Ok(..) => topic.acknowledged.records += 1,
-            Outcome::Failed(_) | Outcome::Unknown => topic.failed.records += 1,
-            Outcome::Pending => topic.failed.is_exact = false,
-        }
-        if !is_stored && let Some(ack) = model.sends.ack(send) {
-            match absence(model, send, ack, is_drained) {
-                Some(Absence::Lost) => {
-                    topic.lost.records += 1;
-                    topic.causes.add(Count::Lost, cause_of_loss(model, nodes, send, ack), 1);
-                    self.marks.add(Count::Lost, ack.at);
-                    self.lost.push(LostRecord {
-                        partition: model.partitions[ack.partition].id,
-                        offset: ack.offset,
-                        acknowledged: ack.at.time,
-                    });
-                }
-                Some(Absence::Aborted) => topic.aborted.records += 1,
-                Some(Absence::Undecided) => topic.lost.is_exact = false,
-                None => {}
+    fn count(&mut self, model: &Model, nodes: &Nodes, send: Send, is_drained: bool) -> (SendOutcome, Option<Cause>) {
+        let Some(ack) = model.sends.ack(send) else {
+            if send.outcome == Outcome::Pending {
+                self.topic(send.topic).failed.is_exact = false;
+                return (SendOutcome::Pending, None);
             }
+            let cause = self.failures.cause(send.uid);
+            let topic = self.topic(send.topic);
+            topic.failed.records += 1;
+            if let Some(cause) = cause {
+                topic.causes.add(Count::Failed, cause, 1);
+            }
+            return (SendOutcome::Failed, cause);
+        };
+        let is_stored = self.stored.contains(first_attempt(model, send.uid));
+        let topic = self.topic(send.topic);
+        topic.acknowledged.records += 1;
+        if is_stored {
+            return (SendOutcome::Acknowledged, None);
         }
+        match absence(model, send, ack, is_drained) {
+            Some(Absence::Lost) => {
+                let cause = cause_of_loss(model, nodes, send, ack);
+                topic.lost.records += 1;
+                topic.causes.add(Count::Lost, cause, 1);
+                self.marks.add(Count::Lost, ack.at);
+                self.lost.push(LostRecord {
+                    partition: model.partitions[ack.partition].id,
+                    offset: ack.offset,
+                    acknowledged: ack.at.time,
+                });
+                return (SendOutcome::Lost, Some(cause));
+            }
+            Some(Absence::Aborted) => {
+                topic.aborted.records += 1;
+                return (SendOutcome::Aborted, None);
+            }
+            Some(Absence::Undecided) => topic.lost.is_exact = false,
+            None => {}
+        }
+        (SendOutcome::Acknowledged, None)
+    }
+
+    fn time(&mut self, model: &Model, send: Send, outcome: SendOutcome, cause: Option<Cause>, records: &mut Records) {
+        let is_stored = self.stored.contains(first_attempt(model, send.uid));
+        let is_kept = is_stored || removed_before_loss(model, send.uid).is_some();
+        // On the wire, a request that failed says nothing once its record is in the log.
+        let fate = if is_stored && model.contract.is_from_wire && outcome != SendOutcome::Acknowledged {
+            Fate::Written
+        } else {
+            self.writes.ended(model, send, outcome, is_kept, cause)
+        };
+        let wanted = &model.contract.records;
+        if !wanted.sends {
+            return;
+        }
+        let stored = send
+            .location()
+            .map(|(index, offset)| (&model.partitions[index], offset));
+        let index = model
+            .sends
+            .place_of(send.uid)
+            .filter(|_| send.has_key && wanted.readings);
+        records.sends.push(Sent {
+            uid: send.uid,
+            input: model.input_of(send.uid),
+            topic: model.sends.topic(send).clone(),
+            key: index.map(|index| model.sends.keys.get(index).into()),
+            sender: model.sends.nodes[send.program as usize],
+            location: stored.map(|(log, offset)| (log.id, offset)),
+            due: model.sends.offered(send),
+            sent: send.invoked.time,
+            acknowledged: model.sends.ack(send).map(|ack| ack.at.time),
+            committed: stored
+                .and_then(|(log, offset)| log.ledger.commits.get(log.ledger.count_below(offset)))
+                .map(|commit| commit.at.time),
+            outcome,
+            fate,
+            cause,
+            is_duplicated: self.duplicated.contains(send.uid),
+            is_reordered: self.reordered.contains(send.uid),
+        });
     }
 
     /// A record whose last known attempt failed may have been retried with a new timestamp, and so as another record.

@@ -19,11 +19,12 @@ pub(super) struct Attempts {
 pub(super) type Attempt = (Uid, SimTime, TopicId);
 
 impl Attempts {
+    /// Returns whether the input is done from now on: no transaction has to commit, and it was not done before.
     #[inline]
-    pub fn processed(&mut self, model: &Model, node: NodeId, attempt: Attempt) {
+    pub fn processed(&mut self, model: &Model, node: NodeId, attempt: Attempt) -> bool {
         let (input, ..) = attempt;
         if input >= model.sends.next_uid() {
-            return;
+            return false;
         }
         let mut newest_first = model.transactions.begun.values().rev();
         if !model.transactions.begun.is_empty()
@@ -32,21 +33,37 @@ impl Attempts {
                 newest_first.find(|candidate| model.groups.workers.is_one_program(candidate.node, node))
         {
             self.in_transactions.push((transaction.number, attempt));
+            false
         } else {
-            self.without_transaction.insert(input);
+            self.without_transaction.insert(input)
         }
+    }
+
+    /// The inputs that were processed only in transactions, each with the time of the first commit that kept it.
+    pub fn committed(&self, model: &Model) -> Vec<(Uid, SimTime)> {
+        let mut settled = UidSet::default();
+        let mut committed = Vec::new();
+        for attempts in self.in_transactions.chunk_by(|one, next| one.0 == next.0) {
+            let transaction = &model.transactions.begun[&attempts[0].0];
+            if !transaction.is_committed(model) {
+                continue;
+            }
+            // A program that died during its commit never learned when that took effect.
+            let ended = transaction.ended.map(|(at, _)| at).or(transaction.commit_invoked);
+            for &(_, (input, processed, _)) in attempts {
+                if !self.without_transaction.contains(input) && settled.insert(input) {
+                    committed.push((input, ended.map_or(processed, |at| at.time.max(processed))));
+                }
+            }
+        }
+        committed
     }
 
     /// The first attempt at each input that was processed only in transactions that did not commit.
     pub fn undone(&self, model: &Model) -> Vec<Attempt> {
         let mut settled = UidSet::default();
-        for attempts in self.in_transactions.chunk_by(|one, next| one.0 == next.0) {
-            let transaction = &model.transactions.begun[&attempts[0].0];
-            if transaction.is_committed(model) {
-                for (_, (input, ..)) in attempts {
-                    settled.insert(*input);
-                }
-            }
+        for (input, _) in self.committed(model) {
+            settled.insert(input);
         }
         let mut undone = Vec::new();
         for &(_, attempt @ (input, ..)) in &self.in_transactions {

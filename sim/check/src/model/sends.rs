@@ -43,7 +43,7 @@ pub(crate) struct Sends {
     pub lost: BTreeMap<Uid, (usize, usize, Offset)>,
     /// The transaction of each send that has one.
     pub transactions: SortedMap<Uid, TransactionNumber>,
-    /// When each record was due that its program sent late.
+    /// When each record was due that its program sent late, or made from an input.
     pub overdue: SortedMap<Uid, SimTime>,
     /// Runs of producers' programs.
     programs: IndexedMap<(NodeId, u32), u32>,

@@ -60,6 +60,11 @@ impl RecordsByCause {
         self.all.contains(uid)
     }
 
+    pub fn cause(&self, uid: Uid) -> Option<Cause> {
+        let mut sets = self.by_cause.iter();
+        sets.find(|(_, uids)| uids.contains(uid)).map(|(cause, _)| *cause)
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (Uid, Cause)> {
         let sets = self.by_cause.iter();
         sets.flat_map(|(cause, uids)| uids.iter().map(|uid| (uid, *cause)))

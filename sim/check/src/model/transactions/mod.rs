@@ -128,6 +128,23 @@ impl Model {
         self.transactions.begun.get(self.sends.transactions.get(&uid)?)
     }
 
+    /// A program has made an output, which is due when its input was.
+    pub fn transformed(&mut self, at: At, step: &Transformed) {
+        if let Some(input) = step.input.and_then(|uid| self.sends.find(uid)) {
+            self.sends.overdue.insert(step.output, self.sends.offered(input));
+        }
+        self.transactions.outputs.push((at, step.clone()));
+    }
+
+    /// The record that a program made this one from: an output, a retry or a dead letter.
+    pub fn input_of(&self, uid: Uid) -> Option<Uid> {
+        let outputs = &self.transactions.outputs;
+        match outputs.binary_search_by_key(&uid, |(_, step)| step.output) {
+            Ok(index) => outputs[index].1.input,
+            Err(_) => Some(self.groups.copies.get(uid)?.input),
+        }
+    }
+
     /// The write by which the coordinator admitted the first batch of a span.
     pub fn admission(&self, partition: &Partition, span: &Span) -> Option<&Write> {
         let id = self.transactions.owner(span.producer)?;

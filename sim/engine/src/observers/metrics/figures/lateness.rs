@@ -1,0 +1,247 @@
+//! Finds the periods in which the records of one topic were late, judged by what was usual shortly before a fault.
+
+use core::ops::Range;
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use sim_check::delays::{Delays, Fate, GRACE};
+
+use crate::history::SimTime;
+use crate::observers::metrics::steps::{MILLISECOND, SECOND};
+
+/// What is usual is taken from this many periods before a fault.
+const PERIODS: usize = 6;
+/// A period lasts two intervals of automatic commits, or for as long as it takes to have [`PERIOD_RECORDS`].
+pub(super) const PERIOD: Duration = Duration::from_secs(10);
+/// The longest wait of fewer records is a matter of chance.
+const PERIOD_RECORDS: u64 = 20;
+/// Setbacks that are further apart belong to different episodes.
+pub(super) const LULL: Duration = Duration::from_secs(5);
+/// The log-likelihood ratio at which chance no longer explains a run of setbacks: about one run in 10,000.
+const BEYOND_CHANCE: f64 = 9.0;
+
+/// The records of one topic that were due after their reader, or their producers, had started up.
+pub(super) struct Lateness<'a> {
+    delays: &'a Delays,
+    started: SimTime,
+    /// When the load ended, and when the trial did.
+    load_end: SimTime,
+    end: SimTime,
+    /// The share of first attempts that the scenario makes fail without any fault.
+    failure_share: f64,
+    /// The records that waited beyond [`GRACE`], or were still waiting, in the order in which they were due.
+    waits: Vec<Range<SimTime>>,
+    /// By the second in which the records were due.
+    setbacks: BTreeMap<Fate, BTreeMap<u64, Tally>>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    records: u64,
+    /// When the last of them was due, or had its last attempt.
+    until: SimTime,
+}
+
+/// What was usual before a fault.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct Usual {
+    /// A longer wait is late.
+    pub limit: Duration,
+    shares: BTreeMap<Fate, f64>,
+}
+
+/// A run of setbacks, counted from its first second.
+#[derive(Clone, Copy, Default)]
+struct Run {
+    first: u64,
+    last: u64,
+    records: u64,
+    setbacks: u64,
+    until: SimTime,
+}
+
+impl<'a> Lateness<'a> {
+    pub fn new(delays: &'a Delays, load: Range<SimTime>, end: SimTime, failure_share: f64) -> Lateness<'a> {
+        let started = load.start;
+        let mut waits = Vec::new();
+        for (index, second) in (0..).zip(delays.seconds.iter()) {
+            if second.caught_up > 0 {
+                // The record with the longest wait may have been due at any time in this second.
+                let until = index * SECOND + second.caught_up * MILLISECOND;
+                let since = until.saturating_sub(second.longest_wait * MILLISECOND);
+                waits.push(SimTime(since).max(started)..SimTime(until));
+            }
+        }
+        let mut setbacks: BTreeMap<Fate, BTreeMap<u64, Tally>> = BTreeMap::new();
+        let mut waiting_since: BTreeMap<u64, SimTime> = BTreeMap::new();
+        for setback in delays.setbacks.iter() {
+            let second = setback.due.0 / SECOND;
+            if setback.attempted.is_some() && setback.fate != Fate::Retried {
+                // Its first attempt has counted for it.
+            } else if setback.fate.is_open() {
+                let since = waiting_since.entry(second).or_insert(setback.due);
+                *since = setback.due.min(*since);
+            } else if setback.due >= started {
+                let tally = setbacks.entry(setback.fate).or_default().entry(second).or_default();
+                tally.records += setback.records;
+                tally.until = tally.until.max(setback.attempted.unwrap_or(setback.due));
+            }
+        }
+        waits.extend(waiting_since.into_values().map(|since| since.max(started)..end));
+        waits.sort_by_key(|wait| wait.start);
+        Lateness {
+            delays,
+            started,
+            load_end: load.end,
+            end,
+            failure_share,
+            waits,
+            setbacks,
+        }
+    }
+
+    /// The calmest period gives the usual wait, so that an earlier burst or outage hides nothing. The shares of
+    /// setbacks vary by chance, so they are those of the median period.
+    pub fn usual(&self, fault: SimTime) -> Usual {
+        let periods = self.periods_before(fault);
+        let longest_wait = |period: &Range<u64>| {
+            let waits = period.clone().filter_map(|index| {
+                let wait = self.delays.seconds.get(index as usize)?.longest_wait * MILLISECOND;
+                // A wait that went on after the fault began counts only until then.
+                Some(wait.min(fault.0 - index * SECOND))
+            });
+            waits.max().filter(|_| self.attempted(period.clone()) > 0)
+        };
+        let wait = Duration::from_nanos(periods.iter().filter_map(longest_wait).min().unwrap_or(0));
+        let mut shares = BTreeMap::new();
+        for (fate, tallies) in &self.setbacks {
+            let share = |period: &Range<u64>| {
+                let setbacks: u64 = tallies.range(period.clone()).map(|(_, tally)| tally.records).sum();
+                setbacks as f64 / self.offered(period.clone()).max(1) as f64
+            };
+            let mut seen = Vec::from_iter(periods.iter().map(share));
+            seen.sort_by(f64::total_cmp);
+            let median = seen.get(seen.len().saturating_sub(1) / 2).copied().unwrap_or(0.0);
+            let stated = if *fate == Fate::Retried { self.failure_share } else { 0.0 };
+            shares.insert(*fate, median.max(stated));
+        }
+        Usual {
+            limit: wait + wait / 2 + GRACE,
+            shares,
+        }
+    }
+
+    /// The latest periods between start-up and a fault, in seconds.
+    fn periods_before(&self, fault: SimTime) -> Vec<Range<u64>> {
+        let first = self.started.0.div_ceil(SECOND);
+        let mut periods = Vec::new();
+        let mut until = fault.0 / SECOND;
+        let mut records = 0;
+        for second in (first..until).rev() {
+            records += self.offered(second..second + 1);
+            let is_whole = until - second >= PERIOD.as_secs() && records >= PERIOD_RECORDS;
+            if is_whole || second == first && periods.is_empty() {
+                periods.push(second..until);
+                (until, records) = (second, 0);
+            }
+            if periods.len() == PERIODS {
+                break;
+            }
+        }
+        periods
+    }
+
+    /// The unbroken periods in which records were late, from a fault on. Each lasts from when its first record was due
+    /// until its last one was done.
+    pub fn episodes(&self, fault: SimTime, usual: &Usual) -> Vec<Range<SimTime>> {
+        let is_late = |wait: &&Range<SimTime>| wait.end > fault && wait.end.since(wait.start) > usual.limit;
+        let mut periods = Vec::from_iter(self.waits.iter().filter(is_late).cloned());
+        for (fate, tallies) in &self.setbacks {
+            for run in self.runs(tallies, fault, usual.shares[fate]) {
+                periods.push(SimTime(run.first * SECOND)..self.resumed(&run));
+            }
+        }
+        periods.sort_by_key(|period| period.start);
+        let mut episodes: Vec<Range<SimTime>> = Vec::new();
+        for period in periods {
+            match episodes.last_mut() {
+                Some(last) if period.start <= last.end => last.end = last.end.max(period.end),
+                _ => episodes.push(period),
+            }
+        }
+        episodes
+    }
+
+    /// The runs of one kind of setback that chance does not explain. If none were usual, that is every run.
+    ///
+    /// This is a CUSUM test: a run lasts for as long as its excess over a break-even share keeps growing.
+    fn runs(&self, tallies: &BTreeMap<u64, Tally>, fault: SimTime, usual: f64) -> Vec<Run> {
+        let break_even = (2.0 * usual).min(usual.midpoint(1.0));
+        let excess = |run: &Run| run.setbacks as f64 - break_even * run.records as f64;
+        let mut runs: Vec<Run> = Vec::new();
+        let mut open: Option<Run> = None;
+        for (&second, tally) in tallies.range(fault.0 / SECOND..) {
+            let extend = |run: Run, from: u64| Run {
+                last: second,
+                records: run.records + self.offered(from..second + 1),
+                setbacks: run.setbacks + tally.records,
+                until: run.until.max(tally.until),
+                ..run
+            };
+            let new = extend(Run { first: second, ..Run::default() }, second);
+            let best = runs.last_mut().filter(|best| second - best.last <= LULL.as_secs());
+            match best.zip(open.map(|run| extend(run, run.last + 1))) {
+                Some((best, run)) if excess(&run) >= excess(&new) => {
+                    if excess(&run) > excess(best) {
+                        *best = run;
+                    }
+                    open = Some(run);
+                }
+                _ => {
+                    open = Some(new).filter(|new| excess(new) > 0.0);
+                    runs.extend(open);
+                }
+            }
+        }
+        runs.retain(|run| run.until > fault && surprise(run, usual) > BEYOND_CHANCE);
+        runs
+    }
+
+    /// When records were done again after a run of setbacks.
+    fn resumed(&self, run: &Run) -> SimTime {
+        let seconds = run.last..self.delays.seconds.len() as u64;
+        let next = seconds.into_iter().find(|second| self.attempted(*second..second + 1) > 0);
+        let resumed = next.map_or(self.load_end, |second| SimTime(second * SECOND));
+        resumed.max(run.until).min(self.end)
+    }
+
+    fn attempted(&self, seconds: Range<u64>) -> u64 {
+        let seconds = seconds.filter_map(|index| self.delays.seconds.get(index as usize));
+        seconds.map(|second| second.attempted).sum()
+    }
+
+    fn offered(&self, seconds: Range<u64>) -> u64 {
+        let given_up = self.setbacks.iter().filter(|(fate, _)| **fate != Fate::Retried);
+        let tallies = given_up.flat_map(|(_, tallies)| tallies.range(seconds.clone()));
+        tallies.map(|(_, tally)| tally.records).sum::<u64>() + self.attempted(seconds.clone())
+    }
+}
+
+impl Usual {
+    /// The stricter of two, for a fault that follows another too soon to have a calm period of its own.
+    pub fn tighten(&mut self, earlier: &Usual) {
+        self.limit = self.limit.min(earlier.limit);
+        for (fate, share) in &mut self.shares {
+            *share = share.min(earlier.shares[fate]);
+        }
+    }
+}
+
+/// The log-likelihood ratio of a run's own share of setbacks against the usual one.
+fn surprise(run: &Run, usual: f64) -> f64 {
+    let term = |count: u64, expected_share: f64| match count {
+        0 => 0.0,
+        _ => count as f64 * libm::log(count as f64 / (run.records as f64 * expected_share)),
+    };
+    term(run.setbacks, usual) + term(run.records.saturating_sub(run.setbacks), 1.0 - usual)
+}
