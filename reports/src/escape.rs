@@ -180,6 +180,17 @@ pub fn markdown_code(text: &str) -> String {
 }
 
 /// Control characters, line separators, characters that reorder text, and the two that XML forbids.
+/// A quoted cell of a CSV file, or an empty one. Text that a spreadsheet would evaluate as a formula gets a leading `'`.
+#[doc(hidden)]
+#[must_use]
+pub fn csv_text(text: &str) -> String {
+    if text.is_empty() {
+        return String::new();
+    }
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) || text.starts_with(['\t', '\r', '\'']);
+    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
+}
+
 fn is_unprintable(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
 }

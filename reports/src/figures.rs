@@ -18,11 +18,14 @@ use crate::numbers::{counted, rounded};
 pub struct Figures {
     /// The trial's seed.
     pub seed: u64,
+    /// The version of the definitions by which the figures were computed: [`Figures::DEFINITIONS`], or 0 before 0.12.0.
+    pub definitions: u32,
     /// When the last group had started up. Peak lag leaves out the start-up of each.
     pub from: f64,
     /// Records that became committed per second, until the load ended; absent if the trial committed none.
     pub throughput: Option<f64>,
-    /// Records that were processed per second in the same period, without repeats, retries and dead letters. In a topic
+    /// Records that were processed per second in the same period, without repeats, retries, dead letters, aborted
+    /// records and the later stages of a pipeline. In a topic
     /// that nobody reads, committed records count. Absent in older files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub useful_throughput: Option<f64>,
@@ -43,6 +46,9 @@ pub struct Figures {
     /// The records that were dead-lettered, aborted or remaining, in the same form. Absent before 0.11.0.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub other_counts: Anomalies,
+    /// Whether a call of a service could take effect although it failed. Before 0.12.0, `repeated` left those out.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub has_ambiguous_calls: bool,
     /// The longest time without writes in any topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub longest_outage: Option<f64>,
@@ -72,7 +78,7 @@ pub struct GroupFigures {
     pub throughput: Option<f64>,
     /// The highest lag after start-up; absent if the group never had a partition.
     pub peak_lag: Option<u64>,
-    /// The longest recovery of its lag and of the sends to its topics, in seconds; absent without faults.
+    /// The longest recovery of its records, of the sends to its topics and of the groups that feed it, in seconds; absent without faults.
     pub recovery: Option<f64>,
     /// If false, `recovery` is a lower bound.
     pub is_recovered: bool,
@@ -101,6 +107,13 @@ pub struct MeasureValue {
     /// Whether it measures a lag, in records or in time.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_lag: bool,
+    /// The [`Figures::definitions`] with which its meaning last changed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub definition: u32,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 /// How long clients took to recover from a fault.
@@ -111,7 +124,7 @@ pub struct Recovery {
     pub fault: String,
     /// When it began.
     pub at: f64,
-    /// From then until the backlog was back to normal; 0 if it never left that.
+    /// From then until records were on time again; 0 if none was late.
     pub seconds: f64,
     /// If false, the load or the trial ended first, and `seconds` is a lower bound.
     #[serde(rename = "recovered")]
@@ -217,6 +230,9 @@ impl Figure {
 }
 
 impl Figures {
+    /// Rises whenever the same trial may give another figure, so that a baseline's values are not compared with it.
+    pub const DEFINITIONS: u32 = 1;
+
     /// The value of a figure, if the trial has it.
     #[must_use]
     pub fn get(&self, figure: Figure) -> Option<f64> {

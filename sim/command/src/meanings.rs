@@ -180,6 +180,7 @@ fn measures() -> String {
         let how = match reading {
             Reading::Level => format!("{unit}, at the end of each 0.5 s"),
             Reading::Rate => format!("{unit}, in each 0.5 s"),
+            Reading::Count if *unit == "%" => String::from("%, of the whole period"),
             Reading::Count => format!("{unit}, in total"),
             Reading::Time => format!("{unit}, each time"),
         };
@@ -188,7 +189,7 @@ fn measures() -> String {
     let rows: Vec<(String, String)> = Quantity::ALL.iter().map(row).collect();
     let rows: Vec<(&str, &str)> = rows.iter().map(|(name, meaning)| (&**name, &**meaning)).collect();
     let mut text = columns(
-        "what can be measured, and of what; empty parentheses mean all, except for lags and recovery",
+        "what can be measured, and of what; empty parentheses mean all, except for lags, recovery and on_time",
         &rows,
     );
     text += "examples\n";
@@ -201,7 +202,8 @@ fn measures() -> String {
 }
 
 /// Measures as they stand in a scenario file.
-const EXAMPLES: [&str; 5] = [
+const EXAMPLES: [&str; 6] = [
+    "measures = [{ that = \"on_time(billing)\", within = \"5s\", above = 99.9 }]",
     "measures = [{ that = \"publish_latency(orders).p99\", below = \"20ms\", from = \"10s\" }]",
     "measures = [{ that = \"lag(billing)\", below = 100, from = \"50s\" }]",
     "measures = [{ that = \"acked(checkout)\", above = 50, from = \"10s\", aggregate = \"mean\" }]",

@@ -5,6 +5,8 @@
 
 mod log;
 
+use core::ops::Range;
+
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicName, TopicPartition};
@@ -13,6 +15,7 @@ use sim_history::steps::Steps;
 use crate::history::{SimTime, Uid};
 use crate::model::groups::owners::Owners;
 use crate::model::sends::{Outcome, Send};
+use crate::model::transactions::Status;
 use crate::{Checks, Contract};
 
 pub use crate::model::groups::owners::Tenure;
@@ -29,8 +32,6 @@ pub struct OpenSend<'a> {
     pub topic: &'a TopicName,
     /// When it began.
     pub sent: SimTime,
-    /// When its record was due to be sent.
-    pub offered: SimTime,
 }
 
 /// Where the latencies of a record begin.
@@ -39,7 +40,7 @@ pub struct OpenSend<'a> {
 pub struct Life {
     /// When it was handed to its producer.
     pub sent: SimTime,
-    /// When it was due to be sent. For a retry, that is when its original was.
+    /// When it was due to be sent. For a retry or an output, that is when its original was.
     pub offered: SimTime,
     /// The topic of the original, if it is a retry.
     pub first_topic: Option<TopicId>,
@@ -125,7 +126,6 @@ impl<'a> View<'a> {
         Some(OpenSend {
             topic: self.0.model.sends.topic(send),
             sent: send.invoked.time,
-            offered: self.0.model.sends.offered(send),
         })
     }
 
@@ -158,6 +158,35 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn has_processed(self, group: &GroupId, uid: Uid) -> bool {
         self.0.counter.readers.has_processed(&self.0.model, group, uid)
+    }
+
+    /// Whether the record at this offset was sent in a transaction.
+    #[must_use]
+    #[inline]
+    pub fn is_transactional(self, partition: TopicPartition, offset: Offset) -> bool {
+        !self.0.model.transactions.ids.is_empty()
+            && self
+                .status(partition, offset)
+                .is_some_and(|status| status != Status::Plain)
+    }
+
+    /// Whether the record at this offset was aborted.
+    #[must_use]
+    pub fn is_aborted(self, partition: TopicPartition, offset: Offset) -> bool {
+        self.status(partition, offset) == Some(Status::ABORTED)
+    }
+
+    fn status(self, partition: TopicPartition, offset: Offset) -> Option<Status> {
+        Some(self.0.model.find(partition)?.ledger.at(offset)?.status)
+    }
+
+    /// How many of these offsets do not hold a probe.
+    #[must_use]
+    pub fn without_probes(self, partition: TopicPartition, offsets: Range<Offset>) -> u64 {
+        let log = self.0.model.find(partition).into_iter();
+        let records = log.flat_map(|log| log.ledger.records.between(offsets.start, offsets.end));
+        let probes = records.filter(|record| record.is_probe).count() as i64;
+        (offsets.end.0 - offsets.start.0 - probes).max(0) as u64
     }
 
     /// The offset after the last committed record of a partition.

@@ -1,8 +1,9 @@
 //! Throughput, lag and the other quantities of a trial: exact for figures and measures, and thinned for plots.
 //!
 //! ```text
-//! the checks' model ─┬▶ finish ─▶ exact values ─▶ figures, measures
-//! events ─▶ Gatherer ┘                         └▶ buckets of the run record
+//! the checks' model ─┬▶ finish ─┬▶ exact values ─▶ figures, measures
+//! events ─▶ Gatherer ┘          │               └▶ buckets of the run record
+//! each record's delay and fate ─┘
 //! ```
 //!
 //! The model knows every send, what is committed in each partition, and each group's offsets and owners. The
@@ -37,6 +38,7 @@ mod moves;
 mod names;
 mod operations;
 mod readers;
+mod records;
 mod requests;
 mod sampled;
 mod samples;
@@ -56,6 +58,7 @@ use deliveries::Distinct;
 use groups::Groups;
 use health::Health;
 pub use measured::Length;
+pub(crate) use measured::objective;
 use moves::Moves;
 use names::Names;
 use operations::{Stored, Throttle};

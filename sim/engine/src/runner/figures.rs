@@ -6,17 +6,21 @@ use reports::summary::MeasuredRange;
 
 use super::outcome::Outcome;
 use crate::observers::metrics::Series;
+use crate::scenario::Scenario;
 use crate::scenario::measures::{Measure, Quantity, Reading};
 
-/// `measures` are those of the scenario, in the order of the outcome's.
-pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, measures: &[Measure]) {
+pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Scenario) {
     let mut figures = series.figures(outcome.seed);
+    figures.has_ambiguous_calls = scenario
+        .services
+        .iter()
+        .any(|service| service.failure * service.ambiguous > 0.0);
     outcome.details.steady_latencies = series.times.steady_latencies(figures.from);
     for (span, whole) in &outcome.latencies {
         let latency = outcome.details.steady_latencies.get(span).unwrap_or(whole);
         figures.p99_ms.insert(*span, latency.quantile(0.99));
     }
-    for (measure, measured) in measures.iter().zip(&outcome.measures) {
+    for (measure, measured) in scenario.measures.iter().zip(&outcome.measures) {
         let Some(value) = measured.value else { continue };
         let mut compared = MeasureValue::default();
         compared.value = value;
@@ -25,6 +29,10 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, measures: &[Me
             measure.quantity,
             Quantity::Lag | Quantity::TimeLag | Quantity::OffsetLag
         );
+        compared.definition = u32::from(matches!(
+            measure.quantity,
+            Quantity::Recovery | Quantity::Gap | Quantity::DeadLettered | Quantity::Redelivered
+        ));
         figures.measures.insert(MeasuredRange::of(measured).0, compared);
     }
     join(&mut figures, &mut outcome.details.account);
@@ -64,6 +72,7 @@ fn is_higher_better(measure: &Measure) -> Option<bool> {
         (None, None) => match measure.quantity {
             Quantity::BytesIn | Quantity::BytesOut | Quantity::InFlight => None,
             Quantity::CrossZone => Some(false),
+            Quantity::OnTime => Some(true),
             quantity => Some(quantity.reading() == Reading::Rate),
         },
     }

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
@@ -17,7 +18,7 @@ use crate::history::{At, SimTime};
 use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Conditions, Gatherer, Length, Metrics, SendTimes, Series, Stopwatch};
+use crate::observers::metrics::{Conditions, Gatherer, Length, Metrics, SendTimes, Series, Stopwatch, objective};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::{self, Recorder};
@@ -37,6 +38,8 @@ mod from_wire;
 pub mod outcome;
 pub(crate) mod own_checks;
 mod record;
+#[doc(hidden)]
+pub mod records;
 #[cfg(test)]
 mod tests;
 
@@ -51,6 +54,7 @@ use outcome::{Guests, IdleFault, Unenforced, Warning};
 pub use outcome::{Judgement, Outcome, Verdict};
 pub use own_checks::View;
 use own_checks::{OwnChecks, OwnWatch};
+use records::RecordTable;
 
 /// What is wanted besides the verdict.
 #[derive(Clone, Copy, Default, Debug)]
@@ -67,6 +71,9 @@ pub struct Wanted<'a> {
     pub reached: bool,
     /// The fingerprint of its real programs, even if it passes.
     pub fingerprint: bool,
+    /// Gets what became of each record.
+    #[doc(hidden)]
+    pub records: Option<&'a OnceLock<RecordTable>>,
     /// Shows how far the trial is, and can cut it off.
     pub gauge: Option<&'a Gauge>,
 }
@@ -241,7 +248,7 @@ pub fn run_real(
     let mut contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
     contract.has_real_brokers = gateway.has_real_brokers();
     let mut observers = FanOut {
-        checks: Checks::of(&contract),
+        checks: with_records(Checks::of(&contract), scenario, wanted),
         ..observers(scenario, Own::NONE, names.clone(), wanted)
     };
     if let Some(send_times) = &mut observers.send_times {
@@ -276,7 +283,7 @@ fn conclude(
     names: &SortedMap<NodeId, String>,
     (seed, plan): (u64, FaultPlan),
     wanted: Wanted<'_>,
-    (report, observers): (Report, FanOut),
+    (report, mut observers): (Report, FanOut),
     real: Option<RealClients>,
 ) -> Outcome {
     let (mut observation, identify) = real.map(|real| (real.observation, real.identify)).unzip();
@@ -287,15 +294,17 @@ fn conclude(
         .map(|fault| fault.from)
         .min();
     let (times, untimed) = match observers.send_times {
-        Some(send_times) => send_times.finish(observers.timer.finish()),
+        Some(send_times) => send_times.finish(observers.timer.finish(), &mut observers.checks),
         None => (observers.timer.finish(), Vec::new()),
     };
     let latencies = times.latencies();
     let model = observers.checks.view();
-    let series = observers
+    let mut series = observers
         .metrics
         .map(|metrics| metrics.finish(model, conditions(scenario, &report), report.sim_time, times));
-    let mut judged = observers.checks.with_first_fault(first_fault).finish(Finish {
+    let needs_sends = series.as_ref().is_some_and(Series::needs_sends);
+    let checks = observers.checks.with_records(|records| records.sends |= needs_sends);
+    let mut judged = checks.with_first_fault(first_fault).finish(Finish {
         settled: report.end == End::Settled,
         cut_off: match &report.end {
             End::Limit(limit) => Some(limit.clone()),
@@ -303,6 +312,13 @@ fn conclude(
         },
         logs: &report.logs,
     });
+    if let Some(series) = &mut series {
+        let mut records = core::mem::take(&mut judged.records);
+        series.add_records(&mut records);
+        if let Some(table) = wanted.records {
+            table.get_or_init(|| RecordTable::new(records, &judged.load.unsent, series, names));
+        }
+    }
     if let Some(observation) = &mut observation {
         observation.compared.clone_from(&judged.compared);
     }
@@ -318,7 +334,10 @@ fn conclude(
     let measures = series
         .as_ref()
         .map_or_else(Vec::new, |series| measure(scenario, series, length));
-    let open_measure = measures.iter().find(|measured| measured.is_met.is_none());
+    // A measure with a value was judged as far as it can be. Its requirement says that it is not checked.
+    let open_measure = measures
+        .iter()
+        .find(|measured| measured.is_met.is_none() && measured.value.is_none());
     let open_measure = open_measure.map(|measured| format!("a measure could not be judged: {}", measured.evidence));
     let unjudged = undecided.clone();
     let undecided = undecided.or(open_measure);
@@ -393,7 +412,7 @@ fn conclude(
         judged.sequences.splice(..0, distinct.and_then(|one| one.sequence));
     }
     if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
-        figures::add_figures(&mut outcome, series, &scenario.measures);
+        figures::add_figures(&mut outcome, series, scenario);
     }
     if let Some(series) = series.filter(|_| wanted.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &judged.load, &report, series);
@@ -495,7 +514,7 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
     let is_from_wire = scenario.is_judged_from_wire();
     let tolerated = scenario.allow.iter().chain(scenario.expect.names());
     FanOut {
-        checks: standard_checks(scenario, own.programs, &names),
+        checks: with_records(standard_checks(scenario, own.programs, &names), scenario, wanted),
         tolerated: tolerated.filter_map(|name| Check::from_name(name)).collect(),
         timer: Stopwatch::new(warm_up, clients.clone(), has_series || is_from_wire),
         send_times: is_from_wire.then(|| SendTimes::new(warm_up, clients.clone())),
@@ -503,7 +522,7 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
         reached: wanted.reached.then(Reached::default),
         timeline: (wanted.record && wanted.timeline).then(|| Recorder::new(names.clone(), scenario)),
-        metrics: (has_series || wanted.figures).then(|| {
+        metrics: has_figures(scenario, wanted).then(|| {
             Gatherer::new(Metrics::BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
@@ -511,6 +530,20 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         }),
         journey: None,
     }
+}
+
+fn has_figures(scenario: &Scenario, wanted: Wanted<'_>) -> bool {
+    wanted.record || wanted.figures || wanted.records.is_some() || !scenario.measures.is_empty()
+}
+
+/// Has the checks note what the figures and the export need to know of each record.
+fn with_records(checks: Checks, scenario: &Scenario, wanted: Wanted<'_>) -> Checks {
+    checks.with_records(|records| {
+        records.delays = has_figures(scenario, wanted);
+        records.objectives = scenario.measures.iter().filter_map(objective).collect();
+        records.sends = wanted.records.is_some();
+        records.readings = wanted.records.is_some();
+    })
 }
 
 /// Runs the world, with programs cut off from the real one.

@@ -22,6 +22,7 @@ pub(super) fn record_of(
     mut series: Series,
 ) -> RunRecord {
     series.operations.misses = series.misses(scenario, &outcome.measures, report.sim_time);
+    series.operations.delays = series.delay_series();
     series.operations.other_faults = other_faults(outcome, report, &series.faults);
     if !load.unsent.is_empty() {
         series.operations.offered = offered_rates(scenario, load, &series);

@@ -56,9 +56,13 @@ pub fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'static s
         }
         Q::TimeLag | Q::Recovery | Q::OffsetLag | Q::UnderReplicated | Q::Offline | Q::ProduceErrors => None,
         Q::Sent | Q::Failed | Q::Unknown | Q::EndToEndLatency => (!case.is_judged_from_wire()).then_some(NEEDS_CLIENTS),
-        Q::Processed | Q::Retried | Q::DeadLettered | Q::ProcessedLatency | Q::Pause | Q::ProduceRetries => {
-            Some(NEEDS_CLIENTS)
-        }
+        Q::Processed
+        | Q::Retried
+        | Q::DeadLettered
+        | Q::ProcessedLatency
+        | Q::Pause
+        | Q::ProduceRetries
+        | Q::OnTime => Some(NEEDS_CLIENTS),
         Q::BytesIn | Q::BytesOut | Q::CrossZone => Some("needs the traffic between brokers"),
         Q::Rebalances | Q::Stored | Q::ThrottleTime | Q::LeftToCopy | Q::InFlight | Q::Redelivered => Some(NEEDS_MODEL),
     }

@@ -18,6 +18,7 @@ pub const MEASURE: Section = Section {
     rules: &[
         Rule::Excludes("at", &["from", "until"]),
         Rule::Excludes("for", &["at", "aggregate"]),
+        Rule::Excludes("within", &["at", "for", "aggregate"]),
     ],
     keys: &[
         key(
@@ -37,7 +38,13 @@ pub const MEASURE: Section = Section {
             "above",
             Type::Either(&[Type::Number(0.0, f64::MAX), Type::PositiveDuration]),
             Default::Words("none: no lower bound"),
-            "the metric must be more than this; give a duration for a latency",
+            "the metric must be more than this; give a duration for a latency. For `on_time`, it is the least per cent",
+        ),
+        key(
+            "within",
+            Type::PositiveDuration,
+            Default::Words("none; `on_time` needs it"),
+            "for `on_time`: a record is on time if it is done this long after it was due, or sooner",
         ),
         key(
             "from",
@@ -90,7 +97,7 @@ pub struct Measure {
     pub until: Option<Duration>,
     /// Which figure is made of all values in that time; none: each of them must keep within the bounds. A count has none.
     pub aggregate: Option<Aggregate>,
-    /// The key `for`: how long values must stay beyond a bound to miss it.
+    /// The key `for`: how long values must stay beyond a bound to miss it. For [`Quantity::OnTime`], the key `within`.
     pub sustained: Option<Duration>,
 }
 
@@ -131,6 +138,7 @@ pub enum Quantity {
     ProduceErrors,
     ProduceRetries,
     OffsetLag,
+    OnTime,
 }
 
 /// How a quantity is read.
@@ -307,7 +315,7 @@ impl Quantity {
             Whose::Topic,
             Reading::Time,
             "ms",
-            "the longest time in which a partition acknowledged no record though one was waiting",
+            "the longest time in which a partition acknowledged or committed no record though one was waiting",
         ),
         (
             Quantity::Pause,
@@ -403,7 +411,7 @@ impl Quantity {
             Whose::Readers,
             Reading::Time,
             "ms",
-            "from the start of a fault until sends and this group's lag are back to normal",
+            "from the start of a fault until this group's records are on time again",
         ),
         (
             Quantity::UnderReplicated,
@@ -444,6 +452,15 @@ impl Quantity {
             Reading::Level,
             "offsets",
             "`lag` with transaction markers and aborted records, as Kafka's tools count it",
+        ),
+        (
+            Quantity::OnTime,
+            "on_time",
+            Whose::Readers,
+            Reading::Count,
+            "%",
+            "the share of offered records that a group finished `within` some time of when they were due; a record that \
+             was given up is late",
         ),
     ];
 
@@ -531,6 +548,12 @@ impl Measure {
         self.until.unwrap_or(end)
     }
 
+    /// The key `within`, if it measures [`Quantity::OnTime`].
+    #[must_use]
+    pub fn within(&self) -> Option<Duration> {
+        self.sustained.filter(|_| self.quantity == Quantity::OnTime)
+    }
+
     /// Whether it has a bound. One without is only reported.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
@@ -545,8 +568,13 @@ impl Measure {
         } else {
             reports::numbers::decimal
         };
-        let bound = |name: &str, bound: Option<f64>| Some(format!("{name} {}", shown(bound?)));
-        let bounds = [bound("above", self.above), bound("below", self.below)];
+        let (above, unit) = if self.quantity == Quantity::OnTime {
+            ("at least", " %")
+        } else {
+            ("above", "")
+        };
+        let bound = |name: &str, bound: Option<f64>| Some(format!("{name} {}{unit}", shown(bound?)));
+        let bounds = [bound(above, self.above), bound("below", self.below)];
         bounds.into_iter().flatten().collect::<Vec<_>>().join(" and ")
     }
 
@@ -564,7 +592,7 @@ impl Measure {
             let space = if text.is_empty() { "" } else { " " };
             let _ = write!(text, "{space}until {}", show_duration(until));
         }
-        if let Some(sustained) = self.sustained {
+        if let Some(sustained) = self.sustained.filter(|_| self.within().is_none()) {
             let space = if text.is_empty() { "" } else { " " };
             let _ = write!(text, "{space}except for less than {}", show_duration(sustained));
         }
@@ -579,12 +607,16 @@ impl Measure {
 }
 
 impl fmt::Display for Measure {
-    /// `lag(billing)`, `mean of sent(app)`
+    /// `lag(billing)`, `mean of sent(app)`, `on_time(billing) within 5s`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(aggregate) = self.aggregate {
             write!(f, "{} of ", aggregate.name())?;
         }
-        f.write_str(&self.that())
+        f.write_str(&self.that())?;
+        match self.within() {
+            Some(within) => write!(f, " within {}", show_duration(within)),
+            None => Ok(()),
+        }
     }
 }
 
@@ -623,8 +655,9 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
     }
     let aggregate = get("aggregate").and_then(|value| value.word());
     let aggregate = aggregate.and_then(Aggregate::from_name);
-    let sustained = time("for");
     let (quantity, of, figure) = that?;
+    let sustained = time(if quantity == Quantity::OnTime { "within" } else { "for" });
+    check_objective(table, quantity, above);
     if let Some(value) = get("for") {
         if table.given(&["below", "above"]).is_empty() {
             value.problem("`for` needs a bound", "add `below` or `above`, or remove `for`");
@@ -656,6 +689,30 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
         aggregate: aggregate.or(figure),
         sustained,
     })
+}
+
+/// Only `on_time` has `within`, and its bound is in per cent.
+fn check_objective(table: &Table<'_>, quantity: Quantity, above: Option<f64>) {
+    let example = "write `{ that = \"on_time(billing)\", within = \"5s\", above = 99.9 }` for 99.9 % within 5 s";
+    let problem = |key: &str, message: &str| {
+        if let Some(value) = table.get(key) {
+            value.problem(message, example);
+        }
+    };
+    if quantity != Quantity::OnTime {
+        return problem("within", "only `on_time` has `within`");
+    }
+    if table.given(&["within"]).is_empty() {
+        problem("that", "`on_time` needs `within`");
+    }
+    problem("at", "`on_time` needs a period, and `at` is one moment");
+    // A share such as 0.999 would be met by almost any trial.
+    if above.is_some_and(|above| above <= 1.0 || above > 100.0) {
+        problem(
+            "above",
+            "the bound of `on_time` is in per cent: more than 1, and at most 100",
+        );
+    }
 }
 
 /// What is measured, of what, and which figure of it: `publish_latency(orders).p99`.
@@ -750,7 +807,8 @@ pub(super) fn write(measure: &Measure) -> Written {
         keys.push(time("from", measure.from));
         keys.extend(measure.until.map(|until| time("until", until)));
     }
-    keys.extend(measure.sustained.map(|sustained| time("for", sustained)));
+    let key = if measure.within().is_some() { "within" } else { "for" };
+    keys.extend(measure.sustained.map(|sustained| time(key, sustained)));
     let aggregate = measure
         .aggregate
         .map(|aggregate| ("aggregate", quoted(aggregate.name())));

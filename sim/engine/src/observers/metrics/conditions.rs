@@ -35,6 +35,23 @@ pub struct Conditions {
     pub(super) sticky_runs: SortedMap<String, i64>,
     /// The `start` of each `[[consumers]]` entry, with its name.
     pub(super) consumer_starts: Vec<(String, f64)>,
+    /// The name and the group of each `[[workers]]` entry.
+    pub(super) worker_groups: Vec<(String, String)>,
+    /// The share of first attempts that fail in each group without any fault.
+    pub(super) failure_shares: SortedMap<String, f64>,
+    /// What workers make of their inputs, other than retries and dead letters.
+    pub(super) outputs: Vec<Output>,
+    /// The topics that have only outputs, of workers or of pipelines.
+    pub(super) output_topics: SortedSet<String>,
+}
+
+/// A group writes its results to a topic.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct Output {
+    pub group: String,
+    pub topic: String,
+    /// Whether each input has an output of its own.
+    pub is_one_to_one: bool,
 }
 
 impl Conditions {
@@ -76,6 +93,15 @@ impl Conditions {
                 .worker_starts
                 .push((workers.group.clone(), workers.start.as_secs_f64()));
             conditions.input_topics.extend(workers.topics.iter().cloned());
+            conditions
+                .worker_groups
+                .push((workers.name.clone(), workers.group.clone()));
+            let mut services = scenario.services.iter();
+            let service = services.find(|service| Some(&service.name) == workers.service.as_ref());
+            let success =
+                (1.0 - workers.failure) * (1.0 - workers.poison) * (1.0 - service.map_or(0.0, |it| it.failure));
+            let share = conditions.failure_shares.entry(workers.group.clone()).or_default();
+            *share = share.max(1.0 - success);
             match &workers.program {
                 WorkerProgram::RetryTopic {
                     retry_topic,
@@ -91,13 +117,28 @@ impl Conditions {
                 WorkerProgram::BlockingRetry { dead_letter_topic, .. } => {
                     conditions.failure_topics.extend(dead_letter_topic.clone());
                 }
+                WorkerProgram::Transform { output_topic } | WorkerProgram::Aggregator { output_topic } => {
+                    conditions.output_topics.insert(output_topic.clone());
+                    conditions.outputs.push(Output {
+                        group: workers.group.clone(),
+                        topic: output_topic.clone(),
+                        is_one_to_one: matches!(workers.program, WorkerProgram::Transform { .. }),
+                    });
+                }
                 _ => {}
             }
         }
         for pipeline in &scenario.pipelines {
             conditions.failure_topics.extend(pipeline.dead_letters.iter().cloned());
+            if pipeline.source.is_none() {
+                let outputs = pipeline.outputs.iter().filter(|topic| **topic != pipeline.input);
+                conditions.output_topics.extend(outputs.cloned());
+            }
         }
         for producers in &scenario.producers {
+            conditions
+                .output_topics
+                .retain(|topic| !producers.topics.contains(topic));
             conditions
                 .failure_topics
                 .retain(|topic| !producers.topics.contains(topic));

@@ -1,7 +1,8 @@
-//! The distinct records that a program has received. They stand in for the work of programs that report none.
+//! Useful work, and the distinct records that a program has received. Those stand in for work that is not reported.
 
+use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::SortedMap;
-use broker_core::types::TopicId;
+use broker_core::types::{Offset, TopicId, TopicPartition};
 use sim_check::view::View;
 
 use super::steps::Steps;
@@ -12,8 +13,16 @@ use crate::history::{PolledRecord, SimTime, Uid};
 pub(super) struct Distinct {
     /// One bit for each uid.
     seen: Vec<u64>,
+    pub useful: Useful,
+}
+
+/// The records that a reader has dealt with for the first time.
+#[derive(Default)]
+pub(super) struct Useful {
     /// The running total of each topic.
     pub totals: ByTopic,
+    /// When it dealt with those of transactions. Whether they were aborted may show only later.
+    transactional: SortedMap<TopicPartition, PackedVec<(SimTime, Offset)>>,
 }
 
 pub(super) type ByTopic = SortedMap<TopicId, Steps>;
@@ -33,6 +42,40 @@ impl Distinct {
             }
             self.seen[word] |= bit;
         }
-        self.totals.entry(record.partition.topic).or_default().count(time, 1);
+        self.useful.add(model, time, record.partition, record.offset);
+    }
+}
+
+impl Useful {
+    #[inline]
+    pub fn add(&mut self, model: View<'_>, time: SimTime, partition: TopicPartition, offset: Offset) {
+        self.totals.entry(partition.topic).or_default().count(time, 1);
+        if model.is_transactional(partition, offset) {
+            self.transactional.entry(partition).or_default().push((time, offset));
+        }
+    }
+
+    /// The totals without aborted records, which only a `read_uncommitted` reader has.
+    pub fn kept(&self, model: View<'_>) -> ByTopic {
+        let mut totals = self.totals.clone();
+        for (partition, records) in &self.transactional {
+            let aborted = records
+                .iter()
+                .filter(|(_, offset)| model.is_aborted(*partition, *offset));
+            subtract(&mut totals, aborted.map(|(time, _)| (time, partition.topic)));
+        }
+        totals
+    }
+}
+
+/// Takes records out of running totals, each from the time at which it was counted.
+pub(super) fn subtract(totals: &mut ByTopic, records: impl Iterator<Item = (SimTime, TopicId)>) {
+    let mut removed = ByTopic::new();
+    for (time, topic) in records {
+        removed.entry(topic).or_default().count(time, 1);
+    }
+    for (topic, removed) in removed {
+        let total = totals.entry(topic).or_default();
+        *total = total.combine(&removed, |all, removed| (all - removed).max(0));
     }
 }

@@ -94,7 +94,7 @@ impl Gatherer {
             Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
                 self.position(at.time, node, *partition, *to, *to);
             }
-            Event::SharePartitionChanged(fact) => self.share_fact(at.time, node, fact),
+            Event::SharePartitionChanged(fact) => self.share_fact(model, at.time, node, fact),
             Event::GroupChanged(_) | Event::MemberChanged(_) | Event::MemberRemoved(_) => {
                 self.consumer_groups.fact(at.time, event);
             }

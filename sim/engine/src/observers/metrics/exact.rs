@@ -3,6 +3,9 @@
 use std::borrow::Cow;
 
 use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::{NodeId, TopicPartition};
+use sim_check::delays::Delays;
+use sim_check::records::Records;
 
 use super::curve::{Shape, oldest};
 use super::sends::TopicSends;
@@ -27,6 +30,14 @@ pub(super) struct Exact {
     pub written: SortedMap<String, Steps>,
     /// Running totals of useful work, each with the number by which it is divided.
     pub useful: Vec<(Steps, u64)>,
+    /// The delays and the setbacks of records.
+    pub records: Records,
+    /// The readers that do not report their work. Their delays last until their offsets pass a record.
+    pub unreported: SortedSet<String>,
+    /// The times between commits, if the wire does not show when some records were due.
+    pub commit_gaps: Option<Delays>,
+    /// The program of each client.
+    pub programs: SortedMap<NodeId, String>,
 }
 
 /// What a group or plain consumers read.
@@ -38,8 +49,8 @@ pub(super) struct Consumption {
     pub reads_committed: bool,
     /// For each topic, the running total of the distinct records that they processed.
     pub useful: Vec<Steps>,
-    /// Their offsets, and for a share group its finished records. Any change is progress.
-    pub progress: Vec<Steps>,
+    /// The offset from which they had yet to work in each partition, unless they report their work.
+    pub positions: Vec<(TopicPartition, Steps)>,
 }
 
 impl Exact {
@@ -69,6 +80,22 @@ impl Exact {
             [only] => Cow::Borrowed(only),
             _ => Cow::Owned(Steps::reduce(&parts, combiner(quantity))),
         }
+    }
+
+    /// The topics whose records are a reader's inputs.
+    pub fn topics_of(&self, reader: &str) -> Vec<&str> {
+        let timed = self
+            .records
+            .readers
+            .get(reader)
+            .into_iter()
+            .flat_map(|reader| reader.delays.keys());
+        let read = self
+            .readers
+            .get(reader)
+            .into_iter()
+            .flat_map(|reader| reader.topics.iter());
+        timed.chain(read).map(String::as_str).collect()
     }
 
     /// When a quantity was first above 0 for any name.

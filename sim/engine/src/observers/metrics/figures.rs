@@ -2,7 +2,7 @@
 //!
 //! Whatever is calibrated here, such as a normal level, comes from periods that do not move with the trial's end.
 
-mod backlog;
+mod lateness;
 mod overload;
 mod recovery;
 mod start_up;
@@ -48,6 +48,7 @@ impl Series {
         let trial = Trial::new(self, &exact);
         let mut figures = Figures::default();
         figures.seed = seed;
+        figures.definitions = Figures::DEFINITIONS;
         trial.add_throughput(&mut figures);
         trial.add_groups(&mut figures);
         trial.add_topics(&mut figures);
@@ -57,13 +58,33 @@ impl Series {
         figures
     }
 
-    /// The recoveries of all producers and of this group; none if it never appeared.
+    /// The recoveries of a reader; none if it never appeared.
     pub(super) fn recoveries_of(&self, name: &str) -> Option<Vec<Recovery>> {
         let exact = self.exact();
+        exact.get(Quantity::Lag, name)?;
+        Some(Trial::new(self, &exact).recoveries_of(name))
+    }
+
+    /// The recoveries of all readers and topics.
+    pub(super) fn all_recoveries(&self) -> Vec<Recovery> {
+        Trial::new(self, &self.exact()).all_recoveries()
+    }
+
+    /// The groups that make one output of each input, and whose outputs reach this reader.
+    pub(crate) fn earlier_stages(&self, name: &str) -> Vec<String> {
+        let exact = self.exact();
         let trial = Trial::new(self, &exact);
-        let mut backlogs = trial.producer_backlogs();
-        backlogs.push(trial.consumer_backlog(&trial.lag(name)?));
-        Some(trial.recoveries(&Vec::from_iter(&backlogs)))
+        trial.feeders(name, true).iter().map(ToString::to_string).collect()
+    }
+
+    /// The topics whose records are timed for a reader.
+    pub(crate) fn timed_topics(&self, name: &str) -> Vec<String> {
+        let exact = self.exact();
+        let reader = exact.records.readers.get(name);
+        reader
+            .into_iter()
+            .flat_map(|reader| reader.delays.keys().cloned())
+            .collect()
     }
 
     /// Why the wire may hide that producers were waiting after these faults, if it may.
@@ -132,9 +153,7 @@ impl<'a> Trial<'a> {
     }
 
     fn add_groups(&self, figures: &mut Figures) {
-        let producers = self.producer_backlogs();
-        let mut consumers = Vec::new();
-        for (name, consumption) in &self.exact.readers {
+        for name in self.exact.readers.keys() {
             let mut group = figures.groups.remove(name).unwrap_or_default();
             group.is_recovered = true;
             if let Some(lag) = self.lag(name) {
@@ -151,18 +170,13 @@ impl<'a> Trial<'a> {
                 }
                 figures.from = figures.from.max(rounded(lag.started.seconds()));
 
-                let own = self.consumer_backlog(&lag);
-                let inputs = producers
-                    .iter()
-                    .filter(|backlog| backlog.topic.is_none_or(|topic| consumption.topics.contains(topic)));
-                let recoveries = self.recoveries(&Vec::from_iter(inputs.chain([&own])));
+                let recoveries = self.recoveries_of(name);
                 group.recovery = recoveries.iter().map(|recovery| recovery.seconds).reduce(f64::max);
                 group.is_recovered = recoveries.iter().all(|recovery| recovery.is_recovered);
-                consumers.push(own);
             }
             figures.groups.insert(name.clone(), group);
         }
-        figures.recoveries = self.recoveries(&Vec::from_iter(producers.iter().chain(&consumers)));
+        figures.recoveries = self.all_recoveries();
     }
 
     fn add_topics(&self, figures: &mut Figures) {
@@ -171,13 +185,16 @@ impl<'a> Trial<'a> {
         for (name, sends) in &self.exact.sends {
             let mut topic = TopicFigures::default();
             if !conditions.is_from_wire {
-                topic.longest_outage = Some(rounded(sends.longest_outage(first_fault) as f64 / 1e9));
+                let stalls = self.exact.records.stalls.get(name).into_iter().flatten();
+                let stalls = stalls.map(|(from, until)| until.0.saturating_sub(from.0));
+                let longest = stalls.fold(sends.longest_outage(first_fault), u64::max);
+                topic.longest_outage = Some(rounded(longest as f64 / 1e9));
             }
             figures.topics.insert(name.clone(), topic);
         }
     }
 
-    fn lag(&self, name: &'a str) -> Option<Lag<'a>> {
+    fn lag<'n>(&'n self, name: &'n str) -> Option<Lag<'n>> {
         let records = self.exact.get(Quantity::Lag, name)?;
         let stride = self.series.strides.get(name).copied().unwrap_or(0).max(1) as i64;
         let joined = self.joined(name).unwrap_or_default();

@@ -30,6 +30,12 @@ impl Gatherer {
             end,
             interval: self.interval,
             sends: take(&mut self.sends).finish(model, end),
+            programs: self
+                .names
+                .clients
+                .iter()
+                .map(|(node, index)| (*node, self.names.programs[*index].clone()))
+                .collect(),
             ..Exact::default()
         };
         let mut series = Series {
@@ -95,13 +101,18 @@ impl Gatherer {
             buckets,
             has_all_lags: self.has_all_lags,
             strides: SortedMap::new(),
+            peaks: Vec::new(),
             work: Vec::new(),
         };
         let histories = model.groups(readers.exact.end);
         let members = SortedSet::from_iter(histories.values().flat_map(|group| programs(group, &self.names)));
         let consumers: SortedSet<usize> = self.consumers.keys().copied().collect();
-        let received = |program: usize| self.consumers.get(&program).map(|consumer| &consumer.received.totals);
-        series.groups = take(&mut self.consumer_groups).finish(histories, &mut readers, received);
+        let received = |program: usize| {
+            self.consumers
+                .get(&program)
+                .map(|consumer| consumer.received.useful.kept(model))
+        };
+        series.groups = take(&mut self.consumer_groups).finish(model, histories, &mut readers, received);
         let mut share_lags = Vec::new();
         for (id, group) in take(&mut self.share_groups) {
             let name = id.to_string();
@@ -112,7 +123,7 @@ impl Gatherer {
                     .push(group.deliveries(&name, &mut readers, &mut share_lags));
             }
             let subscribed = model.subscribed_partitions(&id, true);
-            series.groups.push(group.finish(name, &subscribed, &mut readers));
+            series.groups.push(group.finish(model, name, &subscribed, &mut readers));
         }
         for (program, mut consumer) in take(&mut self.consumers) {
             let is_plain = !members.contains(&program) && !consumer.positions.is_empty();
@@ -141,7 +152,7 @@ impl Gatherer {
                 readers.add_work(
                     name,
                     &positions,
-                    consumer.received.totals,
+                    consumer.received.useful.kept(model),
                     None,
                     consumer.reads_committed,
                 );
@@ -150,6 +161,7 @@ impl Gatherer {
         series.lag.extend(share_lags);
         readers.add_useful_work(&series.conditions, &consumers);
         series.strides = readers.strides;
+        series.operations.partition_lag_peaks = readers.peaks;
     }
 
     fn add_operations(&mut self, exact: &mut Exact, series: &mut Series, buckets: Buckets) {

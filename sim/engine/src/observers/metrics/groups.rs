@@ -6,7 +6,7 @@ use broker_core::types::{GroupEpoch, GroupId, MemberId};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand};
 use sim_check::view::{GroupHistory, Reader, Tenure, View};
 
-use super::deliveries::ByTopic;
+use super::deliveries::{ByTopic, Useful, subtract};
 use super::names::Names;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
@@ -26,7 +26,7 @@ struct Gathered {
     retried: Steps,
     given_up: Steps,
     /// The distinct records that were processed, if its members report their work.
-    useful: Option<ByTopic>,
+    useful: Option<Useful>,
     totals: GroupTotals,
     epoch: Option<GroupEpoch>,
     rebalances: Vec<SimTime>,
@@ -81,11 +81,12 @@ impl Groups {
     }
 
     /// The series of all groups. What programs have `received` stands in for work that they do not report.
-    pub fn finish<'a>(
+    pub fn finish(
         mut self,
+        model: View<'_>,
         mut histories: SortedMap<GroupId, GroupHistory>,
         readers: &mut Readers<'_>,
-        received: impl Fn(usize) -> Option<&'a ByTopic>,
+        received: impl Fn(usize) -> Option<ByTopic>,
     ) -> Vec<GroupSeries> {
         for id in histories.keys() {
             self.0.entry(id.clone()).or_default();
@@ -96,19 +97,18 @@ impl Groups {
             let history = histories.remove(&id).unwrap_or_default();
             let positions = Vec::from_iter(history.positions.iter().map(Position::new));
             if let Some(mut useful) = group.useful {
-                let mut undone = ByTopic::new();
-                for (time, topic) in &history.undone {
-                    undone.entry(*topic).or_default().count(*time, 1);
-                }
-                for (topic, undone) in undone {
-                    let total = useful.entry(topic).or_default();
-                    *total = total.combine(&undone, |all, undone| all - undone);
-                }
-                let finished = Steps::sum(useful.values().chain([&group.retried, &group.given_up]));
-                readers.add_work(&name, &positions, useful, Some(finished), history.reads_committed);
+                subtract(&mut useful.totals, history.undone.iter().copied());
+                let finished = Steps::sum(useful.totals.values().chain([&group.retried, &group.given_up]));
+                readers.add_work(
+                    &name,
+                    &positions,
+                    useful.kept(model),
+                    Some(finished),
+                    history.reads_committed,
+                );
             } else {
                 let programs = programs(&history, readers.names);
-                let useful = programs.into_iter().filter_map(&received).flat_map(Clone::clone);
+                let useful = programs.into_iter().filter_map(&received).flatten();
                 readers.add_work(&name, &positions, useful, None, history.reads_committed);
             }
             let reader = if history.reads_committed {
@@ -138,10 +138,10 @@ impl Groups {
 }
 
 /// Counts a record that a consumer group or a share group has just processed for the first time.
-pub(super) fn count_useful(totals: &mut ByTopic, model: View<'_>, now: SimTime, group: &GroupId, ended: &ProcessEnded) {
+pub(super) fn count_useful(useful: &mut Useful, model: View<'_>, now: SimTime, group: &GroupId, ended: &ProcessEnded) {
     let record = &ended.processing;
     if ended.outcome == ProcessOutcome::Processed && !record.uid.is_some_and(|uid| model.has_processed(group, uid)) {
-        totals.entry(record.partition.topic).or_default().count(now, 1);
+        useful.add(model, now, record.partition, record.offset);
     }
 }
 

@@ -1,12 +1,14 @@
 //! Evaluates a scenario's measure on a trial's exact values.
 
+mod left_out;
 mod miss;
+mod on_time;
 mod values;
 
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
-use reports::figures::Recovery;
+use reports::figures::{Recovery, Unfinished};
 use reports::numbers::{decimal, time};
 use reports::record::Measured;
 
@@ -17,7 +19,12 @@ use super::steps::from_seconds;
 use crate::history::SimTime;
 use crate::scenario::measures::{Aggregate, Measure, Quantity, Reading};
 use crate::units::show_duration;
+use left_out::LeftOut;
+pub(crate) use on_time::objective;
 use values::{Figure, Values};
+
+/// A figure that peaks this close to the end of the load may still have been rising.
+const RISING: Duration = Duration::from_secs(5);
 
 /// How long a trial was, and how long it should have been.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +44,9 @@ impl Series {
         let until = measure.end(length.duration);
         let end = Duration::from_nanos(length.end.0);
         let exact = self.exact();
+        if let Some(objective) = objective(measure) {
+            return self.on_time(&exact, measure, &objective, length);
+        }
         let values = self.values(&exact, measure, until, end);
         let figure = values
             .as_ref()
@@ -55,22 +65,16 @@ impl Series {
         };
         let lower_bound_cause = self.lower_bound_cause(measure, until);
         let is_lower_bound = lower_bound_cause.is_some();
-        let is_met = match figure {
+        let mut is_met = match figure {
             _ if !measure.is_bounded() => Some(true),
             Some(figure) if is_lower_bound && measure.below.is_none_or(|below| figure.value < below) => None,
             Some(figure) if is_in_bounds(figure.value) => (!may_change).then_some(true),
             Some(_) => (!may_change || is_final).then_some(false),
             None => (!length.is_cut_off).then_some(false),
         };
-        let (bounds, window) = (measure.bounds(), measure.window());
-        let space = if window.is_empty() { "" } else { " " };
-        let wanted = if measure.is_bounded() {
-            format!(", {bounds} wanted{space}{window}")
-        } else {
-            format!("{space}{window}")
-        };
+        let wanted = wanted(measure);
         let what = measure.to_string();
-        let evidence = match (figure, lower_bound_cause) {
+        let mut evidence = match (figure, lower_bound_cause) {
             (None, _) => format!("{what} was never measured{wanted}"),
             (Some(Figure { value, .. }), Some(cause)) => {
                 format!("{what} was at least {}{wanted}; {cause}", time(value))
@@ -97,6 +101,18 @@ impl Series {
                 }
             }
         };
+        let left_out = self.left_out(&exact, measure, SimTime::after(until.min(end)));
+        if left_out.records() > 0 {
+            evidence += &format!("; it leaves out {}", left_out.text());
+        }
+        if is_met == Some(true)
+            && measure.is_bounded()
+            && let Some((values, figure)) = values.zip(figure)
+            && let Some(doubt) = self.doubt(measure, values, figure, &left_out)
+        {
+            is_met = None;
+            evidence += &doubt;
+        }
         let figure = if is_lower_bound && is_met.is_none() {
             None
         } else {
@@ -105,13 +121,73 @@ impl Series {
         Measured {
             what,
             unit: measure.quantity.unit().to_owned(),
-            bounds,
-            window,
+            bounds: measure.bounds(),
+            window: measure.window(),
             value: figure.map(|figure| figure.value),
             at: figure.and_then(|figure| figure.at),
             is_met,
             evidence,
         }
+    }
+
+    /// Why a figure within its bounds does not show that they were kept, as the end of its evidence.
+    fn doubt(&self, measure: &Measure, values: Values<'_>, figure: Figure, left_out: &LeftOut) -> Option<String> {
+        if let Some(period) = measure.sustained {
+            let last = values.aggregate(Aggregate::Last)?.value;
+            if measure.below.is_some_and(|below| last >= below) || measure.above.is_some_and(|above| last <= above) {
+                let period = show_duration(period);
+                return Some(format!(
+                    "; it was beyond the bound when its period ended, and may have stayed so for {period}"
+                ));
+            }
+        }
+        let below = measure.below?;
+        let peak = values.aggregate(Aggregate::Max).and_then(|peak| peak.at);
+        let could_break = match values {
+            _ if left_out.records() == 0 => false,
+            Values::Times(mut times) => {
+                times.push(Time {
+                    at: SimTime(0),
+                    nanos: u64::MAX,
+                    count: left_out.records(),
+                });
+                let worst = Values::Times(times).figure(measure, false);
+                worst.is_some_and(|worst| worst.value >= below)
+            }
+            _ if measure.quantity == Quantity::Lag => figure.value + left_out.records() as f64 >= below,
+            _ => true,
+        };
+        if could_break {
+            return Some(String::from(", which could have broken the bound"));
+        }
+        let is_rising = peak
+            .zip(self.healed_at)
+            .is_some_and(|(peak, end)| peak + RISING.as_secs_f64() >= end);
+        let is_of_delay = measure.quantity.is_duration() || measure.quantity == Quantity::Lag;
+        if is_rising && is_of_delay && measure.quantity != Quantity::Recovery {
+            return self.open_stall(measure).map(|stall| format!("; {stall}"));
+        }
+        None
+    }
+
+    /// Says that an outage was still going on when the load ended, if a measure's period reaches that far.
+    fn open_stall(&self, measure: &Measure) -> Option<String> {
+        if measure
+            .until
+            .is_some_and(|until| Some(until.as_secs_f64()) < self.healed_at)
+        {
+            return None;
+        }
+        let own = measure.of.as_deref().and_then(|name| self.recoveries_of(name));
+        let recoveries = own.unwrap_or_else(|| self.all_recoveries());
+        let is_cut_short = |recovery: &&Recovery| {
+            matches!(
+                recovery.unfinished,
+                Some(Unfinished::LoadEnded | Unfinished::FaultLasted)
+            )
+        };
+        let advice = recoveries.iter().find(is_cut_short)?.advice()?;
+        Some(format!("records were still late, and {advice}"))
     }
 
     /// The same for a trial that is judged from the wire. That shows retries and dead letters only for share groups.
@@ -184,12 +260,14 @@ impl Series {
         Some(Values::Times(times_in(&times, from, until)))
     }
 
-    /// The gaps that a write ended, and those in which sends failed; none if there were no sends to judge.
+    /// The gaps that a write ended, and those in which sends failed or nothing was committed; none if there were no sends to judge.
     fn gaps(&self, exact: &Exact, topic: Option<&str>) -> Option<Vec<Time>> {
         let mut gaps = self.times.of(Quantity::Gap, topic).unwrap_or_default();
         for (name, sends) in &exact.sends {
             if topic.is_none_or(|topic| topic == name) {
-                for (since, until) in &sends.failed_outages {
+                let stalls = exact.records.stalls.get(name).into_iter().flatten().copied();
+                let failures = sends.failed_outages.iter().map(|(since, until)| (*since, *until));
+                for (since, until) in failures.chain(stalls) {
                     gaps.extend(Time::between(
                         since.seconds().max(self.conditions.warm_up),
                         until.seconds(),
@@ -227,6 +305,17 @@ impl Series {
         }
         times.sort_by_key(|time| time.at);
         is_there.then_some(times)
+    }
+}
+
+/// `, below 100 wanted from 20s`
+fn wanted(measure: &Measure) -> String {
+    let window = measure.window();
+    let space = if window.is_empty() { "" } else { " " };
+    if measure.is_bounded() {
+        format!(", {} wanted{space}{window}", measure.bounds())
+    } else {
+        format!("{space}{window}")
     }
 }
 

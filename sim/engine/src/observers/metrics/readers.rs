@@ -1,8 +1,10 @@
 //! Sums up groups and plain consumers over their partitions, and decides which work is useful.
 
+use std::borrow::Cow;
+
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{TopicId, TopicPartition};
-use reports::record::PartitionLag;
+use reports::record::{LagSeries, PartitionLag};
 use sim_check::view::{Log, Reader};
 
 use super::Conditions;
@@ -42,6 +44,8 @@ pub(super) struct Readers<'a> {
     pub has_all_lags: bool,
     /// See [`super::Series::strides`].
     pub strides: SortedMap<String, u64>,
+    /// The highest lag in each partition and bucket.
+    pub peaks: Vec<LagSeries>,
     /// The partitions of each reader, and the running totals of the distinct records that it processed.
     pub work: Vec<(Vec<TopicPartition>, Vec<TopicTotal>)>,
 }
@@ -81,14 +85,24 @@ impl Readers<'_> {
             let partition = self.names.partition(position.partition);
             by_name.entry(partition).or_default().push(lag);
         }
-        let series = by_name.into_iter().map(|(partition, lags)| PartitionLag {
-            partition: partition.to_string(),
-            records: match lags[..] {
-                [only] => self.buckets.levels(only),
-                _ => self.buckets.levels(&Steps::sum(lags)),
-            },
-        });
-        let series = series.collect();
+        let mut series = Vec::new();
+        for (partition, lags) in by_name {
+            let lag = match lags[..] {
+                [only] => Cow::Borrowed(only),
+                _ => Cow::Owned(Steps::sum(lags)),
+            };
+            if self.buckets.count() > 0 && !self.exact.partition_lags.contains_key(name) {
+                self.peaks.push(LagSeries {
+                    consumer: name.to_owned(),
+                    partition: partition.to_string(),
+                    records: self.buckets.highest(&lag),
+                });
+            }
+            series.push(PartitionLag {
+                partition: partition.to_string(),
+                records: self.buckets.levels(&lag),
+            });
+        }
         let partitions = positions
             .iter()
             .map(|position| self.names.partition(position.partition).to_string());
@@ -126,28 +140,38 @@ impl Readers<'_> {
             .map(|partition| self.names.topic(partition.topic))
             .collect();
         let useful = Vec::from_iter(useful);
-        let mut progress = Vec::new();
-        for position in positions {
-            progress.push(position.offsets.clone());
-            progress.extend(position.finished.cloned());
-        }
+        let unreported = positions.iter().filter(|_| finished.is_none());
+        let positions = Vec::from_iter(unreported.map(|position| (position.partition, position.offsets.clone())));
         self.exact.readers.entry(name.to_owned()).or_insert(Consumption {
             topics,
             finished,
             reads_committed,
             useful: useful.iter().map(|(_, total)| total.clone()).collect(),
-            progress,
+            positions,
         });
         self.work.push((partitions, useful));
     }
 
-    /// Fills in [`Exact::useful`] so that each topic counts once. `consumers` are the programs that read anything.
+    /// Fills in [`Exact::useful`] so that each record counts once. `consumers` are the programs that read anything.
     pub fn add_useful_work(&mut self, conditions: &Conditions, consumers: &SortedSet<usize>) {
-        let sends = &self.exact.sends;
-        let is_for_failures = |topic: &String| {
+        // A retry, a dead letter or an output has counted with its input.
+        let is_derived = |topic: &String| {
             // Only brokers write to the dead-letter topic of a share group, so it has no sends.
-            conditions.failure_topics.contains(topic) || sends.get(topic).is_none_or(|sends| sends.has_only_copies)
+            let Some(sends) = self.exact.sends.get(topic) else {
+                return true;
+            };
+            let mut programs = sends.senders.iter().map(|node| self.names.clients.get(node));
+            let is_from_readers = !conditions.is_from_wire
+                && programs.all(|program| program.is_some_and(|program| consumers.contains(program)));
+            let is_read = self.exact.readers.values().any(|reader| reader.topics.contains(topic));
+            sends.has_only_copies
+                || conditions.failure_topics.contains(topic)
+                || conditions.output_topics.contains(topic)
+                || is_from_readers && !is_read
         };
+        let mut originals = SortedSet::from_iter(self.names.topics.values().map(ToString::to_string));
+        originals.extend(self.exact.written.keys().cloned());
+        originals.retain(|topic| !is_derived(topic));
         // The wire shows fetches, but not what became of their records.
         if conditions.is_from_wire {
             self.work.clear();
@@ -156,7 +180,7 @@ impl Readers<'_> {
         let mut read_topics = SortedSet::new();
         for partition in self.work.iter().flat_map(|(partitions, _)| partitions) {
             let topic = self.names.topic(partition.topic);
-            if !is_for_failures(&topic) {
+            if originals.contains(&topic) {
                 *reader_counts.entry(*partition).or_default() += 1;
                 read_topics.insert(topic);
             }
@@ -166,6 +190,9 @@ impl Readers<'_> {
                 .iter()
                 .filter_map(|partition| Some((partition.topic, *reader_counts.get(partition)?)));
             for (topic, total) in totals {
+                if conditions.output_topics.contains(&self.names.topic(topic)) {
+                    continue;
+                }
                 // A retry topic has no count of its own, and takes the highest of its reader's inputs.
                 if let Some((_, readers)) = counts
                     .clone()
@@ -176,18 +203,11 @@ impl Readers<'_> {
             }
         }
         for (topic, written) in &self.exact.written {
-            if is_for_failures(topic) || read_topics.contains(topic) {
-                continue;
+            // Workers that never got a partition did nothing.
+            let is_for_workers = !conditions.is_from_wire && conditions.input_topics.contains(topic);
+            if originals.contains(topic) && !read_topics.contains(topic) && !is_for_workers {
+                self.exact.useful.push((written.clone(), 1));
             }
-            if !conditions.is_from_wire {
-                let mut programs = sends[topic].senders.iter().map(|node| self.names.clients.get(node));
-                let is_output = programs.all(|program| program.is_some_and(|program| consumers.contains(program)));
-                // An output has counted when its input was processed. Workers that never got a partition did nothing.
-                if is_output || conditions.input_topics.contains(topic) {
-                    continue;
-                }
-            }
-            self.exact.useful.push((written.clone(), 1));
         }
     }
 }

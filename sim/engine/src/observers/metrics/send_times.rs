@@ -37,6 +37,8 @@ pub(crate) struct SendTimes {
     next: Option<(TopicPartition, Timestamp)>,
     /// Each record's timestamp, and when its producer's clock showed that. By uid, from 1.
     timestamps: Vec<(Timestamp, Option<SimTime>)>,
+    /// The same times by topic, for the records that have one.
+    due: SortedMap<TopicName, Vec<(Uid, SimTime)>>,
     /// The timestamps of the records that each program has fetched.
     fetched: BTreeMap<String, BTreeSet<Timestamp>>,
     latest: SortedMap<(NodeId, TopicPartition), Timestamp>,
@@ -82,6 +84,7 @@ impl SendTimes {
             clocks: SortedMap::new(),
             next: None,
             timestamps: Vec::new(),
+            due: SortedMap::new(),
             fetched: BTreeMap::new(),
             latest: SortedMap::new(),
             streams: SortedMap::new(),
@@ -110,8 +113,9 @@ impl SendTimes {
         self.next = Some((partition, timestamp));
     }
 
-    /// The trial's times. Those of `from_requests` stand in for the topics whose timestamps are in doubt.
-    pub fn finish(self, from_requests: Times) -> (Times, Vec<Untimed>) {
+    /// The trial's times. Those of `from_requests` stand in for the topics whose timestamps are in doubt. For
+    /// the other topics, `checks` are told when each record was due.
+    pub fn finish(self, from_requests: Times, checks: &mut impl Observer) -> (Times, Vec<Untimed>) {
         let stamps_in_send = |node: &NodeId| {
             self.libraries
                 .get(node)
@@ -123,6 +127,12 @@ impl SendTimes {
                 .map(|doubt| Untimed { topic, program, doubt })
         }));
         let is_untimed = |topic: &str| untimed.iter().any(|untimed| *untimed.topic.0 == *topic);
+        let timed = self.due.into_iter().filter(|(topic, _)| !is_untimed(&topic.0));
+        let mut due = Vec::from_iter(timed.flat_map(|(_, due)| due));
+        due.sort();
+        for (uid, time) in due {
+            checks.overdue(uid, time);
+        }
         (self.timer.finish().fall_back(from_requests, is_untimed), untimed)
     }
 
@@ -146,6 +156,10 @@ impl SendTimes {
             return;
         };
         stream.has_fresh_record |= now.0 - sent.0 <= LONGEST_LINGER;
+        self.due
+            .entry(record.topic.clone())
+            .or_default()
+            .push((record.uid, sent));
     }
 
     fn program(&self, node: NodeId) -> String {

@@ -1,13 +1,11 @@
-//! How long the sends to each topic wait, and for how long its partitions take no writes.
+//! For how long the partitions of each topic take no writes.
 
-use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicName, TopicPartition};
 use sim_check::view::View;
 
-use super::curve::waiting_since;
 use super::gaps::Gaps;
-use super::steps::{SECOND, Steps};
+use super::steps::SECOND;
 use crate::history::{SendsOk, SentRecord, SimTime, TransactionStep, Uid};
 
 /// Failed sends belong to one outage unless a write, or more idle time than this, lies between them.
@@ -36,12 +34,6 @@ pub(super) struct TopicSends {
     /// Whether it got retries or dead letters, and nothing else.
     pub has_only_copies: bool,
     pub last_sent: SimTime,
-    /// A send that follows failed ones in an outage waits from the start of that outage.
-    pub waits: Waits,
-    /// The records that were sent late, each from when it was due until its ack.
-    pub overdue: Waits,
-    /// The running total of the sends that failed, or ended with an unknown outcome.
-    pub failures: Steps,
     /// The start of each outage in which sends failed, and its last failure.
     pub failed_outages: SortedMap<SimTime, SimTime>,
     /// From when to when the earliest sends waited for the first writes of their partitions.
@@ -65,10 +57,6 @@ struct Outage {
     gaps: Gaps,
 }
 
-/// The start and the end of each wait that was the oldest at some time. Both ascend.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Waits(PackedVec<(SimTime, SimTime)>);
-
 impl Sends {
     pub fn sent(&mut self, time: SimTime, sender: NodeId, record: &SentRecord) {
         if !self.topics.contains_key(&record.topic) {
@@ -87,19 +75,15 @@ impl Sends {
     pub fn acked(&mut self, model: View<'_>, now: SimTime, ok: &SendsOk) {
         // A batch holds its records in the order in which they were sent.
         if let Some(oldest) = ok.uids.iter().find_map(|uid| model.open_send(*uid)) {
-            let topic = self.topic(oldest.topic);
-            topic.written(oldest.sent, now, ok.partition.partition);
-            if oldest.offered < oldest.sent {
-                topic.overdue.add(oldest.offered, now);
-            }
+            self.topic(oldest.topic)
+                .written(oldest.sent, now, ok.partition.partition);
         }
     }
 
     pub fn failed(&mut self, model: View<'_>, now: SimTime, uid: Uid, partition: Option<TopicPartition>) {
         if let Some(send) = model.open_send(uid) {
-            let topic = self.topic(send.topic);
-            topic.failures.count(now, 1);
-            topic.not_written(send.sent, now, partition.map(|id| id.partition));
+            self.topic(send.topic)
+                .not_written(send.sent, now, partition.map(|id| id.partition));
         }
     }
 
@@ -156,7 +140,6 @@ impl TopicSends {
         let is_first = outage.last_write == SimTime(0);
         self.longest_outage = self.longest_outage.max(outage.gaps.written(sent, now));
         let since = outage.end(sent, now).min(self.whole.end(sent, now));
-        self.waits.add(sent.min(since), now);
         let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
         if is_early || self.start_up.is_some_and(|(_, until)| sent <= until) {
             self.started = Some(now);
@@ -186,7 +169,6 @@ impl TopicSends {
         };
         let since = in_partition.min(self.whole.extend(sent, now));
         self.failed_outages.insert(since, now);
-        self.waits.add(sent.min(since), now);
         self.note_outage(since, now);
     }
 
@@ -223,45 +205,12 @@ impl Outage {
     }
 }
 
-impl Waits {
-    /// Adds a wait that ended no earlier than the others.
-    pub fn add(&mut self, from: SimTime, until: SimTime) {
-        if self.0.last().is_some_and(|(start, _)| start >= from) {
-            self.0.truncate(self.0.partition_point(|(start, _)| *start < from));
-        }
-        if self.0.last().is_none_or(|(_, end)| end < until) {
-            self.0.push((from, until));
-        }
-    }
-
-    /// The age of the oldest wait at every moment.
-    pub fn age(&self) -> Steps {
-        let mut age = Steps::default();
-        for (from, until) in self.0.iter() {
-            age.set(from, waiting_since(from));
-            age.set(until, 0);
-        }
-        age
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// When it was sent and when it ended in seconds, its partition, and whether it was written.
     type Ended = (u64, u64, i32, bool);
-
-    #[test]
-    fn a_timeout_does_not_end_the_wait_of_an_outage() {
-        let mut topic = TopicSends::default();
-        topic.not_written(SimTime(SECOND), SimTime(5 * SECOND), Some(PartitionIndex(0)));
-        topic.written(SimTime(6 * SECOND), SimTime(9 * SECOND), PartitionIndex(0));
-        assert_eq!(
-            Vec::from_iter(topic.waits.0.iter()),
-            [(SimTime(SECOND), SimTime(9 * SECOND))]
-        );
-    }
 
     #[test]
     fn an_outage_lasts_while_sends_wait_or_fail_without_a_write() {

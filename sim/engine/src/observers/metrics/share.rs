@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use broker_core::protocol::RecordState;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{RecordCause, RecordsChanged, SharePartitionChange, SharePartitionChanged};
-use broker_core::types::{LeaderEpoch, NodeId, TopicPartition};
+use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use reports::record::{GroupSeries, GroupTotals, LagSeries, ShareSeries};
 use sim_check::view::{Reader, View};
 
 use super::Gatherer;
-use super::deliveries::{ByTopic, Distinct};
+use super::deliveries::{Distinct, Useful};
 use super::groups::count_useful;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
@@ -25,7 +25,7 @@ pub(super) struct ShareGroup {
     reads_committed: bool,
     received: Distinct,
     /// The records that were processed, if its members report their work.
-    useful: Option<ByTopic>,
+    useful: Option<Useful>,
     processed: Steps,
     redelivered: Steps,
     dead_letters: Steps,
@@ -73,7 +73,7 @@ impl Gatherer {
         }
     }
 
-    pub(super) fn share_fact(&mut self, time: SimTime, node: NodeId, fact: &SharePartitionChanged) {
+    pub(super) fn share_fact(&mut self, model: View<'_>, time: SimTime, node: NodeId, fact: &SharePartitionChanged) {
         let group = self.share_groups.entry(fact.group.clone()).or_default();
         if let SharePartitionChange::Loaded {
             leader_epoch,
@@ -95,24 +95,26 @@ impl Gatherer {
         let SharePartitionChange::Records(records) = &fact.change else {
             return;
         };
-        let count = (records.last_offset.0 - records.first_offset.0 + 1) as u64;
+        let end = records.last_offset.next();
+        let count_until = |end: Offset| model.without_probes(fact.partition, records.first_offset..end);
         match records.cause {
             RecordCause::Acquired { .. } => {
                 // The delivery count would miss the deliveries that a former leader never wrote down.
-                let repeated = u64::try_from(delivered_before - records.first_offset.0).unwrap_or(0);
-                group.redelivered.count(time, repeated.min(count));
+                group
+                    .redelivered
+                    .count(time, count_until(end.min(Offset(delivered_before))));
                 if !group.has_history {
                     self.work
                         .entry((Quantity::Consumed, None))
                         .or_default()
-                        .count(time, count);
+                        .count(time, count_until(end));
                 }
             }
-            RecordCause::Accepted if !group.has_history => group.processed.count(time, count),
-            RecordCause::DeadLettered => group.dead_letters.count(time, count),
+            RecordCause::Accepted if !group.has_history => group.processed.count(time, count_until(end)),
+            RecordCause::DeadLettered => group.dead_letters.count(time, count_until(end)),
             RecordCause::Aborted => group.reads_committed = true,
             RecordCause::Gap | RecordCause::Compacted | RecordCause::LogStart => {}
-            _ if records.state == RecordState::Archived => group.dropped.count(time, count),
+            _ if records.state == RecordState::Archived => group.dropped.count(time, count_until(end)),
             _ => {}
         }
     }
@@ -150,7 +152,13 @@ impl ShareGroup {
 
     /// The series that consumer groups have too. The group is behind in all of the `subscribed` partitions that no
     /// leader has loaded for it.
-    pub fn finish(self, name: String, subscribed: &[TopicPartition], readers: &mut Readers<'_>) -> GroupSeries {
+    pub fn finish(
+        self,
+        model: View<'_>,
+        name: String,
+        subscribed: &[TopicPartition],
+        readers: &mut Readers<'_>,
+    ) -> GroupSeries {
         let log_start = Steps::default();
         let mut positions = Vec::from_iter(self.partitions.iter().map(|(id, partition)| Position {
             partition: *id,
@@ -178,11 +186,11 @@ impl ShareGroup {
         let finished = self
             .useful
             .as_ref()
-            .map(|useful| Steps::sum(useful.values().chain([&given_up])));
+            .map(|useful| Steps::sum(useful.totals.values().chain([&given_up])));
         readers.add_work(
             &name,
             &positions,
-            self.useful.unwrap_or(self.received.totals),
+            self.useful.unwrap_or(self.received.useful).kept(model),
             finished,
             self.reads_committed,
         );

@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
-use sim_check::Checks;
+use sim_check::{Checks, Finish};
 
 use super::{Conditions, Gatherer, Series, Stopwatch, Times};
 use crate::history::{At, Entry, Link, Observer, SimTime, Traffic, What};
@@ -36,7 +36,7 @@ impl Metrics {
     pub fn new(bucket: Duration, clients: SortedMap<NodeId, String>) -> Metrics {
         Metrics {
             gatherer: Gatherer::new(bucket, clients),
-            model: Checks::without_rules(),
+            model: Checks::without_rules().with_records(|wanted| (wanted.delays, wanted.sends) = (true, true)),
         }
     }
 
@@ -57,8 +57,16 @@ impl Metrics {
     /// The series of a trial that ended at `end`, which is not before its last event, and had these times.
     #[must_use]
     pub fn finish(self, end: SimTime, times: Times) -> Series {
-        self.gatherer
-            .finish(self.model.view(), Conditions::default(), end, times)
+        let mut series = self
+            .gatherer
+            .finish(self.model.view(), Conditions::default(), end, times);
+        let mut judged = self.model.finish(Finish {
+            settled: true,
+            cut_off: None,
+            logs: &SortedSet::new(),
+        });
+        series.add_records(&mut judged.records);
+        series
     }
 }
 

@@ -10,7 +10,7 @@ use super::bounds::bounds;
 use super::unenforced::{Guests, has_keys, why_unenforced};
 use super::{Judgement, Outcome};
 use crate::nemesis;
-use crate::scenario::measures::Quantity::{self, EndToEndLatency, Pause, ProcessedLatency, Unowned};
+use crate::scenario::measures::Quantity;
 use crate::scenario::places::input_name;
 use crate::scenario::{Measure, Scenario};
 use crate::verdict::{Check, Finding, Ruling, Unit};
@@ -218,35 +218,15 @@ impl Trial<'_> {
                 let reason = "over a tenth of that work was repeated or aborted; use `at_least` with `processed`";
                 is_inflated.then(|| reason.to_owned())
             }
-            EndToEndLatency | ProcessedLatency | Pause | Unowned if measure.below.is_some() => {
-                let reader = self.reader_with_backlog(measure)?;
-                Some(format!("records were still waiting for {reader} when the trial ended"))
+            Quantity::Unowned if measure.below.is_some() => {
+                let mut groups = self.outcome.details.account.groups.iter();
+                let (name, _) = groups.find(|(name, group)| {
+                    group.remaining.records > 0 && measure.of.as_ref().is_none_or(|subject| subject == *name)
+                })?;
+                Some(format!("records were still waiting for {name} when the trial ended"))
             }
             _ => None,
         }
-    }
-
-    /// A group, or plain consumers, that a measure is about and that had records left.
-    fn reader_with_backlog(&self, measure: &Measure) -> Option<&String> {
-        let is_measured = |name: &String| measure.of.as_ref().is_none_or(|subject| subject == name);
-        let mut readers = Vec::new();
-        for workers in &self.scenario.workers {
-            if [&workers.name, &workers.group]
-                .into_iter()
-                .chain(&workers.topics)
-                .any(is_measured)
-            {
-                readers.push(&workers.group);
-            }
-        }
-        for consumers in &self.scenario.consumers {
-            if measure.quantity == EndToEndLatency && (is_measured(&consumers.name) || is_measured(&consumers.topic)) {
-                readers.push(&consumers.name);
-            }
-        }
-        let groups = &self.outcome.details.account.groups;
-        let has_backlog = |name: &&String| groups.get(*name).is_some_and(|group| group.remaining.records > 0);
-        readers.into_iter().find(has_backlog)
     }
 
     fn if_decided(&self, requirement: Requirement) -> Requirement {

@@ -81,7 +81,7 @@ impl Judge<'_> {
             );
         }
         let period = measure.end(duration).saturating_sub(measure.from);
-        if measure.sustained.is_some_and(|sustained| sustained >= period) {
+        if measure.within().is_none() && measure.sustained.is_some_and(|sustained| sustained >= period) {
             self.add(
                 &format!("{path}.for"),
                 format!(

@@ -122,7 +122,11 @@ impl<'a> Lateness<'a> {
             let mut seen = Vec::from_iter(periods.iter().map(share));
             seen.sort_by(f64::total_cmp);
             let median = seen.get(seen.len().saturating_sub(1) / 2).copied().unwrap_or(0.0);
-            let stated = if *fate == Fate::Retried { self.failure_share } else { 0.0 };
+            let stated = if *fate == Fate::Retried {
+                self.failure_share
+            } else {
+                0.0
+            };
             shares.insert(*fate, median.max(stated));
         }
         Usual {
@@ -188,7 +192,13 @@ impl<'a> Lateness<'a> {
                 until: run.until.max(tally.until),
                 ..run
             };
-            let new = extend(Run { first: second, ..Run::default() }, second);
+            let new = extend(
+                Run {
+                    first: second,
+                    ..Run::default()
+                },
+                second,
+            );
             let best = runs.last_mut().filter(|best| second - best.last <= LULL.as_secs());
             match best.zip(open.map(|run| extend(run, run.last + 1))) {
                 Some((best, run)) if excess(&run) >= excess(&new) => {
@@ -210,7 +220,9 @@ impl<'a> Lateness<'a> {
     /// When records were done again after a run of setbacks.
     fn resumed(&self, run: &Run) -> SimTime {
         let seconds = run.last..self.delays.seconds.len() as u64;
-        let next = seconds.into_iter().find(|second| self.attempted(*second..second + 1) > 0);
+        let next = seconds
+            .into_iter()
+            .find(|second| self.attempted(*second..second + 1) > 0);
         let resumed = next.map_or(self.load_end, |second| SimTime(second * SECOND));
         resumed.max(run.until).min(self.end)
     }

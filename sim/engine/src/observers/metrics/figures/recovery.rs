@@ -1,12 +1,15 @@
-//! How long after each fault the backlogs were back to normal.
+//! How long after each fault records were on time again.
 
+use core::ops::Range;
 use core::time::Duration;
 
+use broker_core::sorted::SortedSet;
 use reports::figures::{Recovery, Unfinished};
 use reports::record::FaultBand;
+use sim_check::delays::Delays;
 
-use super::Trial;
-use super::backlog::Backlog;
+use super::lateness::{LULL, Lateness, PERIOD, Usual};
+use super::{Lag, Trial};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::{Curve, Side};
 use crate::observers::metrics::rounded;
@@ -15,33 +18,136 @@ use crate::scenario::measures::Quantity;
 
 /// Faults that begin within this time share their effects, which take a while to show.
 const TOGETHER: Duration = Duration::from_secs(5);
-/// A rise that begins later than this after a fault has ended has another cause.
+/// Records that become late longer than this after a fault has ended have another cause.
 pub(super) const AFTERMATH: Duration = Duration::from_secs(15);
-/// While a fault holds, a shorter calm may be only the time between two sends that fail.
-const LULL: Duration = Duration::from_secs(2);
+
+/// The records of one topic, for its producers or for one reader.
+struct Stream<'a> {
+    delays: &'a Delays,
+    /// Waits count from the end of start-up.
+    started: SimTime,
+    /// When the producers that feed it reached their `stop`, if they did.
+    stopped: Option<SimTime>,
+    failure_share: f64,
+    is_overloaded: bool,
+}
 
 impl Trial<'_> {
-    /// The recovery of these backlogs from each fault.
-    pub(super) fn recoveries(&self, backlogs: &[&Backlog<'_>]) -> Vec<Recovery> {
-        let mut recoveries = Vec::new();
-        if self.exact.first_rise(Quantity::Sent).is_none() {
-            return recoveries;
+    /// The recovery of a reader from each fault. It includes the sends to its topics, and the groups that feed them.
+    pub(super) fn recoveries_of(&self, name: &str) -> Vec<Recovery> {
+        let mut readers = self.feeders(name, false);
+        readers.insert(name);
+        let mut topics = SortedSet::new();
+        for reader in readers.iter() {
+            topics.extend(self.exact.topics_of(reader));
         }
-        for fault in &self.series.conditions.faults {
-            let until = self.end_of_effects(fault);
-            // Clients shut down after the load. What rises then counts only for those that were still in trouble.
-            let under_load = until.min(self.load_end.max(from_seconds(fault.from) + TOGETHER));
-            let mut recovery = self.recovery(fault, under_load, backlogs);
-            if !recovery.is_recovered && under_load < until {
-                recovery.seconds = recovery.seconds.max(self.recovery(fault, until, backlogs).seconds);
+        self.recoveries(readers.iter().copied(), topics.iter().copied())
+    }
+
+    /// The recovery of all readers and all topics from each fault.
+    pub(super) fn all_recoveries(&self) -> Vec<Recovery> {
+        let records = &self.exact.records;
+        self.recoveries(
+            records.readers.keys().map(String::as_str),
+            records.topics.keys().map(String::as_str),
+        )
+    }
+
+    /// The groups whose outputs reach a reader, directly or not.
+    pub(super) fn feeders(&self, name: &str, only_one_to_one: bool) -> SortedSet<&str> {
+        let mut feeders = SortedSet::new();
+        let mut topics = self.exact.topics_of(name);
+        while let Some(topic) = topics.pop() {
+            for output in &self.series.conditions.outputs {
+                if output.topic == topic
+                    && output.group != name
+                    && (output.is_one_to_one || !only_one_to_one)
+                    && feeders.insert(output.group.as_str())
+                {
+                    topics.extend(self.exact.topics_of(&output.group));
+                }
             }
-            recoveries.push(recovery);
+        }
+        feeders
+    }
+
+    fn recoveries<'n>(
+        &self,
+        readers: impl Iterator<Item = &'n str>,
+        topics: impl Iterator<Item = &'n str>,
+    ) -> Vec<Recovery> {
+        let faults = &self.series.conditions.faults;
+        if faults.is_empty() || self.exact.first_rise(Quantity::Sent).is_none() {
+            return Vec::new();
+        }
+        let records = &self.exact.records;
+        let mut streams = Vec::new();
+        for topic in topics {
+            let sends = self.exact.sends.get(topic);
+            let started = sends.and_then(|sends| sends.started).unwrap_or_default();
+            streams.extend(records.topics.get(topic).map(|delays| Stream {
+                delays,
+                started: started.min(self.calm_end),
+                stopped: self.topic_stopped(topic),
+                failure_share: 0.0,
+                is_overloaded: false,
+            }));
+        }
+        streams.extend(self.exact.commit_gaps.iter().map(|delays| Stream {
+            delays,
+            started: SimTime(0),
+            stopped: None,
+            failure_share: 0.0,
+            is_overloaded: false,
+        }));
+        for name in readers {
+            let lag = self.lag(name);
+            let started = lag.as_ref().map_or(SimTime(0), |lag| lag.started);
+            for (topic, delays) in records.readers.get(name).into_iter().flat_map(|reader| &reader.delays) {
+                streams.push(Stream {
+                    delays,
+                    started: started.max(self.late_start(name).unwrap_or_default()),
+                    stopped: self.topic_stopped(topic),
+                    failure_share: self.series.conditions.failure_shares.get(name).copied().unwrap_or(0.0),
+                    is_overloaded: lag.as_ref().is_some_and(|lag| lag.is_overloaded),
+                });
+            }
+        }
+        let harmless = |fault: &FaultBand| Recovery::new(&fault.name, rounded(fault.from), 0.0, true);
+        let mut recoveries = Vec::from_iter(faults.iter().map(harmless));
+        for stream in &streams {
+            self.add_stream(stream, &mut recoveries);
         }
         recoveries
     }
 
-    /// Until when a rise belongs to a fault.
-    fn end_of_effects(&self, fault: &FaultBand) -> SimTime {
+    /// Lengthens each recovery to that of one stream.
+    fn add_stream(&self, stream: &Stream<'_>, recoveries: &mut [Recovery]) {
+        let load = stream.started..stream.stopped.unwrap_or(self.load_end);
+        let lateness = Lateness::new(stream.delays, load, self.exact.end, stream.failure_share);
+        // What was usual before the latest outage, and when that ended.
+        let mut outage: Option<(Usual, SimTime)> = None;
+        for (fault, recovery) in self.series.conditions.faults.iter().zip(recoveries) {
+            let began = from_seconds(fault.from);
+            let mut usual = lateness.usual(began);
+            if let Some((earlier, _)) = outage.as_ref().filter(|(_, ended)| *ended + PERIOD > began) {
+                usual.tighten(earlier);
+            }
+            let latest = self.latest_onset(fault, usual.limit);
+            let is_its_own = |episode: &Range<SimTime>| episode.start <= latest;
+            let Some(last) = lateness.episodes(began, &usual).into_iter().rfind(is_its_own) else {
+                continue;
+            };
+            recovery.seconds = recovery.seconds.max(rounded(last.end.since(began).as_secs_f64()));
+            recovery.unfinished = recovery.unfinished.max(self.unfinished(fault, stream, last.end));
+            recovery.is_recovered = recovery.unfinished.is_none();
+            outage = Some((usual, last.end));
+        }
+    }
+
+    /// The latest time at which the first record of an episode may have been due, for that to belong to a fault.
+    /// Records that become late only after the next fault has begun belong to that one.
+    fn latest_onset(&self, fault: &FaultBand, limit: Duration) -> SimTime {
         let began = from_seconds(fault.from);
         let mut ended = from_seconds(fault.to).max(began);
         // A reassignment is requested in an instant, and lasts until its replicas are in sync.
@@ -52,54 +158,51 @@ impl Trial<'_> {
                 }
             }
         }
-        let starts = self.series.conditions.faults.iter().map(|next| from_seconds(next.from));
-        let later = starts.filter(|start| *start >= began + TOGETHER);
-        // The next fault's own instant is not part of it.
-        later
-            .map(|start| SimTime(start.0 - 1))
-            .fold(ended + AFTERMATH, SimTime::min)
-            .min(self.exact.end)
+        let mut starts = self.series.conditions.faults.iter().map(|next| from_seconds(next.from));
+        let next = starts.find(|start| *start >= began + TOGETHER);
+        let before_next = next.map(|start| SimTime(start.0.saturating_sub(SimTime::after(limit).0)).max(began));
+        before_next.into_iter().fold(ended + AFTERMATH, SimTime::min)
     }
 
-    /// The recovery from the rises that show between a fault's start and `until`.
-    fn recovery(&self, fault: &FaultBand, until: SimTime, backlogs: &[&Backlog<'_>]) -> Recovery {
-        let began = from_seconds(fault.from);
-        let mut recovered = began;
-        let mut unfinished = None;
-        for backlog in backlogs {
-            let Some(drained) = backlog.drained(began, until, self.exact.end) else {
-                continue;
-            };
-            unfinished = unfinished.max(self.unfinished(fault, backlog, drained));
-            // Lag that never drained may only have lacked a new record to commit, so idle time proves nothing.
-            let last_activity = backlog.last_changed().max(self.load_end);
-            recovered = recovered.max(drained.min(last_activity));
-        }
-        let seconds = rounded(recovered.since(began).as_secs_f64());
-        let mut recovery = Recovery::new(&fault.name, rounded(fault.from), seconds, unfinished.is_none());
-        recovery.unfinished = unfinished;
-        recovery
-    }
-
-    /// Why `drained` is only a lower bound, if it is: any backlog drains once its load has ended.
-    fn unfinished(&self, fault: &FaultBand, backlog: &Backlog<'_>, drained: SimTime) -> Option<Unfinished> {
-        let began = from_seconds(fault.from);
-        let has_lasted = from_seconds(fault.to) >= self.load_end && drained + LULL >= self.load_end;
-        let has_stopped = backlog.stopped.is_some_and(|stop| began < stop && stop < drained);
-        if drained < self.load_end && !has_lasted && !has_stopped {
+    /// Why `recovered` is only a lower bound, if it is: any backlog drains once its load has ended.
+    fn unfinished(&self, fault: &FaultBand, stream: &Stream<'_>, recovered: SimTime) -> Option<Unfinished> {
+        let fault_end = from_seconds(fault.to);
+        let outlasts = |end: SimTime| recovered >= end || fault_end >= end && recovered + LULL >= end;
+        let has_stopped = stream
+            .stopped
+            .is_some_and(|stop| from_seconds(fault.from) < stop && outlasts(stop));
+        if !outlasts(self.load_end) && !has_stopped {
             None
-        } else if backlog.is_overloaded {
+        } else if stream.is_overloaded {
             Some(Unfinished::Overloaded)
         } else if self.series.healed_at.is_none() {
             Some(Unfinished::CutOff)
         } else if self.series.conditions.has_lasting_nemesis && !has_stopped {
             Some(Unfinished::NemesisLasted)
-        } else if has_lasted {
+        } else if fault_end >= self.load_end && outlasts(self.load_end) {
             Some(Unfinished::FaultLasted)
         } else if has_stopped {
             Some(Unfinished::ProducersStopped)
         } else {
             Some(Unfinished::LoadEnded)
         }
+    }
+
+    /// When the last producer of a group's topics reached its `stop`, if all of them did.
+    pub(super) fn producers_stopped(&self, lag: &Lag<'_>) -> Option<SimTime> {
+        let topics = &lag.consumption?.topics;
+        if !topics.is_disjoint(&self.series.conditions.loaded_topics) {
+            return None;
+        }
+        topics.iter().filter_map(|topic| self.topic_stopped(topic)).max()
+    }
+
+    fn topic_stopped(&self, topic: &str) -> Option<SimTime> {
+        let last_sent = self.exact.sends.get(topic)?.last_sent;
+        self.series
+            .conditions
+            .stopped_topics
+            .contains(topic)
+            .then_some(last_sent.min(self.load_end))
     }
 }

@@ -28,7 +28,7 @@ impl Trial<'_> {
     }
 
     /// The `start` of a group's first readers, if it is late.
-    fn late_start(&self, name: &str) -> Option<SimTime> {
+    pub(super) fn late_start(&self, name: &str) -> Option<SimTime> {
         let conditions = &self.series.conditions;
         let starts = conditions.worker_starts.iter().chain(&conditions.consumer_starts);
         let own_starts = starts.filter(|(reader, _)| reader == name).map(|(_, start)| *start);

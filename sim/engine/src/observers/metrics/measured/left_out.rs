@@ -1,0 +1,76 @@
+//! The records that a measure of time leaves out, because they never got as far as the event that it times.
+
+use std::collections::BTreeMap;
+
+use reports::numbers::thousands;
+use sim_check::delays::{Delays, Fate, Setback};
+
+use crate::history::SimTime;
+use crate::observers::metrics::Series;
+use crate::observers::metrics::exact::Exact;
+use crate::observers::metrics::steps::from_seconds;
+use crate::runner::records::fate_name;
+use crate::scenario::measures::{Measure, Quantity};
+
+/// How many records had each fate.
+#[derive(Default)]
+pub(super) struct LeftOut(BTreeMap<Fate, u64>);
+
+impl LeftOut {
+    pub fn records(&self) -> u64 {
+        self.0.values().sum()
+    }
+
+    /// `599 failed, 3 skipped`
+    pub fn text(&self) -> String {
+        let part = |(fate, records): (&Fate, &u64)| format!("{} {}", thousands(*records), fate_name(*fate));
+        Vec::from_iter(self.0.iter().map(part)).join(", ")
+    }
+}
+
+impl Series {
+    /// The records that were due in a measure's period, or were still waiting in it, and that it has no value for.
+    pub(super) fn left_out(&self, exact: &Exact, measure: &Measure, until: SimTime) -> LeftOut {
+        let from = SimTime::after(measure.from).max(from_seconds(self.conditions.warm_up));
+        let mut left_out = LeftOut::default();
+        let mut add = |delays: &Delays, is_left_out: &dyn Fn(&Setback) -> bool| {
+            for setback in delays.unfinished().filter(is_left_out) {
+                if setback.due <= until && (setback.due >= from || setback.fate.is_open()) {
+                    *left_out.0.entry(setback.fate).or_default() += setback.records;
+                }
+            }
+        };
+        let is_named = |name: &str| measure.of.as_ref().is_none_or(|of| of == name);
+        if measure.quantity == Quantity::PublishLatency {
+            for (topic, delays) in &exact.records.topics {
+                add(delays, &|setback| {
+                    let program = setback.sender.and_then(|node| exact.programs.get(&node));
+                    matches!(setback.fate, Fate::Failed | Fate::Lost | Fate::Pending)
+                        && (is_named(topic) || program.is_some_and(|program| is_named(program)))
+                });
+            }
+            return left_out;
+        }
+        for (name, reader) in &exact.records.readers {
+            let workers = Vec::from_iter(self.conditions.worker_groups.iter().filter(|(_, group)| group == name));
+            let is_subject = is_named(name) || workers.iter().any(|(workers, _)| is_named(workers));
+            let processes = exact.readers.get(name).is_some_and(|reader| reader.finished.is_some());
+            for (_, delays) in reader.delays.iter().filter(|(topic, _)| is_subject || is_named(topic)) {
+                let is_unread = |setback: &Setback| setback.attempted.is_none();
+                let has_vanished = |setback: &Setback| matches!(setback.fate, Fate::Lost | Fate::Skipped);
+                match measure.quantity {
+                    Quantity::Lag | Quantity::TimeLag if is_subject => {
+                        add(delays, &|setback| is_unread(setback) && has_vanished(setback));
+                    }
+                    // Records that such a reader has not committed may well have been delivered.
+                    Quantity::EndToEndLatency if exact.unreported.contains(name) => add(delays, &has_vanished),
+                    Quantity::EndToEndLatency => add(delays, &is_unread),
+                    Quantity::Pause if processes => add(delays, &is_unread),
+                    Quantity::ProcessedLatency if processes => add(delays, &|_| true),
+                    _ => {}
+                }
+            }
+        }
+        left_out
+    }
+}
