@@ -31,7 +31,7 @@ struct Rows<'a> {
 /// topic or group.
 pub(super) fn is_partial(baseline: &SummaryRow, run: &SummaryRow) -> bool {
     let has_counts = !baseline.details.account.is_empty() || !run.details.account.is_empty();
-    has_counts && Format::of(baseline).min(Format::of(run)) < Format::V0_11
+    has_counts && Format::of(baseline).min(Format::of(run)) < Format::V0_12
         || !Rows::new(baseline, run).vanished().is_empty()
         || Quantity::all(baseline, run)
             .iter()
@@ -172,20 +172,36 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    /// Whether the same trial can have another value in an older format. Lag was corrected in 0.10.0 and 0.11.0, and
-    /// latency runs across retry topics since 0.11.0.
+    /// Whether the same trial can have another value in the older format.
     fn was_corrected(&self, kind: &Kind) -> bool {
+        let (oldest, _) = self.oldest;
         let has_retries = self.baseline.groups.retried + self.run.groups.retried > 0;
+        let trials = || {
+            self.sides()
+                .into_iter()
+                .flat_map(|(row, _)| row.details.figures.trials())
+        };
+        // The figures of a single topic cannot involve a pipeline.
+        let may_have_stages = trials().any(|trial| trial.topics.len() > 1);
+        let has = |count| {
+            self.sides()
+                .iter()
+                .any(|(row, _)| row.details.account.sum(count).records > 0)
+        };
+        // Lag was corrected in 0.10.0 and 0.11.0, and latency runs across retry topics since 0.11.0.
+        let is_before_0_11 = oldest < Format::V0_11;
+        let is_other_latency = may_have_stages || is_before_0_11 && has_retries;
         match kind {
-            Kind::Figure(Figure::PeakLag) => true,
-            Kind::Latency(span) => has_retries && !matches!(span, Span::Publish | Span::RequestToAck),
+            Kind::Figure(Figure::Recovery) | Kind::NotRecovered | Kind::Outage => true,
+            Kind::Figure(Figure::Throughput) => may_have_stages || has(Count::Aborted),
+            Kind::Records(Count::Repeated) => trials().any(|trial| trial.has_ambiguous_calls),
+            Kind::Figure(Figure::PeakLag) => is_before_0_11,
+            Kind::Latency(span) => is_other_latency && !matches!(span, Span::Publish | Span::RequestToAck),
             Kind::Measure { name, is_time } => {
-                let mut trials = self
-                    .sides()
-                    .into_iter()
-                    .flat_map(|(row, _)| row.details.figures.trials());
-                let is_lag = trials.any(|trial| trial.measures.get(name).is_some_and(|measure| measure.is_lag));
-                is_lag || (has_retries && *is_time)
+                let is_lag = trials().any(|trial| trial.measures.get(name).is_some_and(|measure| measure.is_lag));
+                let is_redefined =
+                    trials().any(|trial| trial.measures.get(name).is_some_and(|measure| measure.definition > 0));
+                is_redefined || is_lag && is_before_0_11 || *is_time && is_other_latency
             }
             _ => false,
         }

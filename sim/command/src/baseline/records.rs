@@ -12,6 +12,8 @@ pub(super) enum Format {
     V0_10,
     /// Also the other counts, and the figures of each topic and group.
     V0_11,
+    /// The same, with recovery and throughput taken from each record's delay and fate.
+    V0_12,
 }
 
 const COUNTS_OF_0_10: [Count; 7] = [
@@ -31,8 +33,10 @@ impl Format {
             Format::V0_9
         } else if trials.iter().all(|one| one.topics.is_empty() && one.groups.is_empty()) {
             Format::V0_10
-        } else {
+        } else if trials.iter().any(|one| one.definitions == 0) {
             Format::V0_11
+        } else {
+            Format::V0_12
         }
     }
 
@@ -50,6 +54,7 @@ impl Format {
             Format::V0_9 => "0.9.0",
             Format::V0_10 => "0.10.0",
             Format::V0_11 => "0.11.0",
+            Format::V0_12 => "0.12.0",
         }
     }
 }
