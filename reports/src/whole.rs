@@ -1,7 +1,7 @@
 //! Files that are there whole or not at all.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 /// Writes `bytes` to `path`: a reader finds the old file, or the new one, never a part of it, even if this process
@@ -10,13 +10,22 @@ use std::path::Path;
 /// # Errors
 /// Whatever the file system says; `path` is then as it was.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_with(path, |out| out.write_all(bytes))
+}
+
+/// The same for contents that `fill` writes piece by piece.
+///
+/// # Errors
+/// Those of `fill`, and of the file system.
+#[doc(hidden)]
+pub fn write_with(path: &Path, fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> io::Result<()> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     // The process id keeps two commands that write to one folder apart.
     let mut neighbour = std::ffi::OsString::from(".");
     neighbour.push(name);
     neighbour.push(format!(".{}.part", std::process::id()));
     let neighbour = path.with_file_name(neighbour);
-    let result = write_synced(&neighbour, bytes).and_then(|()| fs::rename(&neighbour, path));
+    let result = write_synced(&neighbour, fill).and_then(|()| fs::rename(&neighbour, path));
     if result.is_err() {
         // The first error is the one to report; a neighbour that cannot be removed either harms nobody.
         let _ = fs::remove_file(&neighbour);
@@ -25,10 +34,10 @@ pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// The sync comes before the rename, or a power loss could leave the new name with none of its bytes.
-fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = File::create(path)?;
-    file.write_all(bytes)?;
-    file.sync_all()
+fn write_synced(path: &Path, fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> io::Result<()> {
+    let mut out = BufWriter::new(File::create(path)?);
+    fill(&mut out)?;
+    out.into_inner()?.sync_all()
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ mod doctor;
 mod drill;
 mod exit;
 mod explain;
+mod export;
 mod filter;
 mod folder;
 mod grid;

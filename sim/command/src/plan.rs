@@ -158,6 +158,9 @@ pub enum PlanError {
         /// The way out.
         hint: String,
     },
+    /// `--records` cannot export this trial.
+    #[error("{0}")]
+    Export(#[from] crate::export::ExportError),
     /// The place of the results takes no files.
     #[error("failed to {0}")]
     Place(#[from] KeepError),
@@ -194,6 +197,7 @@ impl PlanError {
             | PlanError::RecordedInRealTime
             | PlanError::Host(_)
             | PlanError::Recording(_)
+            | PlanError::Export(_)
             | PlanError::Place(_) => Exit::Usage,
         }
     }
@@ -205,6 +209,7 @@ impl PlanError {
             PlanError::Scenario(error) => return error.render(fancy),
             PlanError::Override(error) => error.hint(),
             PlanError::Grid(error) => error.hint().to_owned(),
+            PlanError::Export(error) => error.hint().to_owned(),
             PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),

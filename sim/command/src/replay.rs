@@ -1,13 +1,14 @@
 //! `trial replay`: one trial again, and what happened in it.
 
 use std::io::{self, BufWriter, Write};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use reports::escape::terminal;
 use reports::record::{self, RunRecord};
 use sim_engine::follow::{FollowError, Followed, Window, journey_lines, with_trace};
 use sim_engine::load::files::Loaded;
 use sim_engine::observers::journey::RecordSelector;
+use sim_engine::runner::records::RecordTable;
 use sim_engine::runner::{Outcome, Wanted, follow};
 use sim_engine::sweep::executor::{Executor, Finished};
 use sim_engine::sweep::identity;
@@ -27,6 +28,7 @@ use sim_world::traced::Line;
 use super::Host;
 use super::args::ReplayArgs;
 use super::exit::Exit;
+use super::export;
 use super::line::TrialLine;
 use super::nearby::Nearby;
 use super::plan::{PlanError, threads};
@@ -64,6 +66,9 @@ fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exi
     if let Some(out) = &args.out {
         Store::at(out).prepare()?;
     }
+    if let Some(file) = &args.records {
+        export::check(&loaded.scenario.case(seed), file)?;
+    }
     let recording = recording.as_ref();
     let programs = args.exec.then(VirtualTime::new).transpose()?;
     let programs = programs.map(|programs| programs.rerunning(if args.verify { Rerun::All } else { Rerun::None }));
@@ -78,6 +83,7 @@ fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exi
         loaded,
         seed,
         recording,
+        records: OnceLock::new(),
     };
     Ok(replay.run(voice))
 }
@@ -101,6 +107,8 @@ struct Replay<'a> {
     seed: u64,
     /// What the real clients did, if the trial had any.
     recording: Option<&'a Recording>,
+    /// What `--records` writes.
+    records: OnceLock<RecordTable>,
 }
 
 impl Replay<'_> {
@@ -194,7 +202,11 @@ impl Replay<'_> {
             nearby: nearby.as_ref(),
             stored_digest: stored.as_ref().map(|stored| &*stored.digest),
         });
-        let mut exit = self.report(&scenario, &finished, nearby.as_ref(), voice);
+        let exported = match self.args.records.as_ref().zip(self.records.get()) {
+            Some((file, table)) => export::write(table, file, voice),
+            None => Exit::AsExpected,
+        };
+        let mut exit = exported.or_worse(self.report(&scenario, &finished, nearby.as_ref(), voice));
         if let Some(stored) = &stored {
             voice.report(recorded::another_trial(stored, outcome));
         }
@@ -253,6 +265,7 @@ impl Replay<'_> {
                 record: true,
                 timeline: self.args.out.is_some(),
                 trace,
+                records: self.args.records.as_ref().map(|_| &self.records),
                 gauge: Some(gauge),
                 ..Wanted::default()
             };

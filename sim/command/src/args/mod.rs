@@ -510,6 +510,10 @@ pub struct ReplayArgs {
     /// (`uid:3025`)
     #[arg(long, value_name = "WHAT")]
     pub follow: Option<String>,
+    /// Write a CSV file with one row for each record and group: its times, its fate and the cause. The trial may have
+    /// up to 1,000,000 records
+    #[arg(long, value_name = "FILE", conflicts_with = "until")]
+    pub records: Option<PathBuf>,
     /// Abort the trial as inconclusive after this much real time, such as `10m` [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub wall_limit: Option<Duration>,
