@@ -74,6 +74,10 @@ const THROUGHPUT: Family = (
     "throughput_records_per_second",
     "Mean rate of committed records under load.",
 );
+const USEFUL_THROUGHPUT: Family = (
+    "useful_throughput_records_per_second",
+    "The throughput that Trial prints.",
+);
 const PEAK_LAG: Family = ("peak_lag_records", "Highest lag of any group after start-up.");
 const RECOVERY: Family = ("recovery_seconds", "Time from the start of a fault to recovery.");
 
@@ -225,6 +229,7 @@ impl Writer<'_> {
         };
         let at_end = |value: f64| (record.sim_seconds.ceil(), value);
         self.write(THROUGHPUT, &[], figures.throughput.map(at_end));
+        self.write(USEFUL_THROUGHPUT, &[], figures.useful_throughput.map(at_end));
         self.write(PEAK_LAG, &[], figures.peak_lag.map(|records| at_end(records as f64)));
         for (index, recovery) in figures.recoveries.iter().enumerate() {
             let labels: [(&str, &str); 3] = [

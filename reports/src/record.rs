@@ -454,6 +454,14 @@ pub enum Invalid {
 }
 
 impl RunRecord {
+    /// The widest known gap between a partition's high watermark and its last stable offset, in each bucket.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stable_gaps(&self, series: &StableSeries) -> Vec<u64> {
+        let peaks = self.operations.stable_gap_peaks.get(&series.partition);
+        peaks.cloned().unwrap_or_else(|| series.gaps().collect())
+    }
+
     /// The headline throughput in each bucket. Older records have only what was committed.
     #[must_use]
     pub fn useful_throughput(&self) -> &[f64] {
@@ -540,10 +548,16 @@ impl RunRecord {
             same("offered".to_owned(), self.operations.offered.len())?;
             proper("offered", *rate)?;
         }
-        for (lowest, highest) in &self.operations.useful_range {
-            same("useful_range".to_owned(), self.operations.useful_range.len())?;
-            proper("useful_range", *lowest)?;
-            proper("useful_range", *highest)?;
+        for (partition, gaps) in &self.operations.stable_gap_peaks {
+            same(format!("stable_gap_peaks of {partition}"), gaps.len())?;
+        }
+        let (useful, processed) = (&self.operations.useful_range, &self.operations.processed_range);
+        for (name, range) in [("useful_range", useful), ("processed_range", processed)] {
+            for (lowest, highest) in range {
+                same(name.to_owned(), range.len())?;
+                proper(name, *lowest)?;
+                proper(name, *highest)?;
+            }
         }
         for lag in &self.lag {
             same(

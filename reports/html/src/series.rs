@@ -98,7 +98,7 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
             "unstable",
             name.to_owned(),
             "records",
-            &mut stable.gaps().map(|gap| Some(gap as f64)),
+            &mut record.stable_gaps(stable).into_iter().map(|gap| Some(gap as f64)),
         );
     }
 

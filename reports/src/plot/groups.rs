@@ -191,10 +191,14 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
     let frame = Frame::paint(&mut scene, record, &values);
     let times = rebalances::of(record);
     rebalances::mark(&mut scene, &frame, &times);
+    let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
+    let range = record.operations.processed_range.iter().enumerate();
+    let pairs = range
+        .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
+    super::marks::range(&mut scene, pairs, PROCESSED.0.alpha(0.3));
     let mut y = frame.legend_top();
     for (name, rates, total, (colour, width)) in &series {
         if *total > 0 {
-            let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
             let points = rates.iter().enumerate();
             let points = points.map(|(bucket, rate)| frame.at(middle(bucket), *rate)).collect();
             scene.line(points, *colour, *width);

@@ -16,7 +16,7 @@ const LAST_STABLE_OFFSET: f64 = 3.0;
 
 /// The plot of the partitions whose last stable offsets fell farthest behind.
 pub fn scene(record: &RunRecord) -> Scene {
-    let widest = |series: &StableSeries| series.gaps().max().unwrap_or(0);
+    let widest = |series: &StableSeries| record.stable_gaps(series).into_iter().max().unwrap_or(0);
     let mut shown: Vec<&StableSeries> = record.stable.iter().collect();
     shown.sort_by_key(|series| Reverse(widest(series)));
     shown.truncate(PARTITIONS);

@@ -1,5 +1,7 @@
 //! The series by which a cluster is operated: the load of brokers, reassignments, throttling and share groups.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::miss::Miss;
@@ -39,6 +41,12 @@ pub struct Operations {
     /// Its lowest and its highest rate within each bucket. Empty unless a bucket is longer than a second.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub useful_range: Vec<(f64, f64)>,
+    /// The same for the records that all groups together processed, repeats included.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub processed_range: Vec<(f64, f64)>,
+    /// By partition, the furthest that its last stable offset was behind the high watermark at any moment of each bucket.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub stable_gap_peaks: BTreeMap<String, Vec<u64>>,
     /// Records per second that the scenario's producers were to send, on average. Empty unless some were not sent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub offered: Vec<f64>,

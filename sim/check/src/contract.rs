@@ -1,5 +1,6 @@
 //! The input of the checks: what the cluster and its clients are configured to guarantee.
 
+use core::ops::Range;
 use core::time::Duration;
 
 use broker_core::config::{ANONYMOUS, BrokerConfig, TopicConfig};
@@ -8,6 +9,7 @@ use broker_core::types::{NodeId, TopicName};
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_schemas::Registry;
 
+use crate::history::SimTime;
 use crate::policy::Policy;
 use crate::scenario::{Authorization, ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
 use crate::verdict::Check;
@@ -80,13 +82,43 @@ pub struct Contract {
     #[doc(hidden)]
     pub forget_every: Option<usize>,
     /// What is noted about each record.
-    pub(crate) records: crate::records::Wanted,
+    pub(crate) records: RecordsWanted,
     /// The commands that judge the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
     pub registry: Registry,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
     pub wall_clock: Option<u64>,
+}
+
+/// What the checks note about records, besides counting them.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RecordsWanted {
+    /// Whether to file records by their delays.
+    pub delays: bool,
+    pub objectives: Vec<Objective>,
+    /// Whether to list every send.
+    pub sends: bool,
+    /// Whether to keep every send's key, and what each reader did with it. Nothing is forgotten then.
+    pub readings: bool,
+}
+
+/// The records that are due in a period should be done within some time.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Objective {
+    pub period: Range<SimTime>,
+    pub within: Duration,
+}
+
+impl Objective {
+    #[must_use]
+    pub fn new(period: Range<SimTime>, within: Duration) -> Objective {
+        Objective { period, within }
+    }
 }
 
 /// An instance of a real program.
@@ -176,7 +208,7 @@ impl Contract {
             policy: Policy::of(scenario),
             // That many sends take about a twentieth of the limit, or of its default.
             forget_every: (!is_from_wire).then_some((scenario.limits.memory >> 12).min(1 << 18) as usize),
-            records: Default::default(),
+            records: RecordsWanted::default(),
             invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),

@@ -91,6 +91,8 @@ use rules::Rules;
 
 #[doc(hidden)]
 pub use account::{LostRecord, delays, records};
+#[doc(hidden)]
+pub use contract::RecordsWanted;
 pub use contract::{Contract, TopicContract};
 pub use model::external::Derived;
 #[doc(hidden)]
@@ -251,7 +253,7 @@ impl Checks {
     /// Asks for [`Judged::records`]. Only the list of sends can still be asked for after the first event.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_records(mut self, change: impl FnOnce(&mut records::Wanted)) -> Checks {
+    pub fn with_records(mut self, change: impl FnOnce(&mut RecordsWanted)) -> Checks {
         let contract = &mut self.model.contract;
         change(&mut contract.records);
         if contract.records.readings {

@@ -150,7 +150,7 @@ fn the_offsets_topic_is_cured_by_a_reassignment_under_load(place: &Place) {
 fn a_cure_names_the_others_that_it_needs(place: &Place) {
     let weak = "--set producers.0.config.acks=1 --set topics.0.replication_factor=2";
     let said = drill(place, &format!("{weak} --only broker-crash")).ended(1);
-    said.prints("orders: acks=1. Cure: acks=all, enable.idempotence=true, with [2]");
+    said.prints("[2] orders: acks=1. Cure: acks=all, enable.idempotence=true, with [1]");
 
     place.write(
         "old.toml",

@@ -6,7 +6,7 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     labels_blame_a_group_for_overload_but_not_for_records_without_a_key,
     labels_name_idle_retention_and_the_backlog_of_a_late_group,
-    labels_blame_a_fault_for_a_late_backlog_only_if_it_was_in_effect,
+    labels_blame_a_fault_for_a_late_backlog_only_if_it_added_to_it,
     labels_of_throughput_set_retries_apart,
 ];
 
@@ -55,26 +55,28 @@ fn labels_name_idle_retention_and_the_backlog_of_a_late_group(place: &Place) {
     assert_eq!(run(&scenario.replace("'60s'", "'0s'")).0, None);
 }
 
-fn labels_blame_a_fault_for_a_late_backlog_only_if_it_was_in_effect(place: &Place) {
-    let figures = |length: &str| {
+fn labels_blame_a_fault_for_a_late_backlog_only_if_it_added_to_it(place: &Place) {
+    let figures = |length: &str, target: &str| {
         let scenario = format!(
             "duration = '120s'
             topics = [{{ name = 'events', partitions = 1 }}]
             producers = [{{ name = 'app', topic = 'events', rate = 10 }}]
             consumers = [{{ name = 'replay', topic = 'events', start = '90s' }}]
-            faults = [{{ at = '20s', for = '{length}', kill = 'a follower of events/0' }}]"
+            faults = [{{ at = '20s', for = '{length}', {target} }}]"
         );
         place.write("s.toml", &scenario);
         place.real("run s.toml --seed 0 --json --no-keep").ended(0).json()[0]["figures"][0].clone()
     };
     let recovery = |figures: &serde_json::Value| figures["recoveries"][0]["seconds"].as_f64().unwrap();
 
-    let long_before = figures("5s");
+    let long_before = figures("5s", "kill = 'a follower of events/0'");
     assert!(recovery(&long_before) < 20.0, "{long_before}");
     assert!(long_before["peak_lag"].as_u64().unwrap() < 20, "{long_before}");
     assert!(long_before["starting_lags"]["replay"].as_u64().unwrap() > 800);
 
-    let in_effect = figures("75s");
+    let harmless = figures("75s", "kill = 'a follower of events/0'");
+    assert_eq!(recovery(&harmless), 0.0, "{harmless}");
+    let in_effect = figures("75s", "partition = [['client replay/1']]");
     assert!(recovery(&in_effect) >= 70.0, "{in_effect}");
 }
 

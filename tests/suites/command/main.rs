@@ -22,6 +22,7 @@ mod ci;
 mod confirm;
 mod counts;
 mod cures;
+mod delays;
 mod diagnosis;
 mod drill_failures;
 mod drill_pages;
@@ -89,6 +90,7 @@ fn main() -> ExitCode {
         diagnosis::TESTS,
         report::TESTS,
         figures::TESTS,
+        delays::TESTS,
         labels::TESTS,
         traces::TESTS,
         endings::TESTS,

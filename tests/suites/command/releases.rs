@@ -526,7 +526,12 @@ fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str)
     place.real(&format!("{run} --no-plots --out same")).ended(0);
     place.write("scenarios/dead-worker.toml", &DEAD_WORKER.replace("6000", "12000"));
     place.real(&format!("{run} --out slower")).ended(1);
-    assert!(place.text("slower/baseline.md").contains("**recovery**"));
+    let comparison = place.text("slower/baseline.md");
+    assert!(comparison.contains("**processed p99**"), "{comparison}");
+    assert!(
+        comparison.contains(&format!("recovery is not compared: the baseline is from {version}")),
+        "{comparison}"
+    );
     assert!(
         place
             .text("slower/dead-worker/baseline.svg")

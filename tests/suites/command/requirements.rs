@@ -191,7 +191,7 @@ fn a_latency_is_not_checked_while_records_wait(place: &Place) {
     place.real("run a.toml --seed 0 --strict").ended(0);
     place.write("a.toml", &scenario.replace("14s", "20s"));
     let said = place.real("run a.toml --seed 0 --strict").ended(2);
-    said.prints("records were still waiting for billing");
+    said.prints("remaining, which could have broken the bound");
 }
 
 fn a_strict_report_repeats_the_stored_verdict(place: &Place) {

@@ -3,7 +3,6 @@
 //! Records are filed under the second in which they were due, so memory grows with the length of a trial and not with
 //! its rate. Only a record that suffered a setback has a row of its own.
 
-use core::ops::Range;
 use core::time::Duration;
 
 use broker_core::packed_vec::PackedVec;
@@ -11,6 +10,7 @@ use broker_core::row;
 use broker_core::types::NodeId;
 use sim_history::steps::{MILLISECOND, SECOND};
 
+pub use crate::contract::Objective;
 use crate::history::SimTime;
 
 /// A record that waits no longer than this is on time, whatever is usual.
@@ -87,14 +87,6 @@ row!(
     }
 );
 
-/// The records that are due in a period should be done within some time.
-#[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
-pub struct Objective {
-    pub period: Range<SimTime>,
-    pub within: Duration,
-}
-
 /// How many records of an objective's period were done, and how many of them in time.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 #[non_exhaustive]
@@ -115,6 +107,26 @@ pub struct Delays {
 }
 
 impl Fate {
+    /// Its name in the export and in sentences.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Fate::Written => "written",
+            Fate::Processed => "processed",
+            Fate::DeadLettered => "dead-lettered",
+            Fate::Skipped => "skipped",
+            Fate::Remaining => "remaining",
+            Fate::NotSent => "not-sent",
+            Fate::Failed => "failed",
+            Fate::Lost => "lost",
+            Fate::Aborted => "aborted",
+            Fate::Pending => "pending",
+            Fate::Compacted => "compacted",
+            Fate::Withdrawn => "withdrawn",
+            Fate::Retried => "retried",
+        }
+    }
+
     /// Whether the record might still have been done in a longer trial.
     #[must_use]
     pub fn is_open(self) -> bool {
@@ -133,13 +145,6 @@ impl Setback {
             attempted: None,
             sender: None,
         }
-    }
-}
-
-impl Objective {
-    #[must_use]
-    pub fn new(period: Range<SimTime>, within: Duration) -> Objective {
-        Objective { period, within }
     }
 }
 

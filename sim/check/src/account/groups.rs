@@ -62,7 +62,7 @@ impl Readers {
         let is_done = is_processed
             && work
                 .attempts
-                .processed(model, node, (original, at.time, read_at.0.topic));
+                .processed(model, node, (original, at.time, location.0.topic));
         work.time(model, original, at.time, is_processed, is_done);
         match ended.outcome {
             ProcessOutcome::Processed => {

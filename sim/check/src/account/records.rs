@@ -5,26 +5,13 @@ use std::collections::BTreeMap;
 use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
 use reports::account::Cause;
 
-use super::delays::{Delays, Fate, Objective, Setback};
+use super::delays::{Delays, Fate, Setback};
 use crate::history::{SimTime, Uid};
 use crate::model::Model;
 use crate::model::sends::Send;
 use crate::model::uid_set::UidSet;
 
-/// What the checks note about records, besides counting them.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Wanted {
-    /// Whether to file records by their delays.
-    pub delays: bool,
-    pub objectives: Vec<Objective>,
-    /// Whether to list every send.
-    pub sends: bool,
-    /// Whether to keep every send's key, and what each reader did with it. Nothing is forgotten then.
-    pub readings: bool,
-}
-
-/// The records of a trial, as far as they were [`Wanted`].
+/// The records of a trial, as far as they were asked for.
 #[derive(Clone, PartialEq, Debug, Default)]
 #[non_exhaustive]
 pub struct Records {
@@ -115,7 +102,7 @@ pub(super) fn due(model: &Model, uid: Uid) -> Option<Due> {
         return None;
     }
     let send = model.sends.find(uid).filter(|send| !send.is_probe)?;
-    Some((send, model.sends.offered(send)))
+    Some((send, model.due(send)))
 }
 
 impl Timing {

@@ -188,7 +188,12 @@ impl Topics {
 
     fn time(&mut self, model: &Model, send: Send, outcome: SendOutcome, cause: Option<Cause>, records: &mut Records) {
         let is_stored = self.stored.contains(first_attempt(model, send.uid));
-        let is_kept = is_stored || removed_before_loss(model, send.uid).is_some();
+        // The transaction of a record in a deleted topic ends without a marker there.
+        let is_deleted = || {
+            send.location()
+                .is_some_and(|(index, _)| model.partitions[index].deleted.is_some())
+        };
+        let is_kept = is_stored || is_deleted() || removed_before_loss(model, send.uid).is_some();
         // On the wire, a request that failed says nothing once its record is in the log.
         let fate = if is_stored && model.contract.is_from_wire && outcome != SendOutcome::Acknowledged {
             Fate::Written
@@ -213,7 +218,7 @@ impl Topics {
             key: index.map(|index| model.sends.keys.get(index).into()),
             sender: model.sends.nodes[send.program as usize],
             location: stored.map(|(log, offset)| (log.id, offset)),
-            due: model.sends.offered(send),
+            due: model.due(send),
             sent: send.invoked.time,
             acknowledged: model.sends.ack(send).map(|ack| ack.at.time),
             committed: stored

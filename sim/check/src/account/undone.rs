@@ -15,7 +15,7 @@ pub(super) struct Attempts {
     without_transaction: UidSet,
 }
 
-/// An input that was processed, with when, and the topic that it was read from.
+/// An input that was processed, with when, and its topic.
 pub(super) type Attempt = (Uid, SimTime, TopicId);
 
 impl Attempts {

@@ -157,7 +157,7 @@ impl Work {
                 marks.add(Count::Skipped, send.invoked);
                 Fate::Skipped
             };
-            self.unfinished(trial, (send, model.sends.offered(send)), fate, causes, &mut counts);
+            self.unfinished(trial, (send, model.due(send)), fate, causes, &mut counts);
         }
         for (uid, reading) in &mut self.timing.readings {
             reading.is_repeated = self.repeated.contains(*uid);

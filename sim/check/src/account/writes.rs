@@ -98,7 +98,8 @@ impl Writes {
             });
         }
         // A record that was committed before it was lost shows no stall.
-        if fate == Fate::Lost
+        if matches!(fate, Fate::Lost | Fate::Pending)
+            && send.location().is_none()
             && !model.sends.lost.contains_key(&send.uid)
             && let Some(ack) = model.sends.ack(send)
         {

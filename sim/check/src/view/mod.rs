@@ -144,13 +144,9 @@ impl<'a> View<'a> {
         let model = &self.0.model;
         let send = model.sends.find(uid).filter(|send| !send.is_probe)?;
         let mut life = Life::sent_at(send.invoked.time);
-        life.offered = model.sends.offered(send);
-        if let Some(retry) = model.groups.copies.get(uid).filter(|copy| !copy.hop.dead_letter)
-            && let Some(original) = model.sends.find(retry.input)
-        {
-            life.offered = model.sends.offered(original);
-            life.first_topic = Some(retry.input_location.0.topic);
-        }
+        life.offered = model.due(send);
+        let retry = model.groups.copies.get(uid).filter(|copy| !copy.hop.dead_letter);
+        life.first_topic = retry.map(|retry| retry.input_location.0.topic);
         Some(life)
     }
 
@@ -158,6 +154,16 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn has_processed(self, group: &GroupId, uid: Uid) -> bool {
         self.0.counter.readers.has_processed(&self.0.model, group, uid)
+    }
+
+    /// The topic of the original, if a record is one of this group's retries.
+    #[must_use]
+    #[inline]
+    pub fn topic_of_original(self, group: &GroupId, uid: Uid) -> Option<TopicId> {
+        let groups = &self.0.model.groups;
+        let copy = groups.copies.get(uid)?;
+        copy.is_retry_of(groups.find(group)?.index)
+            .then_some(copy.input_location.0.topic)
     }
 
     /// Whether the record at this offset was sent in a transaction.

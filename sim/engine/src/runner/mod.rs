@@ -301,7 +301,7 @@ fn conclude(
     let model = observers.checks.view();
     let mut series = observers
         .metrics
-        .map(|metrics| metrics.finish(model, conditions(scenario, &report), report.sim_time, times));
+        .map(|metrics| metrics.finish(model, conditions(scenario, &plan, &report), report.sim_time, times));
     let needs_sends = series.as_ref().is_some_and(Series::needs_sends);
     let checks = observers.checks.with_records(|records| records.sends |= needs_sends);
     let mut judged = checks.with_first_fault(first_fault).finish(Finish {
@@ -493,12 +493,17 @@ fn note_findings(details: &mut Details, findings: &Findings) {
     }
 }
 
-fn conditions(scenario: &Scenario, report: &Report) -> Conditions {
-    let fired = report.faults.iter().filter(|fault| fault.fired);
-    let bands = fired.map(|fault| FaultBand {
+fn conditions(scenario: &Scenario, plan: &FaultPlan, report: &Report) -> Conditions {
+    let fired = report.faults.iter().zip(plan).filter(|(fault, _)| fault.fired);
+    let bands = fired.map(|(fault, planned)| FaultBand {
         name: fault.name.clone(),
         from: fault.from.seconds(),
-        to: fault.to.seconds(),
+        to: if planned.fault.is_over_at_once() {
+            fault.from
+        } else {
+            fault.to
+        }
+        .seconds(),
     });
     Conditions::of(scenario, bands.collect())
 }
@@ -540,7 +545,10 @@ fn has_figures(scenario: &Scenario, wanted: Wanted<'_>) -> bool {
 fn with_records(checks: Checks, scenario: &Scenario, wanted: Wanted<'_>) -> Checks {
     checks.with_records(|records| {
         records.delays = has_figures(scenario, wanted);
-        records.objectives = scenario.measures.iter().filter_map(objective).collect();
+        let measures = scenario.measures.iter();
+        records.objectives = measures
+            .filter_map(|measure| objective(measure, SimTime::after(scenario.warm_up)))
+            .collect();
         records.sends = wanted.records.is_some();
         records.readings = wanted.records.is_some();
     })

@@ -51,7 +51,7 @@ impl RecordTable {
             for topic in series.timed_topics(name) {
                 readers.entry(topic).or_default().push(name.clone());
             }
-            for stage in series.earlier_stages(name) {
+            for stage in series.earlier_stages(name, true) {
                 later_stages.entry(stage).or_default().push(name.clone());
             }
         }
@@ -114,7 +114,7 @@ impl RecordTable {
         parts.push(Part {
             group,
             reading,
-            fate: fate_name(fate),
+            fate: fate.name(),
         });
         if !matches!(fate, Fate::Processed | Fate::Withdrawn) {
             parts.extend(self.later_stages.get(group).into_iter().flatten().map(|group| Part {
@@ -169,28 +169,10 @@ fn or_without_group(mut parts: Vec<Part<'_>>, fate: Fate) -> Vec<Part<'_>> {
         parts.push(Part {
             group: "",
             reading: None,
-            fate: fate_name(fate),
+            fate: fate.name(),
         });
     }
     parts
-}
-
-pub(crate) fn fate_name(fate: Fate) -> &'static str {
-    match fate {
-        Fate::Written => "written",
-        Fate::Processed => "processed",
-        Fate::DeadLettered => "dead-lettered",
-        Fate::Skipped => "skipped",
-        Fate::Remaining => "remaining",
-        Fate::NotSent => "not-sent",
-        Fate::Failed => "failed",
-        Fate::Lost => "lost",
-        Fate::Aborted => "aborted",
-        Fate::Pending => "pending",
-        Fate::Compacted => "compacted",
-        Fate::Withdrawn => "withdrawn",
-        Fate::Retried => "retried",
-    }
 }
 
 fn outcome_name(outcome: SendOutcome) -> &'static str {

@@ -70,6 +70,10 @@ impl FaultKind for DeleteRecords {
         found
     }
 
+    fn is_over_at_once(&self) -> bool {
+        true
+    }
+
     fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
         Some(("deleted records do not come back", "remove `for`"))
     }

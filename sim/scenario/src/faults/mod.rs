@@ -198,6 +198,12 @@ pub trait FaultKind: Same + Debug + Send + Sync {
         None
     }
 
+    /// Whether it takes no time and changes nothing for good, so that it cannot harm clients much later.
+    #[doc(hidden)]
+    fn is_over_at_once(&self) -> bool {
+        false
+    }
+
     /// Who must run for it to change anything.
     fn needs(&self) -> Option<&Target> {
         None

@@ -45,6 +45,10 @@ impl FaultKind for Restart {
         Some(&self.0)
     }
 
+    fn is_over_at_once(&self) -> bool {
+        true
+    }
+
     fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
         Some(("a restart takes no time", "remove `for`, or use `kill`"))
     }

@@ -7,9 +7,10 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::work::Flags;
-use crate::history::{At, Entry, Hop, Uid};
+use crate::history::{At, Entry, Hop, SimTime, Uid};
 use crate::model::Model;
 use crate::model::nodes::Nodes;
+use crate::model::sends::Send;
 use crate::model::witness::Line;
 
 #[derive(Default)]
@@ -89,6 +90,14 @@ impl Copies {
 }
 
 impl Model {
+    /// When the record of a send was due. For a retry, that is when its original was.
+    #[inline]
+    pub(crate) fn due(&self, send: Send) -> SimTime {
+        let retry = self.groups.copies.get(send.uid).filter(|copy| !copy.hop.dead_letter);
+        let original = retry.and_then(|retry| self.sends.find(retry.input));
+        self.sends.offered(original.unwrap_or(send))
+    }
+
     pub(crate) fn copy_sent(&mut self, entry: &Entry, uid: Uid, hop: &Hop) {
         let (groups, (from, offset)) = (&self.groups, hop.from);
         let attempt_in = |group: &super::Group| {

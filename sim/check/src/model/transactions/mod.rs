@@ -131,7 +131,7 @@ impl Model {
     /// A program has made an output, which is due when its input was.
     pub fn transformed(&mut self, at: At, step: &Transformed) {
         if let Some(input) = step.input.and_then(|uid| self.sends.find(uid)) {
-            self.sends.overdue.insert(step.output, self.sends.offered(input));
+            self.sends.overdue.insert(step.output, self.due(input));
         }
         self.transactions.outputs.push((at, step.clone()));
     }

@@ -66,6 +66,22 @@ impl Buckets {
         self.rates(total).into_iter().map(|rate| rate.round() as u64).collect()
     }
 
+    /// The lowest and the highest of the `rates` within each bucket, unless buckets are short. In a long one, an outage
+    /// and its catch-up cancel out.
+    pub fn ranges(self, rates: impl FnOnce(Buckets) -> Vec<f64>) -> Vec<(f64, f64)> {
+        // The number of parts bounds the cost.
+        let parts = (self.seconds() as usize).min(256);
+        if parts <= 1 {
+            return Vec::new();
+        }
+        let width = self.width.div_ceil(parts as u64);
+        let range = |rates: &[f64]| {
+            let lowest = rates.iter().copied().fold(f64::MAX, f64::min);
+            (lowest, rates.iter().copied().fold(0.0, f64::max))
+        };
+        rates(Buckets { width, ..self }).chunks(parts).map(range).collect()
+    }
+
     /// The part of a curve in each bucket.
     pub fn curves(self, steps: &Steps, shape: Shape) -> impl Iterator<Item = Curve<'_>> {
         self.ends()

@@ -27,7 +27,7 @@ pub struct Conditions {
     pub(super) failure_topics: SortedSet<String>,
     /// How long the records of each retry topic wait before they are due.
     pub(super) backoffs: SortedMap<String, Duration>,
-    /// The topics whose producers all stop before `duration`.
+    /// The topics whose producers all stop before `duration`, or have a rate of 0 by then.
     pub(super) stopped_topics: SortedSet<String>,
     /// The topics with a producer that does not.
     pub(super) loaded_topics: SortedSet<String>,
@@ -142,7 +142,10 @@ impl Conditions {
             conditions
                 .failure_topics
                 .retain(|topic| !producers.topics.contains(topic));
-            if producers.stop.is_some_and(|stop| stop < scenario.duration) {
+            let last_second = scenario.duration.saturating_sub(Duration::from_secs(1));
+            let has_no_load =
+                !producers.schedule.is_empty() && producers.records(last_second, scenario.duration) == 0.0;
+            if has_no_load || producers.stop.is_some_and(|stop| stop < scenario.duration) {
                 conditions.stopped_topics.extend(producers.topics.iter().cloned());
             } else {
                 conditions.loaded_topics.extend(producers.topics.iter().cloned());

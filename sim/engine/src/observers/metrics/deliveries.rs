@@ -21,8 +21,9 @@ pub(super) struct Distinct {
 pub(super) struct Useful {
     /// The running total of each topic.
     pub totals: ByTopic,
-    /// When it dealt with those of transactions. Whether they were aborted may show only later.
-    transactional: SortedMap<TopicPartition, PackedVec<(SimTime, Offset)>>,
+    /// When it dealt with those of transactions, by where it read them and the topic that they count for. Whether they
+    /// were aborted may show only later.
+    transactional: SortedMap<(TopicPartition, TopicId), PackedVec<(SimTime, Offset)>>,
 }
 
 pub(super) type ByTopic = SortedMap<TopicId, Steps>;
@@ -42,27 +43,38 @@ impl Distinct {
             }
             self.seen[word] |= bit;
         }
-        self.useful.add(model, time, record.partition, record.offset);
+        self.useful
+            .add(model, time, (record.partition, record.offset), record.partition.topic);
     }
 }
 
 impl Useful {
+    /// A retry counts for the `topic` of its original.
     #[inline]
-    pub fn add(&mut self, model: View<'_>, time: SimTime, partition: TopicPartition, offset: Offset) {
-        self.totals.entry(partition.topic).or_default().count(time, 1);
+    pub fn add(
+        &mut self,
+        model: View<'_>,
+        time: SimTime,
+        (partition, offset): (TopicPartition, Offset),
+        topic: TopicId,
+    ) {
+        self.totals.entry(topic).or_default().count(time, 1);
         if model.is_transactional(partition, offset) {
-            self.transactional.entry(partition).or_default().push((time, offset));
+            self.transactional
+                .entry((partition, topic))
+                .or_default()
+                .push((time, offset));
         }
     }
 
     /// The totals without aborted records, which only a `read_uncommitted` reader has.
     pub fn kept(&self, model: View<'_>) -> ByTopic {
         let mut totals = self.totals.clone();
-        for (partition, records) in &self.transactional {
+        for ((partition, topic), records) in &self.transactional {
             let aborted = records
                 .iter()
                 .filter(|(_, offset)| model.is_aborted(*partition, *offset));
-            subtract(&mut totals, aborted.map(|(time, _)| (time, partition.topic)));
+            subtract(&mut totals, aborted.map(|(time, _)| (time, *topic)));
         }
         totals
     }

@@ -28,8 +28,8 @@ pub(super) struct Exact {
     pub sends: SortedMap<String, TopicSends>,
     /// The running total of each topic's committed records, without aborted ones.
     pub written: SortedMap<String, Steps>,
-    /// Running totals of useful work, each with the number by which it is divided.
-    pub useful: Vec<(Steps, u64)>,
+    /// Running totals of useful work, each with its weight.
+    pub useful: Vec<(Steps, f64)>,
     /// The delays and the setbacks of records.
     pub records: Records,
     /// The readers that do not report their work. Their delays last until their offsets pass a record.

@@ -70,11 +70,15 @@ impl Series {
         Trial::new(self, &self.exact()).all_recoveries()
     }
 
-    /// The groups that make one output of each input, and whose outputs reach this reader.
-    pub(crate) fn earlier_stages(&self, name: &str) -> Vec<String> {
+    /// The groups whose outputs reach this reader, or only those that make one output of each input.
+    pub(crate) fn earlier_stages(&self, name: &str, only_one_to_one: bool) -> Vec<String> {
         let exact = self.exact();
         let trial = Trial::new(self, &exact);
-        trial.feeders(name, true).iter().map(ToString::to_string).collect()
+        trial
+            .feeders(name, only_one_to_one)
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     /// The topics whose records are timed for a reader.
@@ -139,8 +143,8 @@ impl<'a> Trial<'a> {
         figures.throughput = Some(rounded(committed.sum()));
         if !self.exact.sends.is_empty() {
             let mut useful = 0.0;
-            for (total, divisor) in &self.exact.useful {
-                useful += rate(total) / *divisor as f64;
+            for (total, weight) in &self.exact.useful {
+                useful += rate(total) * weight;
             }
             figures.useful_throughput = Some(rounded(useful));
             for (name, consumption) in &self.exact.readers {

@@ -52,7 +52,7 @@ impl Gatherer {
         self.add_operations(&mut exact, &mut series, buckets);
         if self.is_drawn {
             series.pending = buckets.levels(&pending(&exact));
-            series.stable = self.stable_series(&logs, buckets);
+            self.add_stable_series(&logs, &mut series, buckets);
             series.latencies = series.times.series(buckets);
             series.operations.indicators = indicators(&exact, buckets);
             series.operations.indicators.extend(self.requests.series(buckets));
@@ -220,18 +220,24 @@ impl Gatherer {
     }
 
     /// The last stable offset and the high watermark of each partition that had transactions.
-    fn stable_series(&self, logs: &SortedMap<TopicPartition, Log>, buckets: Buckets) -> Vec<StableSeries> {
+    fn add_stable_series(&self, logs: &SortedMap<TopicPartition, Log>, series: &mut Series, buckets: Buckets) {
         let mut by_name = SortedMap::new();
         for (partition, log) in logs.iter().filter(|(_, log)| log.has_transactions()) {
             let name = self.names.partition(*partition);
-            let series = StableSeries {
+            let stable = log.last_stable_offset();
+            let gaps = log.high_watermark().combine(&stable, |end, stable| end - stable);
+            series
+                .operations
+                .stable_gap_peaks
+                .insert(name.to_string(), buckets.highest(&gaps));
+            let offsets = StableSeries {
                 partition: name.to_string(),
-                last_stable_offset: buckets.levels(&log.last_stable_offset()),
+                last_stable_offset: buckets.levels(&stable),
                 high_watermark: buckets.levels(log.high_watermark()),
             };
-            by_name.insert(name, series);
+            by_name.insert(name, offsets);
         }
-        by_name.into_values().collect()
+        series.stable = by_name.into_values().collect();
     }
 }
 
@@ -243,16 +249,8 @@ impl Series {
             consumed: buckets.rates(&exact.total(Quantity::Consumed)),
         };
         self.operations.useful_throughput = useful_rates(exact, buckets);
-        // In a long bucket, an outage and its catch-up cancel out. The number of parts bounds the cost.
-        let parts = (buckets.seconds() as usize).min(256);
-        if parts > 1 {
-            let width = buckets.width.div_ceil(parts as u64);
-            for rates in useful_rates(exact, Buckets { width, ..buckets }).chunks(parts) {
-                let lowest = rates.iter().copied().fold(f64::MAX, f64::min);
-                let highest = rates.iter().copied().fold(0.0, f64::max);
-                self.operations.useful_range.push((lowest, highest));
-            }
-        }
+        self.operations.useful_range = buckets.ranges(|parts| useful_rates(exact, parts));
+        self.operations.processed_range = buckets.ranges(|parts| parts.rates(&exact.total(Quantity::Processed)));
     }
 
     fn add_lag_totals(&mut self, exact: &Exact, buckets: Buckets) {
@@ -280,9 +278,9 @@ fn pending(exact: &Exact) -> Steps {
 
 fn useful_rates(exact: &Exact, buckets: Buckets) -> Vec<f64> {
     let mut useful = vec![0.0; buckets.count()];
-    for (total, divisor) in &exact.useful {
+    for (total, weight) in &exact.useful {
         for (sum, rate) in useful.iter_mut().zip(buckets.rates(total)) {
-            *sum += rate / *divisor as f64;
+            *sum += rate * weight;
         }
     }
     useful.into_iter().map(super::rounded).collect()

@@ -1,5 +1,6 @@
 //! Evaluates a scenario's measure on a trial's exact values.
 
+mod doubts;
 mod left_out;
 mod miss;
 mod on_time;
@@ -8,7 +9,7 @@ mod values;
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
-use reports::figures::{Recovery, Unfinished};
+use reports::figures::Recovery;
 use reports::numbers::{decimal, time};
 use reports::record::Measured;
 
@@ -19,12 +20,9 @@ use super::steps::from_seconds;
 use crate::history::SimTime;
 use crate::scenario::measures::{Aggregate, Measure, Quantity, Reading};
 use crate::units::show_duration;
-use left_out::LeftOut;
+use doubts::Doubt;
 pub(crate) use on_time::objective;
 use values::{Figure, Values};
-
-/// A figure that peaks this close to the end of the load may still have been rising.
-const RISING: Duration = Duration::from_secs(5);
 
 /// How long a trial was, and how long it should have been.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +42,7 @@ impl Series {
         let until = measure.end(length.duration);
         let end = Duration::from_nanos(length.end.0);
         let exact = self.exact();
-        if let Some(objective) = objective(measure) {
+        if let Some(objective) = objective(measure, from_seconds(self.conditions.warm_up)) {
             return self.on_time(&exact, measure, &objective, length);
         }
         let values = self.values(&exact, measure, until, end);
@@ -74,18 +72,18 @@ impl Series {
         };
         let wanted = wanted(measure);
         let what = measure.to_string();
+        let shown = |value: f64| match measure.quantity.reading() {
+            Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
+            Reading::Rate => format!("{}/s", decimal(value)),
+            _ if measure.quantity.is_duration() => time(value),
+            _ => decimal(value),
+        };
         let mut evidence = match (figure, lower_bound_cause) {
             (None, _) => format!("{what} was never measured{wanted}"),
             (Some(Figure { value, .. }), Some(cause)) => {
                 format!("{what} was at least {}{wanted}; {cause}", time(value))
             }
             (Some(Figure { value, at }), None) => {
-                let shown = |value: f64| match measure.quantity.reading() {
-                    Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
-                    Reading::Rate => format!("{}/s", decimal(value)),
-                    _ if measure.quantity.is_duration() => time(value),
-                    _ => decimal(value),
-                };
                 let worst = match &values {
                     Some(times @ Values::Times(_)) if at.is_none() => times.aggregate(Aggregate::Max),
                     _ => None,
@@ -108,10 +106,14 @@ impl Series {
         if is_met == Some(true)
             && measure.is_bounded()
             && let Some((values, figure)) = values.zip(figure)
-            && let Some(doubt) = self.doubt(measure, values, figure, &left_out)
+            && let Some(doubt) = self.doubt(&exact, measure, values, figure, &left_out)
         {
             is_met = None;
-            evidence += &doubt;
+            evidence = match doubt {
+                Doubt::OpenBreach(last) => format!("{what} was {} when its period ended{wanted}", shown(last.value)),
+                Doubt::LeftOut => evidence + ", which could have broken the bound",
+                Doubt::Hidden(reason) => format!("{evidence}; {reason}"),
+            };
         }
         let figure = if is_lower_bound && is_met.is_none() {
             None
@@ -130,75 +132,24 @@ impl Series {
         }
     }
 
-    /// Why a figure within its bounds does not show that they were kept, as the end of its evidence.
-    fn doubt(&self, measure: &Measure, values: Values<'_>, figure: Figure, left_out: &LeftOut) -> Option<String> {
-        if let Some(period) = measure.sustained {
-            let last = values.aggregate(Aggregate::Last)?.value;
-            if measure.below.is_some_and(|below| last >= below) || measure.above.is_some_and(|above| last <= above) {
-                let period = show_duration(period);
-                return Some(format!(
-                    "; it was beyond the bound when its period ended, and may have stayed so for {period}"
-                ));
-            }
-        }
-        let below = measure.below?;
-        let peak = values.aggregate(Aggregate::Max).and_then(|peak| peak.at);
-        let could_break = match values {
-            _ if left_out.records() == 0 => false,
-            Values::Times(mut times) => {
-                times.push(Time {
-                    at: SimTime(0),
-                    nanos: u64::MAX,
-                    count: left_out.records(),
-                });
-                let worst = Values::Times(times).figure(measure, false);
-                worst.is_some_and(|worst| worst.value >= below)
-            }
-            _ if measure.quantity == Quantity::Lag => figure.value + left_out.records() as f64 >= below,
-            _ => true,
-        };
-        if could_break {
-            return Some(String::from(", which could have broken the bound"));
-        }
-        let is_rising = peak
-            .zip(self.healed_at)
-            .is_some_and(|(peak, end)| peak + RISING.as_secs_f64() >= end);
-        let is_of_delay = measure.quantity.is_duration() || measure.quantity == Quantity::Lag;
-        if is_rising && is_of_delay && measure.quantity != Quantity::Recovery {
-            return self.open_stall(measure).map(|stall| format!("; {stall}"));
-        }
-        None
-    }
-
-    /// Says that an outage was still going on when the load ended, if a measure's period reaches that far.
-    fn open_stall(&self, measure: &Measure) -> Option<String> {
-        if measure
-            .until
-            .is_some_and(|until| Some(until.as_secs_f64()) < self.healed_at)
-        {
-            return None;
-        }
-        let own = measure.of.as_deref().and_then(|name| self.recoveries_of(name));
-        let recoveries = own.unwrap_or_else(|| self.all_recoveries());
-        let is_cut_short = |recovery: &&Recovery| {
-            matches!(
-                recovery.unfinished,
-                Some(Unfinished::LoadEnded | Unfinished::FaultLasted)
-            )
-        };
-        let advice = recoveries.iter().find(is_cut_short)?.advice()?;
-        Some(format!("records were still late, and {advice}"))
-    }
-
     /// The same for a trial that is judged from the wire. That shows retries and dead letters only for share groups.
     pub(crate) fn measured_from_wire(&self, measure: &Measure, length: Length) -> Measured {
         let measured = self.measured(measure, length);
         let is_shown = |name: &String| self.operations.share_groups.iter().any(|share| share.group == *name);
         let mut groups = self.groups.iter().map(|series| &series.group);
-        let is_hidden = matches!(measure.quantity, Quantity::Retried | Quantity::DeadLettered)
-            && !measure.of.as_ref().map_or_else(|| groups.all(is_shown), is_shown);
+        let is_hidden = matches!(
+            measure.quantity,
+            Quantity::Processed | Quantity::Retried | Quantity::DeadLettered
+        ) && !measure.of.as_ref().map_or_else(|| groups.all(is_shown), is_shown);
         let evidence = if is_hidden {
-            format!("{measure} cannot be seen in a consumer group's requests; bound `acked(TOPIC)` instead")
+            let other = if measure.quantity == Quantity::Processed {
+                "consumed(PROGRAMS)"
+            } else {
+                "acked(TOPIC)"
+            };
+            format!("{measure} cannot be seen in a consumer group's requests; bound `{other}` instead")
+        } else if matches!(measure.quantity, Quantity::ProcessedLatency | Quantity::Pause) {
+            format!("{measure} cannot be seen in a consumer's requests; bound `time_lag(GROUP)` instead")
         } else if measure.quantity == Quantity::ProduceRetries {
             format!("{measure} cannot be seen in a producer's requests; bound `produce_errors()` instead")
         } else {

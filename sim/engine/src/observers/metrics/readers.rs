@@ -160,7 +160,7 @@ impl Readers<'_> {
             let Some(sends) = self.exact.sends.get(topic) else {
                 return true;
             };
-            let mut programs = sends.senders.iter().map(|node| self.names.clients.get(node));
+            let mut programs = sends.senders.keys().map(|node| self.names.clients.get(node));
             let is_from_readers = !conditions.is_from_wire
                 && programs.all(|program| program.is_some_and(|program| consumers.contains(program)));
             let is_read = self.exact.readers.values().any(|reader| reader.topics.contains(topic));
@@ -185,29 +185,36 @@ impl Readers<'_> {
                 read_topics.insert(topic);
             }
         }
+        let mut useful = Vec::new();
         for (partitions, totals) in self.work.drain(..) {
-            let counts = partitions
-                .iter()
-                .filter_map(|partition| Some((partition.topic, *reader_counts.get(partition)?)));
             for (topic, total) in totals {
-                if conditions.output_topics.contains(&self.names.topic(topic)) {
-                    continue;
-                }
-                // A retry topic has no count of its own, and takes the highest of its reader's inputs.
-                if let Some((_, readers)) = counts
-                    .clone()
-                    .max_by_key(|(input, readers)| (*input == topic, *readers))
-                {
-                    self.exact.useful.push((total, readers));
-                }
+                let own = partitions.iter().filter(|partition| partition.topic == topic);
+                let readers = own.filter_map(|partition| reader_counts.get(partition)).max();
+                useful.extend(readers.map(|readers| (self.names.topic(topic), total, *readers)));
             }
         }
         for (topic, written) in &self.exact.written {
             // Workers that never got a partition did nothing.
             let is_for_workers = !conditions.is_from_wire && conditions.input_topics.contains(topic);
             if originals.contains(topic) && !read_topics.contains(topic) && !is_for_workers {
-                self.exact.useful.push((written.clone(), 1));
+                useful.push((topic.clone(), written.clone(), 1));
             }
         }
+        for (topic, total, readers) in useful {
+            let weight = self.original_share(conditions, &topic) / readers as f64;
+            self.exact.useful.push((total, weight));
+        }
+    }
+
+    /// The share of a topic's records that are not outputs. It is below 1 if producers and workers both write to it.
+    fn original_share(&self, conditions: &Conditions, topic: &str) -> f64 {
+        let (mut all, mut originals) = (0, 0);
+        for (node, records) in self.exact.sends.get(topic).into_iter().flat_map(|sends| &sends.senders) {
+            let mut workers = conditions.worker_groups.iter();
+            let is_output = workers.any(|(name, _)| self.names.program(*node) == Some(name));
+            all += records;
+            originals += if is_output { 0 } else { *records };
+        }
+        originals as f64 / all.max(1) as f64
     }
 }

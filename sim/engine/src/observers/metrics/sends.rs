@@ -2,6 +2,7 @@
 
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicName, TopicPartition};
+use sim_check::delays::GRACE;
 use sim_check::view::View;
 
 use super::gaps::Gaps;
@@ -30,11 +31,12 @@ struct OpenTransaction {
 /// The sends to one topic.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct TopicSends {
-    pub senders: SortedSet<NodeId>,
+    /// How many records each has sent.
+    pub senders: SortedMap<NodeId, u64>,
     /// Whether it got retries or dead letters, and nothing else.
     pub has_only_copies: bool,
     pub last_sent: SimTime,
-    /// The start of each outage in which sends failed, and its last failure.
+    /// The start and the end of each outage in which sends failed, or a transaction was slow to end.
     pub failed_outages: SortedMap<SimTime, SimTime>,
     /// From when to when the earliest sends waited for the first writes of their partitions.
     pub start_up: Option<(SimTime, SimTime)>,
@@ -63,7 +65,7 @@ impl Sends {
             self.topics.entry(record.topic.clone()).or_default().has_only_copies = true;
         }
         let topic = self.topic(&record.topic);
-        topic.senders.insert(sender);
+        *topic.senders.entry(sender).or_default() += 1;
         topic.has_only_copies &= record.hop.is_some();
         topic.last_sent = time;
         if record.transaction.is_some() {
@@ -104,7 +106,11 @@ impl Sends {
             && let Some(since) = transaction.ending_since
         {
             for topic in transaction.topics.iter() {
-                self.topic(topic).note_outage(since, now);
+                let sends = self.topic(topic);
+                sends.note_outage(since, now);
+                if now.since(since) > GRACE {
+                    sends.failed_outages.insert(since, now);
+                }
             }
         }
     }

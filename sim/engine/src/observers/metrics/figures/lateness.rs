@@ -169,7 +169,7 @@ impl<'a> Lateness<'a> {
         let mut episodes: Vec<Range<SimTime>> = Vec::new();
         for period in periods {
             match episodes.last_mut() {
-                Some(last) if period.start <= last.end => last.end = last.end.max(period.end),
+                Some(last) if period.start <= last.end + GRACE => last.end = last.end.max(period.end),
                 _ => episodes.push(period),
             }
         }
@@ -219,11 +219,11 @@ impl<'a> Lateness<'a> {
 
     /// When records were done again after a run of setbacks.
     fn resumed(&self, run: &Run) -> SimTime {
-        let seconds = run.last..self.delays.seconds.len() as u64;
-        let next = seconds
-            .into_iter()
-            .find(|second| self.attempted(*second..second + 1) > 0);
-        let resumed = next.map_or(self.load_end, |second| SimTime(second * SECOND));
+        let next = (run.last..self.delays.seconds.len() as u64).find_map(|index| {
+            let second = self.delays.seconds.at(index as usize);
+            (second.attempted > 0).then(|| SimTime(index * SECOND + second.caught_up * MILLISECOND))
+        });
+        let resumed = next.unwrap_or(self.load_end);
         resumed.max(run.until).min(self.end)
     }
 
@@ -256,4 +256,100 @@ fn surprise(run: &Run, usual: f64) -> f64 {
         _ => count as f64 * libm::log(count as f64 / (run.records as f64 * expected_share)),
     };
     term(run.setbacks, usual) + term(run.records.saturating_sub(run.setbacks), 1.0 - usual)
+}
+
+#[cfg(test)]
+mod tests {
+    use sim_check::delays::Setback;
+
+    use super::*;
+
+    const FAULT: u64 = 100;
+
+    /// What becomes of a record: it waits for this many seconds, or has this setback.
+    type Outcome = Result<f64, Fate>;
+
+    /// When the last late record was done, of ten a second that are due for 200 s.
+    fn recovered(failure_share: f64, outcome: impl Fn(f64, u64) -> Outcome) -> Option<u64> {
+        let mut delays = Delays::default();
+        for index in 0..2_000 {
+            let due = SimTime(index * SECOND / 10);
+            match outcome(due.seconds(), index) {
+                Ok(wait) => delays.done_at_once(due, due + Duration::from_secs_f64(wait)),
+                Err(Fate::Retried) => {
+                    let mut setback = Setback::new(due, 1, Fate::Retried);
+                    setback.attempted = Some(due);
+                    delays.attempted(due, due);
+                    delays.setbacks.push(setback);
+                }
+                Err(fate) => delays.setbacks.push(Setback::new(due, 1, fate)),
+            }
+        }
+        let time = |seconds| SimTime(seconds * SECOND);
+        let lateness = Lateness::new(&delays, time(0)..time(200), time(210), failure_share);
+        let episodes = lateness.episodes(time(FAULT), &lateness.usual(time(FAULT)));
+        Some(episodes.last()?.end.seconds().round() as u64)
+    }
+
+    /// Records that are due in a period wait for its end.
+    fn stalled(due: f64, period: Range<f64>) -> f64 {
+        if period.contains(&due) { period.end - due } else { 0.01 }
+    }
+
+    #[test]
+    fn a_record_is_late_by_the_calmest_period_before_the_fault() {
+        let outage = |due| stalled(due, 100.0..108.0);
+        assert_eq!(recovered(0.0, |due, _| Ok(outage(due))), Some(108));
+        let after_a_burst = |due, _| Ok(outage(due).max(stalled(due, 60.0..99.0)));
+        assert_eq!(recovered(0.0, after_a_burst), Some(108));
+        let batched = |due: f64| 5.0 - due % 5.0;
+        assert_eq!(recovered(0.0, |due, _| Ok(batched(due))), None);
+        assert_eq!(
+            recovered(0.0, |due, _| Ok(batched(due).max(stalled(due, 100.0..115.0)))),
+            Some(115)
+        );
+        assert_eq!(recovered(0.0, |due, _| Ok(stalled(due, 100.0..100.9))), None);
+    }
+
+    #[test]
+    fn giving_records_up_does_not_shorten_an_outage() {
+        for fate in [Fate::NotSent, Fate::Failed, Fate::Lost, Fate::Skipped, Fate::Retried] {
+            for every in [1, 12] {
+                let is_hit = |due, index| (100.0..130.0).contains(&due) && index % every == 0;
+                let end = recovered(0.0, |due, index| if is_hit(due, index) { Err(fate) } else { Ok(0.01) });
+                assert_eq!(end, Some(130), "{fate:?} in one of {every}");
+            }
+        }
+        let never_read = |due, _| if due < 100.0 { Ok(0.01) } else { Err(Fate::Remaining) };
+        assert_eq!(recovered(0.0, never_read), Some(210));
+    }
+
+    #[test]
+    fn usual_setbacks_are_no_outage_and_hide_none() {
+        let flaky = |index: u64| {
+            if index * 7 % 10 < 3 {
+                Err(Fate::Retried)
+            } else {
+                Ok(0.01)
+            }
+        };
+        assert_eq!(recovered(0.0, |_, index| flaky(index)), None);
+        for fate in [Fate::Retried, Fate::Lost] {
+            let outage = |due, index| {
+                if (100.0..110.0).contains(&due) {
+                    Err(fate)
+                } else {
+                    flaky(index)
+                }
+            };
+            assert_eq!(recovered(0.0, outage), Some(110), "{fate:?}");
+        }
+    }
+
+    #[test]
+    fn a_rare_failure_is_usual_if_the_scenario_says_so() {
+        let once = |_, index| if index == 1_100 { Err(Fate::Retried) } else { Ok(0.01) };
+        assert_eq!(recovered(0.001, once), None);
+        assert_eq!(recovered(0.0, once), Some(110));
+    }
 }

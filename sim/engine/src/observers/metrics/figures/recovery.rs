@@ -102,7 +102,10 @@ impl Trial<'_> {
         }));
         for name in readers {
             let lag = self.lag(name);
-            let started = lag.as_ref().map_or(SimTime(0), |lag| lag.started);
+            // A fault ends start-up, even during the scenario's `warm_up`.
+            let started = lag
+                .as_ref()
+                .map_or(SimTime(0), |lag| lag.started.min(self.calm_end_of(name, lag.joined)));
             for (topic, delays) in records.readers.get(name).into_iter().flat_map(|reader| &reader.delays) {
                 streams.push(Stream {
                     delays,
@@ -125,16 +128,18 @@ impl Trial<'_> {
     fn add_stream(&self, stream: &Stream<'_>, recoveries: &mut [Recovery]) {
         let load = stream.started..stream.stopped.unwrap_or(self.load_end);
         let lateness = Lateness::new(stream.delays, load, self.exact.end, stream.failure_share);
+        let faults = &self.series.conditions.faults;
+        let periods = Vec::from_iter(faults.iter().map(|fault| self.period_of(fault)));
         // What was usual before the latest outage, and when that ended.
         let mut outage: Option<(Usual, SimTime)> = None;
-        for (fault, recovery) in self.series.conditions.faults.iter().zip(recoveries) {
+        for (index, (fault, recovery)) in faults.iter().zip(recoveries).enumerate() {
             let began = from_seconds(fault.from);
             let mut usual = lateness.usual(began);
             if let Some((earlier, _)) = outage.as_ref().filter(|(_, ended)| *ended + PERIOD > began) {
                 usual.tighten(earlier);
             }
-            let latest = self.latest_onset(fault, usual.limit);
-            let is_its_own = |episode: &Range<SimTime>| episode.start <= latest;
+            let is_its_own =
+                |episode: &Range<SimTime>| belongs_to(episode, usual.limit, &periods[index], &periods[index + 1..]);
             let Some(last) = lateness.episodes(began, &usual).into_iter().rfind(is_its_own) else {
                 continue;
             };
@@ -145,9 +150,8 @@ impl Trial<'_> {
         }
     }
 
-    /// The latest time at which the first record of an episode may have been due, for that to belong to a fault.
-    /// Records that become late only after the next fault has begun belong to that one.
-    fn latest_onset(&self, fault: &FaultBand, limit: Duration) -> SimTime {
+    /// When a fault held.
+    fn period_of(&self, fault: &FaultBand) -> Range<SimTime> {
         let began = from_seconds(fault.from);
         let mut ended = from_seconds(fault.to).max(began);
         // A reassignment is requested in an instant, and lasts until its replicas are in sync.
@@ -158,10 +162,7 @@ impl Trial<'_> {
                 }
             }
         }
-        let mut starts = self.series.conditions.faults.iter().map(|next| from_seconds(next.from));
-        let next = starts.find(|start| *start >= began + TOGETHER);
-        let before_next = next.map(|start| SimTime(start.0.saturating_sub(SimTime::after(limit).0)).max(began));
-        before_next.into_iter().fold(ended + AFTERMATH, SimTime::min)
+        began..ended
     }
 
     /// Why `recovered` is only a lower bound, if it is: any backlog drains once its load has ended.
@@ -204,5 +205,51 @@ impl Trial<'_> {
             .stopped_topics
             .contains(topic)
             .then_some(last_sent.min(self.load_end))
+    }
+}
+
+/// Whether an episode of records that wait beyond `limit` belongs to the fault that held in `own`.
+///
+/// A later fault takes over the episodes that begin within its reach, unless it is over first and the episode outlasts
+/// them both. Either may then be the cause.
+fn belongs_to(episode: &Range<SimTime>, limit: Duration, own: &Range<SimTime>, later: &[Range<SimTime>]) -> bool {
+    let is_in_reach = |fault: &Range<SimTime>| episode.start <= fault.end + AFTERMATH;
+    let takes_over = |fault: &Range<SimTime>| {
+        let is_outlasted = fault.end < own.end && own.end <= episode.end;
+        own.start + TOGETHER <= fault.start
+            && fault.start < episode.start + limit
+            && is_in_reach(fault)
+            && !is_outlasted
+    };
+    is_in_reach(own) && (episode.start <= own.start || !later.iter().any(takes_over))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_episode_belongs_to_the_latest_fault_that_can_have_caused_it() {
+        let period = |seconds: Range<u64>| from_seconds(seconds.start as f64)..from_seconds(seconds.end as f64);
+        for (name, own, next, episode, expected) in [
+            ("it begins with the fault", 20..30, 100..101, 20..35, true),
+            ("it follows the fault", 20..30, 100..101, 44..50, true),
+            ("it begins too late", 20..30, 100..101, 46..50, false),
+            ("the next fault begins it", 20..30, 35..40, 35..40, false),
+            ("the next fault prolongs it", 20..30, 28..40, 20..40, true),
+            ("two faults begin together", 20..30, 24..40, 25..40, true),
+            ("a second fault during a long one", 20..200, 50..55, 50..56, false),
+            (
+                "it begins beyond the second one's reach",
+                20..200,
+                30..31,
+                60..100,
+                true,
+            ),
+            ("it lasts until the long one is over", 20..90, 30..31, 33..95, true),
+        ] {
+            let is_own = belongs_to(&period(episode), Duration::from_secs(1), &period(own), &[period(next)]);
+            assert_eq!(is_own, expected, "{name}");
+        }
     }
 }

@@ -9,7 +9,6 @@ use crate::history::SimTime;
 use crate::observers::metrics::Series;
 use crate::observers::metrics::exact::Exact;
 use crate::observers::metrics::steps::from_seconds;
-use crate::runner::records::fate_name;
 use crate::scenario::measures::{Measure, Quantity};
 
 /// How many records had each fate.
@@ -23,7 +22,7 @@ impl LeftOut {
 
     /// `599 failed, 3 skipped`
     pub fn text(&self) -> String {
-        let part = |(fate, records): (&Fate, &u64)| format!("{} {}", thousands(*records), fate_name(*fate));
+        let part = |(fate, records): (&Fate, &u64)| format!("{} {}", thousands(*records), fate.name());
         Vec::from_iter(self.0.iter().map(part)).join(", ")
     }
 }
@@ -55,8 +54,33 @@ impl Series {
             let workers = Vec::from_iter(self.conditions.worker_groups.iter().filter(|(_, group)| group == name));
             let is_subject = is_named(name) || workers.iter().any(|(workers, _)| is_named(workers));
             let processes = exact.readers.get(name).is_some_and(|reader| reader.finished.is_some());
+            let has_retry_topic = exact
+                .topics_of(name)
+                .iter()
+                .any(|topic| self.conditions.backoffs.contains_key(*topic));
+            // After a failed attempt, a record may be unread in its retry topic.
+            let is_unread = |setback: &Setback| {
+                setback.attempted.is_none() || has_retry_topic && setback.fate != Fate::DeadLettered
+            };
+            let is_timed = measure.quantity == Quantity::EndToEndLatency
+                || measure.quantity == Quantity::ProcessedLatency && processes;
+            if is_timed
+                && !self.conditions.is_from_wire
+                && (is_subject || reader.delays.keys().any(|topic| is_named(topic)))
+            {
+                for stage in self.earlier_stages(name, false).iter().filter(|_| measure.of.is_some()) {
+                    for delays in exact
+                        .records
+                        .readers
+                        .get(stage)
+                        .into_iter()
+                        .flat_map(|stage| stage.delays.values())
+                    {
+                        add(delays, &|_| true);
+                    }
+                }
+            }
             for (_, delays) in reader.delays.iter().filter(|(topic, _)| is_subject || is_named(topic)) {
-                let is_unread = |setback: &Setback| setback.attempted.is_none();
                 let has_vanished = |setback: &Setback| matches!(setback.fate, Fate::Lost | Fate::Skipped);
                 match measure.quantity {
                     Quantity::Lag | Quantity::TimeLag if is_subject => {

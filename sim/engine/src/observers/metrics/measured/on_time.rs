@@ -11,9 +11,12 @@ use crate::observers::metrics::exact::Exact;
 use crate::scenario::measures::Measure;
 
 /// What the checks have to count for a measure, if it is `on_time`.
-pub(crate) fn objective(measure: &Measure) -> Option<Objective> {
+pub(crate) fn objective(measure: &Measure, warm_up: SimTime) -> Option<Objective> {
     let until = measure.until.map_or(SimTime(u64::MAX), SimTime::after);
-    Some(Objective::new(SimTime::after(measure.from)..until, measure.within()?))
+    Some(Objective::new(
+        SimTime::after(measure.from).max(warm_up)..until,
+        measure.within()?,
+    ))
 }
 
 impl Series {
@@ -55,7 +58,7 @@ impl Series {
             );
             if is_kept
                 && measure.is_bounded()
-                && let Some(doubt) = self.open_stall(measure)
+                && let Some(doubt) = self.hidden_stage(name).or_else(|| self.open_stall(measure))
             {
                 measured.is_met = None;
                 measured.evidence += &format!("; {doubt}");
@@ -65,6 +68,18 @@ impl Series {
             measured.is_met = Some(true);
         }
         measured
+    }
+
+    /// Names an earlier stage whose outputs have no single input, and so do not say when their inputs were due.
+    fn hidden_stage(&self, name: &str) -> Option<String> {
+        let traced = self.earlier_stages(name, true);
+        let stage = self
+            .earlier_stages(name, false)
+            .into_iter()
+            .find(|stage| !traced.contains(stage))?;
+        Some(format!(
+            "that leaves out the delay in {stage}, which aggregates its inputs; bound `on_time({stage})` instead"
+        ))
     }
 
     /// How many records were on time, and how many were offered. An input that an earlier stage of a pipeline never
@@ -85,7 +100,7 @@ impl Series {
                 offered += attainment.done;
             }
         }
-        let earlier_stages = self.earlier_stages(name);
+        let earlier_stages = self.earlier_stages(name, true);
         for delays in earlier_stages
             .iter()
             .map(String::as_str)

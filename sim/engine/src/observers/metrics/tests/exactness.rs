@@ -27,7 +27,9 @@ impl Feed {
 
     /// One record is sent at `ms`, and is committed and acknowledged after `wait`.
     fn write(&mut self, ms: u64, wait: u64, offset: i64) {
-        let record = sent_record(offset as u64, false);
+        let record = sent_record(offset as u64 + 1, false);
+        let mut batch = BatchBuilder::new();
+        batch.push(Timestamp(0), None, Some(&record.uid.0.to_be_bytes()), &[]);
         let ok = SendsOk {
             uids: vec![record.uid],
             partition: orders(0),
@@ -35,6 +37,7 @@ impl Feed {
             acks: Acks::All,
         };
         self.entry(ms, PRODUCER, What::SendInvoked(record));
+        self.store(ms + wait, (BROKER, BROKER), (orders(0), offset), batch.build());
         self.high_watermark(ms + wait, orders(0), offset, offset + 1);
         self.entry(ms + wait, PRODUCER, What::SendsOk(ok));
     }
@@ -64,9 +67,12 @@ fn a_spike_between_two_samples_counts_in_a_trial_of_any_length() {
         let series = feed.finish_with_fault(30.0, 31.0, end_ms);
         let figures = series.figures(0);
         assert_eq!((figures.peak_lag, figures.peak_lag_at), (Some(100), Some(33.1)));
-        assert_eq!(figures.groups["readers"].recovery, Some(3.4));
         assert_eq!(series.lag[0].records.iter().max(), Some(&0));
         assert_eq!(series.operations.lag_ranges[0].highest.iter().max(), Some(&100));
+        assert_eq!(
+            series.operations.partition_lag_peaks[0].records.iter().max(),
+            Some(&100)
+        );
 
         for (entry, expected) in [
             ("'lag(readers)'", 100.0),
@@ -110,8 +116,9 @@ fn a_backlog_that_drains_after_the_load_gives_a_lower_bound() {
     ] {
         let mut feed = Feed::with_topic();
         feed.write(1_000, 5, 0);
-        feed.high_watermark(31_000, orders(0), 1, 100);
-        feed.seek(47_000, 100);
+        feed.seek(1_010, 1);
+        feed.write(31_000, 5, 1);
+        feed.seek(47_000, 2);
         let recovery = &feed.finish_with_fault(30.0, fault_end, load_ms).figures(0).recoveries[0];
         assert_eq!((recovery.seconds, recovery.unfinished), (17.0, expected));
         assert_eq!(recovery.is_recovered, expected.is_none());
@@ -119,8 +126,8 @@ fn a_backlog_that_drains_after_the_load_gives_a_lower_bound() {
 }
 
 #[test]
-fn a_move_that_starves_a_producer_has_a_recovery_however_late_it_does_so() {
-    for (slow_wait, expected) in [(200, 30.0), (12, 0.0)] {
+fn a_move_that_delays_a_producer_has_a_recovery_however_late_it_does_so() {
+    for (slow_wait, expected) in [(2_000, 30.0), (12, 0.0)] {
         let mut feed = Feed::with_topic();
         feed.applies(10_100, BROKER, 10, true);
         feed.applies(40_000, BROKER, 11, false);
@@ -154,7 +161,9 @@ fn a_group_is_not_set_back_by_a_topic_that_it_does_not_read() {
         }),
     );
     feed.write(1_000, 5, 0);
+    feed.seek(1_010, 1);
     feed.write(11_000, 9_000, 1);
+    feed.seek(20_000, 2);
     let figures = feed.finish_with_fault(10.0, 20.0, 60_000).figures(0);
     assert_eq!(figures.groups["readers"].recovery, Some(10.0));
     assert_eq!(figures.groups["audit"].recovery, Some(0.0));

@@ -1,0 +1,348 @@
+//! Figures that come from each record's delay and fate, and the export of those records.
+
+use serde_json::Value;
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    recovery_sees_records_that_are_lost_or_not_committed,
+    recovery_is_not_hidden_by_a_burst_nor_made_by_a_step,
+    recovery_of_a_later_stage_includes_the_earlier_one,
+    recovery_sees_an_open_transaction_and_dead_letters,
+    on_time_counts_a_record_that_was_given_up_as_late,
+    on_time_needs_a_time_and_a_bound_in_per_cent,
+    a_bound_is_not_met_by_the_survivors_alone,
+    a_bound_is_not_met_while_its_breach_is_open,
+    throughput_leaves_out_aborted_records,
+    a_call_that_takes_effect_twice_is_repeated,
+    a_deleted_record_that_a_reset_would_skip_has_both_causes,
+    records_are_exported_with_their_text_as_text,
+    an_export_is_refused_before_the_trial_runs,
+    a_second_fault_hides_no_outage,
+    recovery_needs_load_and_ignores_warm_up,
+    a_later_stage_meets_no_bound_without_the_records_of_the_earlier_one,
+    the_wire_meets_no_bound_that_it_cannot_see,
+];
+
+const SHOP: &str = r#"
+duration = "60s"
+warm_start = true
+topics = [{ name = "orders", config = { "min.insync.replicas" = 2 } }, { name = "invoices" }]
+producers = [{ name = "shop", topic = "orders", rate = 10 }]
+workers = [{ name = "billing", topics = ["orders"] }]
+"#;
+
+const ACKS_1: &str = "--set producers.shop.config.acks=1";
+const ISOLATED_LEADER: &str = r#"faults = [{ at = "20s", for = "25s", partition = [["leader of orders/0"]] }]"#;
+
+fn run(place: &Place, scenario: &str, flags: &str, exit: i32) -> Value {
+    place.write("shop.toml", scenario);
+    let command = format!("run shop.toml --seed 0 --json --no-keep --strict {flags}");
+    place.real(command.trim_end()).ended(exit).json().remove(0)
+}
+
+fn number(value: &Value) -> f64 {
+    value.as_f64().expect("a number")
+}
+
+fn recovery(line: &Value, group: &str) -> f64 {
+    number(&line["record_counts"]["groups"][group]["recovery"])
+}
+
+fn recovery_sees_records_that_are_lost_or_not_committed(place: &Place) {
+    let measures = "measures = [{ that = 'recovery(billing)', below = '10s' }, { that = 'gap(orders)' }]";
+    let stalled = SHOP.replacen("name = \"orders\",", "name = \"orders\", replicas = [[1, 2]],", 1);
+    for (scenario, faults, is_lost) in [
+        (SHOP, ISOLATED_LEADER, true),
+        (
+            &stalled,
+            "faults = [{ at = '20s', for = '25s', stop = 'broker 2' }]",
+            false,
+        ),
+    ] {
+        let line = run(place, &format!("{scenario}{faults}\n{measures}"), ACKS_1, 1);
+        let topic = &line["record_counts"]["topics"]["orders"];
+        assert_eq!(number(&topic["lost"]) > 200.0, is_lost, "{line}");
+        assert_eq!(
+            number(&line["measures"][0]["value"]).round(),
+            (recovery(&line, "billing") * 1e3).round()
+        );
+        let gap = number(&line["measures"][1]["value"]) / 1e3;
+        for seconds in [recovery(&line, "billing"), gap, number(&topic["longest_outage"])] {
+            assert!((24.0..27.0).contains(&seconds), "{line}");
+        }
+    }
+}
+
+fn recovery_is_not_hidden_by_a_burst_nor_made_by_a_step(place: &Place) {
+    let with = |schedule: &str, fault: &str| {
+        let scenario = SHOP.replace("rate = 10", &format!("rate = 10, schedule = [{schedule}]"));
+        let scenario = scenario.replace(
+            r#"["orders"] }"#,
+            r#"["orders"], processing = "10ms", commit = "auto" }"#,
+        );
+        let line = run(
+            place,
+            &format!("{scenario}faults = [{{ at = '40s', for = '6s', {fault} }}]"),
+            "",
+            0,
+        );
+        recovery(&line, "billing")
+    };
+    let outage = with("{ at = '28s', rate = 1000, for = '1s' }", "pause = 'client billing/1'");
+    assert!((6.0..8.0).contains(&outage), "{outage}");
+    assert_eq!(
+        with("{ at = '42s', rate = 60 }", "stop = 'a follower of orders/0'"),
+        0.0
+    );
+}
+
+fn recovery_of_a_later_stage_includes_the_earlier_one(place: &Place) {
+    let stages = r#"program = "transform", output_topic = "invoices" }, { name = "mailer", topics = ["invoices"] }"#;
+    let scenario = SHOP.replace(r#"["orders"] }"#, &format!(r#"["orders"], {stages}"#));
+    let more = r#"faults = [{ at = "20s", for = "15s", pause = "client billing/1" }]
+        measures = [{ that = "processed_latency(mailer).max" }]"#;
+    let line = run(place, &format!("{scenario}{more}"), "", 0);
+    assert!((15.0..17.0).contains(&recovery(&line, "mailer")), "{line}");
+    assert!(number(&line["measures"][0]["value"]) > 14_000.0, "{line}");
+    assert!(
+        (8.0..12.0).contains(&number(&line["figures"][0]["useful_throughput"])),
+        "{line}"
+    );
+}
+
+fn recovery_sees_an_open_transaction_and_dead_letters(place: &Place) {
+    let config = r#"config = { "transactional.id" = "b", "transaction.timeout.ms" = 20000 }"#;
+    let blocker = format!(
+        "{{ name = 'batch', topic = 'orders', rate = 20, start = '19s', transactions.duration = '2s', {config} }}"
+    );
+    let scenario = SHOP.replace("rate = 10 }", &format!("rate = 10 }}, {blocker}"));
+    let fault = "faults = [{ at = '20s', for = '30s', pause = 'client batch/1' }]";
+    let on_time = |isolation: &str| {
+        let flags = format!("--set workers.billing.consumer.isolation.level={isolation}");
+        let measures = "measures = [{ that = 'on_time(billing)', within = '5s', from = '22s', until = '30s' }]";
+        let line = run(place, &format!("{scenario}{fault}\n{measures}"), &flags, 0);
+        assert!(recovery(&line, "billing") >= 19.0, "{line}");
+        number(&line["measures"][0]["value"])
+    };
+    assert_eq!(on_time("read_committed"), 0.0);
+    assert!(on_time("read_uncommitted") > 20.0);
+
+    let program =
+        r#"["orders"], program = "blocking-retry", attempts = 1, dead_letter_topic = "invoices", service = "db" }"#;
+    let more = "services = [{ name = 'db' }]\nfaults = [{ at = '20s', for = '20s', service_down = 'db' }]";
+    let line = run(place, &(SHOP.replace(r#"["orders"] }"#, program) + more), "", 0);
+    assert!((19.0..21.0).contains(&recovery(&line, "billing")), "{line}");
+}
+
+fn on_time_counts_a_record_that_was_given_up_as_late(place: &Place) {
+    let objective = "measures = [{ that = 'on_time(billing)', within = '20s', above = 100 }]";
+    let scenario = format!("{SHOP}{ISOLATED_LEADER}\n{objective}").replace("25s", "8s");
+    assert_eq!(run(place, &scenario, "", 0)["measures"][0]["value"], 100.0);
+    let line = run(place, &scenario.replace("8s", "25s"), ACKS_1, 1);
+    let topic = &line["record_counts"]["topics"]["orders"];
+    let expected = 100.0 - 100.0 * number(&topic["lost"]) / number(&topic["acknowledged"]);
+    assert!(
+        (number(&line["measures"][0]["value"]) - expected).abs() < 0.001,
+        "{line}"
+    );
+    run(place, &format!("{scenario}\nevidence = 'wire'"), "", 2);
+}
+
+fn on_time_needs_a_time_and_a_bound_in_per_cent(place: &Place) {
+    for (entry, message) in [
+        ("'on_time(billing)', above = 99", "`on_time` needs `within`"),
+        ("'on_time(billing)', within = '5s', above = 0.999", "is in per cent"),
+        ("'lag(billing)', within = '5s'", "only `on_time` has `within`"),
+    ] {
+        place.write("shop.toml", &format!("{SHOP}measures = [{{ that = {entry} }}]"));
+        place.real("run shop.toml").ended(64).prints(message);
+    }
+}
+
+fn a_bound_is_not_met_by_the_survivors_alone(place: &Place) {
+    let timeouts =
+        "--set producers.shop.config.delivery.timeout.ms=900 --set producers.shop.config.request.timeout.ms=800";
+    let with = |that: &str, exit| {
+        let fault = "faults = [{ at = '20s', for = '4s', pause = 'leader of orders/0' }]";
+        let scenario = format!("{SHOP}{fault}\nmeasures = [{{ that = '{that}', below = '5s' }}]");
+        run(place, &scenario, timeouts, exit)["measures"][0].clone()
+    };
+    for that in ["publish_latency(orders).max", "publish_latency(shop).p99"] {
+        let measured = with(that, 2);
+        assert_eq!(measured["met"], Value::Null);
+        assert!(
+            measured["evidence"]
+                .to_string()
+                .contains(" failed, which could have broken"),
+            "{measured}"
+        );
+    }
+    assert_eq!(
+        with("publish_latency(orders).p50", 0)["met"],
+        true,
+        "too few failed to move the median"
+    );
+}
+
+fn a_bound_is_not_met_while_its_breach_is_open(place: &Place) {
+    let more = "faults = [{ at = '40s', for = 'LENGTH', pause = 'client billing/1' }]\nmeasures = [{ that = BOUND }]";
+    for bound in [
+        "'lag(billing)', below = 50, for = '30s'",
+        "'processed_latency(billing).max', below = '30s'",
+    ] {
+        for (length, exit) in [("20s", 2), ("10s", 0)] {
+            run(
+                place,
+                &format!("{SHOP}{}", more.replace("LENGTH", length).replace("BOUND", bound)),
+                "",
+                exit,
+            );
+        }
+    }
+}
+
+fn throughput_leaves_out_aborted_records(place: &Place) {
+    let producer =
+        r#"rate = 20, config = { "transactional.id" = "s" }, transactions = { duration = "200ms", abort_rate = 0.5 }"#;
+    let objective = "measures = [{ that = 'on_time(billing)', within = '2s', above = 100 }]";
+    let scenario = SHOP.replace("rate = 10", producer) + objective;
+    for isolation in ["read_uncommitted", "read_committed"] {
+        let line = run(
+            place,
+            &scenario,
+            &format!("--set workers.billing.consumer.isolation.level={isolation}"),
+            0,
+        );
+        assert!(
+            (8.0..12.0).contains(&number(&line["figures"][0]["useful_throughput"])),
+            "{line}"
+        );
+    }
+}
+
+fn a_call_that_takes_effect_twice_is_repeated(place: &Place) {
+    let program = r#"["orders"], service = "pay", program = "blocking-retry", attempts = 0, backoff = "10ms" }"#;
+    for (ambiguous, expected) in [("1.0", 70.0..150.0), ("0.0", 0.0..1.0)] {
+        let service = format!("services = [{{ name = 'pay', failure = 0.2, ambiguous = {ambiguous} }}]");
+        let line = run(place, &(SHOP.replace(r#"["orders"] }"#, program) + &service), "", 0);
+        assert!(
+            expected.contains(&number(&line["record_counts"]["groups"]["billing"]["repeated"])),
+            "{line}"
+        );
+    }
+}
+
+fn a_deleted_record_that_a_reset_would_skip_has_both_causes(place: &Place) {
+    let scenario = SHOP.replace(r#"["orders"] }"#, r#"["orders"], start = "40s" }"#);
+    let scenario = format!("{scenario}faults = [{{ at = '20s', delete_records = {{ topic = 'orders' }} }}]");
+    let group = |reset: &str| {
+        let line = run(
+            place,
+            &scenario,
+            &format!("--set workers.billing.consumer.auto.offset.reset={reset}"),
+            0,
+        );
+        line["record_counts"]["groups"]["billing"].clone()
+    };
+    let (earliest, latest) = (group("earliest"), group("latest"));
+    assert_eq!(
+        earliest["causes"]["skipped"],
+        serde_json::json!({ "delete_records": earliest["skipped"] })
+    );
+    assert_eq!(
+        latest["causes"]["skipped"],
+        serde_json::json!({ "delete_records": earliest["skipped"], "started_at_latest": latest["skipped"] })
+    );
+}
+
+fn records_are_exported_with_their_text_as_text(place: &Place) {
+    let scenario = SHOP.replace(r#"name = "billing""#, r#"name = "billing", group = '=SUM(1,"2")'"#);
+    place.write("shop.toml", &format!("{scenario}{ISOLATED_LEADER}"));
+    let said = place.real(&format!(
+        "replay shop.toml --seed 0 {ACKS_1} --records records.csv --json"
+    ));
+    let line = said.ended(0).json().remove(0);
+    let text = place.text("records.csv");
+    let rows = Vec::from_iter(text.lines().skip(1));
+    assert!(
+        rows.iter().all(|row| row.starts_with(r#""'=SUM(1,""2"")","orders","#)),
+        "{}",
+        rows[0]
+    );
+    let topic = &line["record_counts"]["topics"]["orders"];
+    assert_eq!(rows.len(), topic["acknowledged"]);
+    assert_eq!(
+        rows.iter().filter(|row| row.contains(",lost,lost,acks_one,")).count(),
+        topic["lost"]
+    );
+}
+
+fn an_export_is_refused_before_the_trial_runs(place: &Place) {
+    place.write("shop.toml", SHOP);
+    let said = place.real("replay shop.toml --seed 0 --records missing/records.csv");
+    said.ended(64).prints("a folder that exists");
+    let said = place.real("replay shop.toml --seed 0 --set producers.shop.rate=20000 --records records.csv");
+    said.ended(64).prints("exports at most 1,000,000");
+}
+
+fn a_second_fault_hides_no_outage(place: &Place) {
+    let faults = "faults = [{ at = '15s', for = '30s', stop = 'client billing/1' }, { at = '30s', delete_records.topic = 'orders' }]";
+    let line = run(place, &format!("{SHOP}{faults}"), "", 0);
+    assert!(
+        number(&line["record_counts"]["groups"]["billing"]["skipped"]) > 100.0,
+        "{line}"
+    );
+    assert!(recovery(&line, "billing") > 30.0, "{line}");
+}
+
+fn recovery_needs_load_and_ignores_warm_up(place: &Place) {
+    let more = "faults = [{ at = '20s', for = '15s', pause = 'client billing/1' }]
+        measures = [{ that = 'recovery(billing)', below = '20s' }]";
+    let scenario = format!("{SHOP}{more}");
+    assert!(recovery(&run(place, &scenario, "--set warm_up=40s", 0), "billing") >= 15.0);
+    run(
+        place,
+        &scenario.replace("rate = 10", "rate = 10, schedule = [{ at = '30s', rate = 0 }]"),
+        "",
+        2,
+    );
+}
+
+fn a_later_stage_meets_no_bound_without_the_records_of_the_earlier_one(place: &Place) {
+    let run = |program: &str, stop: &str, measure: &str, exit| {
+        let stages = format!(
+            "program = '{program}', output_topic = 'invoices'{stop} }}, {{ name = 'mailer', topics = ['invoices'] }}"
+        );
+        let scenario = SHOP.replace(r#"["orders"] }"#, &format!(r#"["orders"], {stages}"#));
+        run(
+            place,
+            &format!("{scenario}measures = [{{ that = {measure} }}]"),
+            "",
+            exit,
+        );
+    };
+    let (latency, on_time) = (
+        "'processed_latency(mailer).p99', below = '2s'",
+        "'on_time(mailer)', within = '2s', above = 99",
+    );
+    run("transform", "", latency, 0);
+    run("transform", ", stop = '30s'", latency, 2);
+    run("transform", "", on_time, 0);
+    run("transform", ", stop = '30s'", on_time, 1);
+    run("aggregator", ", stop = '30s'", on_time, 2);
+}
+
+fn the_wire_meets_no_bound_that_it_cannot_see(place: &Place) {
+    let wire = |more: &str, flags: &str, exit| run(place, &format!("{SHOP}evidence = 'wire'\n{more}"), flags, exit);
+    let gap = "faults = [{ at = '20s', for = '15s', partition = [['client shop/1'], ['all']] }]
+        measures = [{ that = 'gap(orders)', below = '40s' }]";
+    let timeouts =
+        "--set producers.shop.config.delivery.timeout.ms=3000 --set producers.shop.config.request.timeout.ms=2000";
+    wire(gap, "", 0);
+    wire(gap, timeouts, 2);
+    for measure in ["'processed(billing).mean', above = 2", "'pause(billing)', below = '5s'"] {
+        wire(&format!("measures = [{{ that = {measure} }}]"), "", 2);
+    }
+}
