@@ -104,20 +104,26 @@ impl Generator {
         self.file.groups.push((name, count));
         let reads_orders = topics[0] == "orders";
         let meets_mishap = self.file.mishap.is_some() && self.file.groups.len() == 1;
+        // Workers that cannot keep up have no calm period, and no recovery. Some files still have them.
+        let processing = match self.file.incident {
+            Some(_) => ["1ms", "5ms", "5ms", "5ms", "20ms", "20ms", "50ms", "100ms"],
+            None => ["1ms", "5ms", "5ms", "20ms", "20ms", "50ms", "100ms", "300ms"],
+        };
         let mut workers = self
             .clients(name, count)
             .with("topics", topics)
-            .maybe(
-                "processing",
-                self.sometimes(0.8, &["1ms", "5ms", "5ms", "20ms", "20ms", "50ms", "100ms", "300ms"]),
-            )
+            .maybe("processing", self.sometimes(0.8, &processing))
             .maybe("stagger", self.sometimes(0.1, &["1s", "4s"]))
             .maybe("start", self.sometimes(0.05, &["5s"]));
         if !self.file.has_service && self.chance(0.15) {
             self.file.has_service = true;
             let service = table()
                 .with("name", "ledger")
-                .maybe("failure", self.sometimes(0.3, &[0.01]));
+                .maybe("failure", self.sometimes(0.3, &[0.01]))
+                .maybe(
+                    "ambiguous",
+                    self.file.incident.and_then(|_| self.sometimes(0.3, &[0.5])),
+                );
             self.tables.push(("services", service));
             workers = workers.with("service", "ledger");
         }

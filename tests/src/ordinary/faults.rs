@@ -8,7 +8,8 @@ impl Generator {
         let duration = self.file.duration;
         let count = match self.file.mishap {
             Some(mishap) => {
-                self.mishap(mishap);
+                let start = self.random.within(8..=duration - 35);
+                self.mishap(mishap, start);
                 self.random.within(0..=2)
             }
             None => self.random.within(1..=4),
@@ -16,17 +17,40 @@ impl Generator {
         for _ in 0..count {
             let start = self.random.within(5..=duration - 5);
             let length = self.pick(&[2, 5, 10, 15, 20, 30, 50, 70]).min(duration - start);
-            let instant = table().with("at", format!("{start}s"));
-            let lasting = instant.clone().with("for", format!("{length}s"));
-            let fault = match self.random.below(20) {
-                0..=5 => self.process_fault(instant, lasting),
-                6..=7 => self.disk_fault(lasting),
-                8..=11 => self.network_fault(lasting),
-                12..=15 => self.client_fault(instant, lasting),
-                _ => self.operation(instant, lasting),
-            };
-            self.tables.push(("faults", fault));
+            self.fault(start, length);
         }
+    }
+
+    pub(super) fn incident(&mut self, start: u64) {
+        let length = self.pick(&[2, 5, 10, 15, 20, 30]);
+        if let Some(mishap) = self.file.mishap {
+            self.mishap(mishap, start);
+        } else if self.file.has_service && self.chance(0.5) {
+            // Few files have a service, and only its failure makes workers give up records that they have received.
+            let lasting = table()
+                .with("at", format!("{start}s"))
+                .with("for", format!("{length}s"));
+            self.tables.push(("faults", lasting.with("service_down", "ledger")));
+        } else {
+            self.fault(start, length);
+        }
+        if self.chance(0.125) {
+            let delay = self.random.within(1..=30);
+            self.fault(start + delay, length);
+        }
+    }
+
+    fn fault(&mut self, start: u64, length: u64) {
+        let instant = table().with("at", format!("{start}s"));
+        let lasting = instant.clone().with("for", format!("{length}s"));
+        let fault = match self.random.below(20) {
+            0..=5 => self.process_fault(instant, lasting),
+            6..=7 => self.disk_fault(lasting),
+            8..=11 => self.network_fault(lasting),
+            12..=15 => self.client_fault(instant, lasting),
+            _ => self.operation(instant, lasting),
+        };
+        self.tables.push(("faults", fault));
     }
 
     fn process_fault(&mut self, instant: Table, lasting: Table) -> Table {
@@ -179,8 +203,13 @@ impl Generator {
 
     /// A rolling restart of up to `count` processes, which ends before the load does.
     fn rolling_restart(&mut self, roll: Table, count: u64) -> Table {
-        let interval = ((self.file.duration - 5) / count).min(10);
-        let start = self.random.within(5..=self.file.duration - interval * count);
+        let (start, interval) = match self.file.incident {
+            Some(start) => (start, (35 / count).min(10)),
+            None => {
+                let interval = ((self.file.duration - 5) / count).min(10);
+                (self.random.within(5..=self.file.duration - interval * count), interval)
+            }
+        };
         table()
             .with("at", format!("{start}s"))
             .with("rolling_restart", roll.with("every", format!("{interval}s")))

@@ -52,8 +52,7 @@ impl Generator {
     }
 
     /// Adds the faults that bring the mishap about, in an input or in a topic that workers write to.
-    pub(super) fn mishap(&mut self, mishap: Mishap) {
-        let start = self.random.within(8..=self.file.duration - 35);
+    pub(super) fn mishap(&mut self, mishap: Mishap, start: u64) {
         let instant = |after: u64| table().with("at", format!("{}s", start + after));
         let lasting = |after, length: u64| instant(after).with("for", format!("{length}s"));
         let (topic, writer) = if self.file.outputs.is_empty() || self.chance(0.65) {

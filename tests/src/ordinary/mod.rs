@@ -28,37 +28,28 @@ pub fn scenario_with_libraries(number: u64) -> String {
     generate(number, Some(Random::new(number, "client libraries")))
 }
 
+/// A file for the [laws](crate::laws): a calm period, one incident, and 65 s of load from its start. The incident is
+/// one fault or a mishap. One file in eight has a further fault, and one in eight mixes libraries.
+#[must_use]
+pub fn scenario_with_incident(number: u64) -> String {
+    let mut generator = Generator::new(Random::new(number, "scenario with an incident"), None);
+    generator.libraries = generator.chance(0.125).then(|| Random::new(number, "client libraries"));
+    generator.file.mishap = generator.sometimes(0.3, &Mishap::ALL);
+    let start = generator.pick(&[35, 37, 40]);
+    generator.file.incident = Some(start);
+    generator.file.duration = start + 65;
+    let warm_start = generator.chance(0.8);
+    format!("warm_start = {warm_start}\n{}", generator.text(number))
+}
+
 fn generate(number: u64, libraries: Option<Random>) -> String {
-    let mut generator = Generator {
-        random: Random::new(number, "ordinary scenario"),
-        libraries,
-        file: Outline::default(),
-        tables: Vec::new(),
-    };
+    let mut generator = Generator::new(Random::new(number, "ordinary scenario"), libraries);
     generator.file.mishap = generator.sometimes(0.5, &Mishap::ALL);
-    let duration = match generator.file.mishap {
+    generator.file.duration = match generator.file.mishap {
         Some(_) => generator.pick(&[45, 60, 60, 90]),
         None => generator.pick(&[30, 45, 60, 60, 60, 90, 120]),
     };
-    generator.file.duration = duration;
-    let cluster = generator.cluster();
-    generator.inputs();
-    generator.readers();
-    generator.faults();
-
-    let mut lines = vec![
-        format!("duration = \"{duration}s\""),
-        format!("seeds = \"{number}..{}\"", number + 1),
-        format!("cluster = {cluster:?}"),
-    ];
-    for list in ["topics", "producers", "consumers", "workers", "services", "faults"] {
-        let tables = generator.tables.iter().filter(|(name, _)| *name == list);
-        let rows: Vec<String> = tables.map(|(_, table)| format!("  {table:?},\n")).collect();
-        if !rows.is_empty() {
-            lines.push(format!("{list} = [\n{}]", rows.concat()));
-        }
-    }
-    lines.join("\n") + "\n"
+    generator.text(number)
 }
 
 struct Generator {
@@ -75,6 +66,8 @@ struct Generator {
 struct Outline {
     /// In seconds.
     duration: u64,
+    /// The second at which the first fault begins, if the file is to be calm until then.
+    incident: Option<u64>,
     mishap: Option<Mishap>,
     brokers: u64,
     min_isr: u64,
@@ -104,6 +97,39 @@ struct Topic {
 }
 
 impl Generator {
+    fn new(random: Random, libraries: Option<Random>) -> Generator {
+        Generator {
+            random,
+            libraries,
+            file: Outline::default(),
+            tables: Vec::new(),
+        }
+    }
+
+    fn text(mut self, seed: u64) -> String {
+        let cluster = self.cluster();
+        self.inputs();
+        self.readers();
+        match self.file.incident {
+            Some(start) => self.incident(start),
+            None => self.faults(),
+        }
+
+        let mut lines = vec![
+            format!("duration = \"{}s\"", self.file.duration),
+            format!("seeds = \"{seed}..{}\"", seed + 1),
+            format!("cluster = {cluster:?}"),
+        ];
+        for list in ["topics", "producers", "consumers", "workers", "services", "faults"] {
+            let tables = self.tables.iter().filter(|(name, _)| *name == list);
+            let rows: Vec<String> = tables.map(|(_, table)| format!("  {table:?},\n")).collect();
+            if !rows.is_empty() {
+                lines.push(format!("{list} = [\n{}]", rows.concat()));
+            }
+        }
+        lines.join("\n") + "\n"
+    }
+
     fn chance(&mut self, probability: f64) -> bool {
         self.random.chance(probability)
     }
