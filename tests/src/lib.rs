@@ -1,9 +1,10 @@
-//! What several suites share: logs on disks, damage, comparisons of JSON, generated scenarios, and reports.
+//! What several suites share: logs on disks, damage, comparisons of JSON, generated scenarios, laws, and reports.
 
 pub mod damage;
 #[cfg(unix)]
 pub mod data_folder;
 pub mod json;
+pub mod laws;
 pub mod ordinary;
 pub mod replica;
 pub mod report;

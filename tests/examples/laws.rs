@@ -1,0 +1,45 @@
+//! Checks the [laws](tests::laws) on generated scenarios, and prints how often each held and broke:
+//! `cargo run -p tests --example laws -- TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--jobs N]`.
+
+use std::error::Error;
+use std::process::{Command, ExitCode};
+use std::{env, fs, io, process};
+
+use tests::laws::{self, Trial};
+
+const USAGE: &str = "usage: laws TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--jobs N]";
+
+fn main() -> Result<ExitCode, Box<dyn Error>> {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let [path, first_seed, count, options @ ..] = &arguments[..] else {
+        return Err(USAGE.into());
+    };
+    let folder = env::temp_dir().join(format!("trial-laws-{}", process::id()));
+    let mut trial = Trial::new(program(path)?, &folder);
+    let mut jobs = 0;
+    for option in options.chunks(2) {
+        match option {
+            [name, path] if name == "--records-from" => trial = trial.with_records_from(program(path)?),
+            [name, number] if name == "--jobs" => jobs = number.parse()?,
+            _ => return Err(USAGE.into()),
+        }
+    }
+    let first_seed: u64 = first_seed.parse()?;
+    let seeds = first_seed..first_seed + count.parse::<u64>()?;
+
+    fs::create_dir_all(&folder)?;
+    let tally = laws::check(&trial, seeds, jobs);
+    fs::remove_dir_all(&folder)?;
+    let failures = tally.failures();
+    for entry in tally.doubts().iter().chain(&failures) {
+        println!("{entry}");
+    }
+    println!("reached: {}\n{tally}", Vec::from_iter(tally.reached.clone()).join(" "));
+    Ok(ExitCode::from(u8::from(!failures.is_empty())))
+}
+
+/// Each run has its own working directory, so the path must be absolute.
+fn program(path: &str) -> io::Result<impl Fn() -> Command + use<>> {
+    let path = fs::canonicalize(path)?;
+    Ok(move || Command::new(&path))
+}

@@ -1,0 +1,78 @@
+//! Law 5: an unrelated addition turns no miss into a pass.
+
+use serde_json::json;
+
+use super::bounds::{self, Variant};
+use super::scenario::{Scenario, seconds, time};
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "5 bystanders hide nothing",
+    share: 0.4,
+    check,
+};
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    let variants = [earlier_burst, earlier_fault, later_fault, busy_group].map(|variant| variant(&case.scenario));
+    if let Some(variant) = case.choose(LAW.name, variants) {
+        let missed = bounds::missed(&case.outcome, f64::INFINITY);
+        bounds::check(case.trial, &case.scenario, &variant, &missed, |_, _| true, checks);
+    }
+}
+
+/// The records of a minute at once, so that even fast workers lag.
+fn earlier_burst(scenario: &Scenario) -> Option<Variant> {
+    let scenario = scenario.editing("producers", |producers| {
+        let rate = producers["rate"].as_u64().expect("a whole rate");
+        if producers.get("schedule").is_none() {
+            producers["schedule"] = json!([{ "at": "25s", "for": "10ms", "rate": 6_000 * rate }]);
+        }
+    })?;
+    postponed("an earlier burst", &scenario, 20)
+}
+
+fn earlier_fault(scenario: &Scenario) -> Option<Variant> {
+    let mut variant = postponed("an earlier fault", scenario, 60)?;
+    variant.scenario = with_pause(&variant.scenario, 20);
+    Some(variant)
+}
+
+/// Moves the incident back, so that the bystander's backlog has 30 s to drain.
+fn postponed(change: &'static str, scenario: &Scenario, shift: u64) -> Option<Variant> {
+    let later = scenario.editing("faults", |fault| fault["at"] = time(seconds(&fault["at"]) + shift))?;
+    Some(Variant {
+        change,
+        scenario: later.with("duration", time(scenario.duration() + shift)),
+        shift,
+    })
+}
+
+fn later_fault(scenario: &Scenario) -> Option<Variant> {
+    let end = scenario.duration();
+    Variant::new(
+        "a later fault",
+        Some(with_pause(scenario, end + 1).with("duration", time(end + 45))),
+    )
+}
+
+/// Pauses a client for 40 s. A fault of a broker would move leaders, and so change what the incident hits.
+fn with_pause(scenario: &Scenario, at: u64) -> Scenario {
+    let client = format!("client {}/1", scenario.readers()[0]);
+    scenario.adding("faults", json!({ "at": time(at), "for": "40s", "pause": client }))
+}
+
+/// Another topic, whose group is slow and has a large lag at all times.
+fn busy_group(scenario: &Scenario) -> Option<Variant> {
+    let bursts = json!([{ "at": "12s", "for": "1s", "every": "20s", "rate": 300 }]);
+    let producers =
+        json!({ "name": "agent", "topic": "logs", "rate": 1, "schedule": bursts, "config": { "linger.ms": 200 } });
+    let scenario = scenario
+        .adding("topics", json!({ "name": "logs" }))
+        .adding("producers", producers)
+        .adding(
+            "workers",
+            json!({ "name": "archive", "topics": ["logs"], "processing": "50ms" }),
+        );
+    Variant::new("a busy group", Some(scenario))
+}

@@ -1,0 +1,145 @@
+//! Law 3: losing, skipping or dead-lettering late records turns no missed bound on delay or recovery into a met one.
+
+use serde_json::{Value, json};
+
+use super::bounds::{self, Variant};
+use super::command::{Outcome, amount};
+use super::measures::{self, metric, subject};
+use super::scenario::Scenario;
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "3 giving up never helps",
+    share: 1.0,
+    check,
+};
+
+/// One trial may give up a few records more than another by chance.
+const LEAST_GIVEN_UP: u64 = 5;
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    let scenario = &case.scenario;
+    let fault = &scenario.list("faults")[0];
+    let hits_reader = (scenario.readers().iter()).any(|name| fault.to_string().contains(&format!("client {name}/")));
+    // Only variants that may give up what this fault delays.
+    let variants = if fault.get("service_down").is_some() {
+        vec![one_attempt(scenario), short_retention(scenario)]
+    } else if hits_reader {
+        vec![short_retention(scenario)]
+    } else {
+        vec![acks_one(scenario), no_retries(scenario), short_timeout(scenario)]
+    };
+    let Some(variant) = case.choose(LAW.name, variants) else {
+        return;
+    };
+    // A backlog drains sooner without the records that were given up, and those that come later do gain from that.
+    // So only the time for which the fault itself lasts is held against the variant.
+    let longest_ms = scenario.length().unwrap_or(0) as f64 * 1e3;
+    if bounds::missed(&case.outcome, longest_ms).is_empty() {
+        return;
+    }
+    // A short delivery timeout needs a short request timeout, which also makes a producer leave a dead broker sooner.
+    // That is a real gain, so the original gets it too.
+    let impatient = short_request_timeout(scenario).filter(|_| variant.change == SHORT_TIMEOUT);
+    let impatient = impatient.map(|scenario| case.trial.run(&scenario.with_measures(measures::delays(&scenario))));
+    let original = impatient.as_ref().unwrap_or(&case.outcome);
+
+    let gave_up_more = |bound: &Value, outcome: &Outcome| {
+        // Lag is in records, so only as many as the bound allows could have broken it.
+        let least = bound["below"].as_f64().map_or(0, |lag| lag.ceil() as u64);
+        given_up(bound, outcome) >= given_up(bound, original) + least.max(LEAST_GIVEN_UP)
+    };
+    let missed = bounds::missed(original, longest_ms);
+    bounds::check(case.trial, &original.scenario, &variant, &missed, gave_up_more, checks);
+}
+
+/// How many of the records that a measure is about were given up before their time ended.
+///
+/// The others are exceptions to the law. Under `acks=1` an isolated leader does acknowledge at once. A record that a
+/// worker rejects was polled in time. A failed send is not in the log, so it is no lag: after an outage of 15 s, lag
+/// is 7 instead of 104 if the producers have dropped their backlog.
+fn given_up(bound: &Value, outcome: &Outcome) -> u64 {
+    let sum = |row: &Value, counts: &[&str]| counts.iter().filter_map(|count| amount(&row[count])).sum::<u64>();
+    let name = subject(bound);
+    let of_topics = |counts: &[&str]| -> u64 {
+        let topics = outcome.scenario.topics_of(name).into_iter();
+        topics.map(|topic| sum(outcome.topic(topic), counts)).sum()
+    };
+    let deleted = || {
+        sum(
+            &outcome.group(name)["causes"]["skipped"],
+            &["retention", "reset_to_latest"],
+        )
+    };
+    match metric(bound) {
+        "publish_latency" => sum(outcome.topic(name), &["failed"]),
+        "gap" => sum(outcome.topic(name), &["failed", "lost"]),
+        "lag" | "time_lag" | "pause" => of_topics(&["lost"]) + deleted(),
+        "end_to_end_latency" => of_topics(&["failed", "lost"]) + deleted(),
+        _ => of_topics(&["failed", "lost"]) + sum(outcome.group(name), &["skipped", "dead_lettered"]),
+    }
+}
+
+fn acks_one(scenario: &Scenario) -> Option<Variant> {
+    let scenario = with_producers(scenario, |config| {
+        if config.get("transactional.id").is_none() && config["acks"] != "0" {
+            config["acks"] = json!("1");
+            config["enable.idempotence"] = json!(false);
+        }
+    });
+    Variant::new("acks=1", scenario)
+}
+
+fn no_retries(scenario: &Scenario) -> Option<Variant> {
+    let scenario = with_producers(scenario, |config| {
+        if config.get("transactional.id").is_none() {
+            config["retries"] = json!(0);
+            config["enable.idempotence"] = json!(false);
+        }
+    });
+    Variant::new("no retries", scenario)
+}
+
+const SHORT_TIMEOUT: &str = "a short delivery timeout";
+
+fn short_timeout(scenario: &Scenario) -> Option<Variant> {
+    let scenario = with_producers(&short_request_timeout(scenario)?, |config| {
+        config["delivery.timeout.ms"] = json!(1_000);
+    });
+    Variant::new(SHORT_TIMEOUT, scenario)
+}
+
+fn short_request_timeout(scenario: &Scenario) -> Option<Scenario> {
+    with_producers(scenario, |config| config["request.timeout.ms"] = json!(800))
+}
+
+/// Edits the settings of Java's producers. Other libraries have other names for them.
+fn with_producers(scenario: &Scenario, edit: impl Fn(&mut Value)) -> Option<Scenario> {
+    scenario.editing("producers", |producers| {
+        let config = &mut producers["config"];
+        if config.get("trial.client").is_none_or(|library| library == "java") {
+            edit(config);
+        }
+    })
+}
+
+fn one_attempt(scenario: &Scenario) -> Option<Variant> {
+    let scenario = scenario.editing("workers", |workers| {
+        if workers["program"] == "blocking-retry" || workers["program"] == "retry-topic" {
+            workers["attempts"] = json!(1);
+        } else if workers.get("share").is_some() && workers["commit"] != "before" {
+            workers["share"]["on_failure"] = json!("reject");
+        }
+    });
+    Variant::new("one attempt", scenario)
+}
+
+fn short_retention(scenario: &Scenario) -> Option<Variant> {
+    let mut scenario = scenario.editing("topics", |topic| {
+        topic["config"]["retention.ms"] = json!(2_000);
+        topic["config"]["segment.ms"] = json!(1_000);
+    })?;
+    scenario.file["cluster"]["config"]["log.retention.check.interval.ms"] = json!(1_000);
+    Variant::new("short retention", Some(scenario))
+}

@@ -1,0 +1,75 @@
+//! Law 2: records that waited, or were given up, for some time give a recovery of about that time.
+
+use serde_json::json;
+
+use super::measures;
+use super::oracle::{Harm, Oracle};
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "2 harm shows",
+    share: 1.0,
+    check,
+};
+
+/// An outage that is longer, in seconds, must show in every trial.
+const CLEAR_OUTAGE: f64 = 5.0;
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    let (scenario, outcome) = (&case.scenario, &case.outcome);
+    let recoveries = outcome.figures()["recoveries"]
+        .as_array()
+        .map_or(&[][..], Vec::as_slice);
+    let of_group = |group| outcome.group(group)["recovery"].as_f64().unwrap_or(0.0);
+    for group in scenario.readers() {
+        let measure = measures::of("recovery", group);
+        if let Some(ms) = outcome.value(&measure[0]) {
+            let (table, file) = (of_group(group), scenario.with_measures(measure));
+            checks.assert("one figure", (ms / 1e3 - table).abs() < 0.002, &file, || {
+                format!("recovery({group}) is {ms} ms, and the table of groups has {table} s")
+            });
+        }
+    }
+
+    let (Some(faulty), Some(calm)) = (&case.records, &case.trial.records(&scenario.with("faults", json!([])))) else {
+        return;
+    };
+    let oracle = Oracle { scenario, faulty, calm };
+    // The oracle cannot tell several faults apart, so their recoveries count from the start of the first.
+    let start = scenario.start() as f64;
+    let ends = recoveries.iter().filter_map(|recovery| {
+        let seconds = recovery["seconds"].as_f64().filter(|seconds| *seconds > 0.0)?;
+        Some(recovery["at"].as_f64()? + seconds - start)
+    });
+    let recovery = ends.fold(0.0, f64::max);
+    // A backlog drains faster once the load has ended, so a recovery that outlasts the load is only a lower bound.
+    let load = scenario.duration() as f64 - start;
+
+    let mut assert_shows = |name: &str, recovery: f64, harm: Harm| {
+        if harm.outage > CLEAR_OUTAGE {
+            checks.assert("an outage", recovery >= harm.end.min(load) / 2.0, scenario, || {
+                format!(
+                    "{name} recovers in {recovery:.1} s, but its records were harmed for {:.1} s",
+                    harm.end
+                )
+            });
+        }
+    };
+    let harm = oracle.of_trial();
+    assert_shows("the trial", recovery, harm);
+    if recoveries.len() == 1 && scenario.list("faults").len() == 1 {
+        for group in scenario.readers() {
+            assert_shows(group, of_group(group), oracle.of_group(group));
+        }
+    }
+    // This is an exception. A group that cannot keep up never returns to a usual delay, with or without a fault. Two
+    // workers that take 300 ms for each of 10 records a second are further behind after every fault than before it.
+    if oracle.is_overloaded() {
+        return checks.leave_out();
+    }
+    let expected = harm.end.min(load);
+    let is_off = (recovery.min(load) - expected).abs() > (0.15 * expected).max(1.5);
+    let error = is_off.then(|| format!("recovery is {recovery:.1} s, and the oracle has {:.1} s", harm.end));
+    checks.estimate(expected, scenario, error);
+}

@@ -1,0 +1,81 @@
+//! Law 4: a longer fault, a slower worker or a tighter bound turns no miss into a pass.
+
+use serde_json::{Map, Value, json};
+
+use super::bounds::{self, Variant};
+use super::measures::{self, COUNTS, below, metric, with};
+use super::scenario::{Scenario, text, time};
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "4 more harm never helps",
+    share: 0.4,
+    check,
+};
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    // Tighter bounds need no harmful fault, so there is no lack of scenarios for them.
+    if case.scenario.seed.is_multiple_of(4) {
+        return tighter_bounds(case, checks);
+    }
+    let variants = [longer_fault(&case.scenario), slower_workers(&case.scenario)];
+    if let Some(variant) = case.choose(LAW.name, variants) {
+        let missed = bounds::missed(&case.outcome, f64::INFINITY);
+        bounds::check(case.trial, &case.scenario, &variant, &missed, |_, _| true, checks);
+    }
+}
+
+/// Only for a single fault. A follower that stays down for longer, say, is not there to be elected uncleanly.
+fn longer_fault(scenario: &Scenario) -> Option<Variant> {
+    let length = scenario.length().filter(|_| scenario.list("faults").len() == 1)?;
+    let longer = scenario.editing("faults", |fault| fault["for"] = time(2 * length + 10));
+    Variant::new("a longer fault", longer)
+}
+
+fn slower_workers(scenario: &Scenario) -> Option<Variant> {
+    let slower = scenario.editing("workers", |workers| {
+        let processing = workers.get("processing").map_or("0ms", text).trim_end_matches("ms");
+        let ms: u64 = processing.parse().expect("processing is in milliseconds");
+        workers["processing"] = json!(format!("{}ms", 2 * ms + 20));
+    });
+    Variant::new("slower workers", slower)
+}
+
+/// No measure or count meets a bound that is just inside its value, nor one that is far inside. Bounds do not change
+/// the trial, so the margin need only cover rounding.
+fn tighter_bounds(case: &Case<'_>, checks: &mut Checks) {
+    const CHANGE: &str = "a tighter bound";
+    let mut bounds = Vec::new();
+    for measure in [measures::all(&case.scenario), measures::delays(&case.scenario)].concat() {
+        let (value, unit) = (case.outcome.value(&measure), &case.outcome.result(&measure)["unit"]);
+        for share in [0.9, 0.1] {
+            bounds.extend(match value {
+                Some(value) if metric(&measure) == "on_time" => {
+                    (value < 99.9).then(|| with(&measure, "above", json!(100.0 - (100.0 - value) * share)))
+                }
+                Some(value) => (value >= 0.01).then(|| below(&measure, unit, value * share)),
+                None => None,
+            });
+        }
+    }
+    let totals = COUNTS.iter().map(|count| (count, case.outcome.total(count)));
+    let limits: Map<String, Value> = totals
+        .filter_map(|(count, total)| Some((count.to_string(), json!(total.checked_sub(1)?))))
+        .collect();
+    let limited = case.scenario.with("at_most", limits.clone().into());
+    let outcome = case.trial.run(&limited.with_measures(bounds.clone()));
+
+    checks.held(CHANGE, bounds.len() + limits.len());
+    for bound in bounds.iter().filter(|bound| outcome.meets(bound)) {
+        let what = format!("a bound inside the value is met: {}", outcome.result(bound)["evidence"]);
+        checks.broke(CHANGE, what, &[case.scenario.with_measures(vec![bound.clone()])]);
+    }
+    let requirements = outcome.json["requirements"].as_array().map_or(&[][..], Vec::as_slice);
+    let missed = (requirements.iter()).filter(|entry| entry["kind"] == "at_most" && entry["status"] == "missed");
+    let missed = missed.count();
+    if missed != limits.len() {
+        let what = format!("each limit is 1 below its count, but only {missed} are missed");
+        checks.broke(CHANGE, what, &[limited]);
+    }
+}

@@ -1,0 +1,229 @@
+//! Finds until when a fault delayed or destroyed records, by comparing them with those of a trial without the fault.
+//!
+//! The fault shifts the random draws, so the trials have different records from then on, and different ones fail by
+//! chance. The calm trial therefore only says what can happen without the fault: how long a record can wait, how
+//! many can go missing, and how many in a row can fail.
+
+use std::collections::BTreeSet;
+
+use super::records::Record;
+use super::scenario::Scenario;
+
+/// A wait that exceeds those of the calm trial by less is no delay that a user would call an outage.
+const TOLERANCE: f64 = 1.0;
+
+/// The seconds in which missing records are counted together.
+const WINDOW: f64 = 5.0;
+
+/// Of those that the generator writes, in seconds.
+const LONGEST_TRANSACTION: f64 = 5.0;
+
+/// What a fault did to some records. Times are seconds from its start.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Harm {
+    /// When the last record that it delayed was done, or the next one after the last that it destroyed.
+    pub end: f64,
+    /// The longest that it delayed a record, or went on destroying records.
+    pub outage: f64,
+}
+
+impl Harm {
+    fn max(self, other: Harm) -> Harm {
+        Harm {
+            end: self.end.max(other.end),
+            outage: self.outage.max(other.outage),
+        }
+    }
+}
+
+/// The records of a scenario's trial, and of the same seed without faults.
+pub(super) struct Oracle<'a> {
+    pub scenario: &'a Scenario,
+    pub faulty: &'a [Record],
+    pub calm: &'a [Record],
+}
+
+impl Oracle<'_> {
+    pub fn of_trial(&self) -> Harm {
+        let topics = self
+            .scenario
+            .names("topics")
+            .into_iter()
+            .map(|topic| self.of_topic(topic));
+        let groups = self.scenario.readers().into_iter().map(|group| self.of_group(group));
+        topics.chain(groups).fold(Harm::default(), Harm::max)
+    }
+
+    /// Of the group's own records, and of the sends to its topics.
+    pub fn of_group(&self, group: &str) -> Harm {
+        let is_transactional = self.scenario.reader(group)["commit"] == "transaction";
+        let commit = if is_transactional { LONGEST_TRANSACTION } else { 0.0 } + TOLERANCE;
+        let own = self.compare(|records| {
+            let inputs = records.iter().filter(|record| record.group == group);
+            inputs
+                .filter_map(|record| Passage::through_group(record, commit))
+                .collect()
+        });
+        let topics = self.scenario.topics_of(group).into_iter();
+        topics.map(|topic| self.of_topic(topic)).fold(own, Harm::max)
+    }
+
+    /// Whether a group cannot keep up even without the fault: some of the load's last records wait for over 10 s.
+    pub fn is_overloaded(&self) -> bool {
+        let end = self.scenario.duration() as f64;
+        let mut last = self
+            .calm
+            .iter()
+            .filter(|record| (end - 20.0..end - TOLERANCE).contains(&record.due));
+        last.any(|record| record.fate == "remaining" || wait(record).is_some_and(|wait| wait > 10.0))
+    }
+
+    fn of_topic(&self, topic: &str) -> Harm {
+        self.compare(|records| {
+            let mut seen = BTreeSet::new();
+            let sends = (records.iter()).filter(|record| record.topic == topic && record.input.is_none());
+            let sends = sends.filter(|record| record.fate != "upstream" && seen.insert(record.uid));
+            sends.filter_map(Passage::into_topic).collect()
+        })
+    }
+
+    fn compare(&self, passages: impl Fn(&[Record]) -> Vec<Passage>) -> Harm {
+        let [faulty, calm] = [self.faulty, self.calm].map(|records| {
+            let mut passages = passages(records);
+            // The trial may end while the load's last records are still on their way, with or without a fault.
+            passages.retain(|passage| passage.has_arrived || passage.due < self.scenario.duration() as f64 - TOLERANCE);
+            passages.sort_by(|a, b| a.due.total_cmp(&b.due));
+            passages
+        });
+        let start = self.scenario.start() as f64;
+        let harms = [delayed, missing, failed].map(|harm| harm(&faulty, &calm, start));
+        harms.into_iter().fold(Harm::default(), Harm::max)
+    }
+}
+
+/// The time from when a record was due until its group's first attempt ended.
+pub(super) fn wait(record: &Record) -> Option<f64> {
+    Some(record.attempted? - record.due)
+}
+
+/// A record's way into a topic, or through a group.
+struct Passage {
+    due: f64,
+    /// When it was first dealt with, well or badly.
+    served: Option<f64>,
+    done: Option<f64>,
+    /// Whether it was written, or reached the program.
+    has_arrived: bool,
+    /// Whether it was given up, or needed another attempt.
+    has_failed: bool,
+}
+
+impl Passage {
+    fn into_topic(record: &Record) -> Option<Passage> {
+        let is_written = record.send == "acknowledged";
+        let done = record.acknowledged.zip(record.committed).filter(|_| is_written);
+        let done = done.map(|(acknowledged, committed)| acknowledged.max(committed));
+        is_offered(record).then_some(Passage {
+            due: record.due,
+            served: done,
+            done,
+            has_arrived: is_written,
+            has_failed: !is_written,
+        })
+    }
+
+    /// `commit` is how long the group may take to commit the work of an attempt that succeeded.
+    fn through_group(record: &Record, commit: f64) -> Option<Passage> {
+        let done = record.done.filter(|_| record.fate == "processed");
+        (is_offered(record) && record.fate != "upstream").then_some(Passage {
+            due: record.due,
+            served: record.attempted,
+            done,
+            has_arrived: record.attempted.is_some(),
+            has_failed: (record.attempted.zip(done)).is_none_or(|(attempted, done)| done > attempted + commit),
+        })
+    }
+}
+
+fn is_offered(record: &Record) -> bool {
+    !matches!(record.fate.as_str(), "withdrawn" | "compacted")
+}
+
+/// Records that waited longer than any of the calm trial's that were due at about that time.
+fn delayed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
+    let waits: Vec<(f64, f64)> = (calm.iter())
+        .filter_map(|passage| Some((passage.due, passage.served? - passage.due)))
+        .collect();
+    // For each second. The period is long enough to hold rare waits, and still follows a backlog that grows.
+    let longest: Vec<f64> = (0..=faulty.last().map_or(0, |last| last.due as usize))
+        .map(|second| {
+            let period = start.min(second as f64) - 10.0..second as f64 + 20.0;
+            let near = waits.iter().filter(|(due, _)| period.contains(due));
+            near.map(|(_, wait)| *wait).fold(0.0, f64::max)
+        })
+        .collect();
+    let mut harm = Harm::default();
+    for passage in faulty {
+        let Some(served) = passage.served.filter(|served| *served > start) else {
+            continue;
+        };
+        let (wait, usual) = (served - passage.due, longest[passage.due as usize]);
+        // Where chance makes records wait, it can also make one wait twice as long as any of the calm trial. So a
+        // smaller excess counts only while the backlog of a larger one drains.
+        let is_in_backlog = harm.end > 0.0 && passage.due < start + harm.end;
+        if wait > if is_in_backlog { usual } else { 2.0 * usual } + TOLERANCE {
+            harm = harm.max(Harm {
+                end: served - start,
+                outage: wait - 2.0 * usual,
+            });
+        }
+    }
+    harm
+}
+
+/// Records that never arrived, where the calm trial never misses half as many in so short a time.
+fn missing(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
+    let [faulty_dues, calm_dues] = [faulty, calm].map(|passages| {
+        let missing = passages.iter().filter(|passage| !passage.has_arrived);
+        Vec::from_iter(missing.map(|passage| passage.due))
+    });
+    let recent = |dues: &[f64], due: f64| {
+        dues.partition_point(|other| *other <= due) - dues.partition_point(|other| *other < due - WINDOW)
+    };
+    // Readers that start at the latest offset miss records in the first seconds, which says nothing about later ones.
+    let later = calm_dues.iter().filter(|due| **due > start - 10.0);
+    let by_chance = later.map(|due| recent(&calm_dues, *due)).max().unwrap_or(0);
+    let mut harmed = faulty_dues.clone();
+    harmed.retain(|due| recent(&faulty_dues, *due) > 2 * by_chance);
+    let periods = harmed.chunk_by(|a, b| b - a <= WINDOW);
+    let harms = periods.map(|dues| given_up(faulty, dues[0], dues[dues.len() - 1], start));
+    harms.fold(Harm::default(), Harm::max)
+}
+
+/// Runs of failures that are over twice as long as any of the calm trial.
+fn failed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
+    let runs = |passages| <[Passage]>::split(passages, |passage| !passage.has_failed);
+    let by_chance = runs(calm).filter(|run| run.last().is_some_and(|last| last.due > start - 10.0));
+    let by_chance = by_chance.map(<[Passage]>::len).max().unwrap_or(0);
+    // Two rare failures can meet, even if the calm trial has none.
+    let harms = runs(faulty).filter(|run| run.len() > 2 * by_chance + 2).map(|run| {
+        let harm = given_up(faulty, run[0].due, run[run.len() - 1].due, start);
+        let retried = run.iter().filter_map(|passage| Some(passage.done? - start));
+        let end = retried.fold(harm.end, f64::max);
+        if harm.end > 0.0 { Harm { end, ..harm } } else { harm }
+    });
+    harms.fold(Harm::default(), Harm::max)
+}
+
+/// The harm of giving up the records that were due from `first` to `last`.
+fn given_up(passages: &[Passage], first: f64, last: f64, start: f64) -> Harm {
+    if last <= start {
+        return Harm::default();
+    }
+    let later = passages.iter().filter(|passage| passage.due > last);
+    let next = later.filter_map(|passage| passage.done).reduce(f64::min);
+    Harm {
+        end: next.unwrap_or(last) - start,
+        outage: last - first.max(start),
+    }
+}

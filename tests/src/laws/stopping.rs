@@ -1,0 +1,128 @@
+//! Law 8: a trial that stops during a breach or a stall does not meet the bound that the whole trial misses.
+//!
+//! The two trials are the same until the shorter one stops, so there is no noise to allow for.
+
+use serde_json::{Value, json};
+
+use super::measures::{self, below, metric, subject};
+use super::scenario::{Scenario, seconds, time};
+use super::tally::Checks;
+use super::{Case, Law, bounds, oracle};
+
+pub(super) const LAW: Law = Law {
+    name: "8 stopping early never helps",
+    share: 0.4,
+    check,
+};
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    // A file whose rolling restart outlasts the load is refused.
+    if case.scenario.fault_kinds().contains("rolling_restart") {
+        return;
+    }
+    let stop = stop(&case.scenario);
+    let shorter = cut(&case.scenario, stop);
+    let is_abrupt = case.choose(LAW.name, [Some(false), Some(true)]) == Some(true);
+    let (change, shorter) = if is_abrupt {
+        ("no time to settle", shorter.with("settle", json!("1ms")))
+    } else {
+        ("a shorter load", shorter)
+    };
+    let bounds = [open_breaches(case), open_stalls(case, is_abrupt)].concat();
+    if bounds.is_empty() {
+        return;
+    }
+    let outcome = case.trial.run(&shorter.with_measures(bounds.clone()));
+    checks.held(change, bounds.len());
+    for bound in bounds.iter().filter(|bound| outcome.meets(bound)) {
+        let evidence = outcome.result(bound)["evidence"].as_str().unwrap_or_default();
+        let what = format!("the first file misses its bound, and the second stops early and meets it: {evidence}");
+        let files = [&case.scenario, &shorter].map(|scenario| scenario.with_measures(vec![bound.clone()]));
+        checks.broke(change, what, &files);
+    }
+}
+
+/// When the shorter trial's load ends: before a failover, or about when one is over.
+fn stop(scenario: &Scenario) -> u64 {
+    scenario.start() + [4, 7, 12][(scenario.seed % 3) as usize]
+}
+
+fn cut(scenario: &Scenario, stop: u64) -> Scenario {
+    let mut faults = scenario.list("faults").to_vec();
+    faults.retain(|fault| seconds(&fault["at"]) < stop);
+    scenario.with("duration", time(stop)).with("faults", faults.into())
+}
+
+/// What the whole trial must measure for this law.
+pub(super) fn measures(scenario: &Scenario) -> Vec<Value> {
+    levels(scenario).concat()
+}
+
+/// For each level, the worst that lasts longer than the shorter trial could show, and the least as that trial stops.
+fn levels(scenario: &Scenario) -> Vec<[Value; 2]> {
+    let (start, stop) = (scenario.start(), stop(scenario));
+    let mut levels = measures::of("under_replicated offline", "");
+    for reader in scenario.readers() {
+        levels.extend(measures::of("lag time_lag offset_lag", reader));
+    }
+    let pair = |level: &Value| {
+        let that = &level["that"];
+        // `for` needs a bound.
+        let never = if metric(level) == "time_lag" {
+            json!("1h")
+        } else {
+            json!(1_000_000)
+        };
+        [
+            json!({ "that": that, "from": time(start - 5), "for": time(stop - start + 2), "below": never }),
+            json!({ "that": that, "from": time(stop - 1), "until": time(stop), "aggregate": "min" }),
+        ]
+    };
+    levels.iter().map(pair).collect()
+}
+
+/// Bounds with `for` that the whole trial misses, and that are breached as the shorter one stops.
+fn open_breaches(case: &Case<'_>) -> Vec<Value> {
+    let bound = |[lasting, at_stop]: &[Value; 2]| {
+        let level = case.outcome.value(lasting)?.min(case.outcome.value(at_stop)?);
+        (level >= 1.0).then(|| below(lasting, &case.outcome.result(lasting)["unit"], 0.9 * level))
+    };
+    levels(&case.scenario).iter().filter_map(bound).collect()
+}
+
+/// Bounds on recovery and delay that the whole trial misses, for groups that are stalled as the shorter one stops.
+///
+/// The end of the load also ends the faults. If the trial may then settle, its records do finish sooner: after a
+/// pause that is cut from 30 s to 4 s, the longest delay is 4 s. So only recovery is then held to the law.
+fn open_stalls(case: &Case<'_>, is_abrupt: bool) -> Vec<Value> {
+    let Some(records) = &case.records else {
+        return Vec::new();
+    };
+    let (start, stop) = (case.scenario.start() as f64, stop(&case.scenario) as f64);
+    let is_stalled = |group: &str| {
+        let records = || {
+            records
+                .iter()
+                .filter(|record| record.group == group && record.input.is_none())
+        };
+        let before = records().filter(|record| record.due < start);
+        let usual = before.filter_map(oracle::wait).fold(0.0, f64::max);
+        // The wait is far above any before the incident, and goes on for another second.
+        records().any(|record| {
+            record.sent.is_some_and(|sent| sent < stop)
+                && record.due >= start
+                && stop - record.due > 2.0 * usual + 2.0
+                && record.attempted.is_some_and(|attempted| attempted > stop + 1.0)
+        })
+    };
+    let mut bounds = bounds::missed(&case.outcome, f64::INFINITY);
+    bounds.retain(|bound| match metric(bound) {
+        "recovery" => is_stalled(subject(bound)),
+        "processed_latency" => is_abrupt && bound.get("aggregate").is_none() && is_stalled(subject(bound)),
+        _ => false,
+    });
+    for bound in &mut bounds {
+        bound.as_object_mut().expect("a measure is a table").remove("until");
+    }
+    bounds
+}
