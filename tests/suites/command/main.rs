@@ -35,6 +35,7 @@ mod hunts;
 mod imports;
 mod judging;
 mod labels;
+mod laws;
 mod libraries;
 mod live;
 mod names;
@@ -126,6 +127,7 @@ fn main() -> ExitCode {
         names::TESTS,
         operations::TESTS,
         ordinary::TESTS,
+        laws::TESTS,
         live::admin::TESTS,
         #[cfg(virtual_time)]
         live::checked::TESTS,
