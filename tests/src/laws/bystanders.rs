@@ -9,7 +9,7 @@ use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
     name: "5 bystanders hide nothing",
-    share: 0.4,
+    share: 0.35,
     check,
 };
 

@@ -10,7 +10,7 @@ use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
     name: "4 more harm never helps",
-    share: 0.4,
+    share: 0.25,
     check,
 };
 

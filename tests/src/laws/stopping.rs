@@ -11,7 +11,7 @@ use super::{Case, Law, bounds, oracle};
 
 pub(super) const LAW: Law = Law {
     name: "8 stopping early never helps",
-    share: 0.4,
+    share: 0.25,
     check,
 };
 
