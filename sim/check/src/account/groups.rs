@@ -66,7 +66,8 @@ impl Readers {
         work.time(model, original, at.time, is_processed, is_done);
         match ended.outcome {
             ProcessOutcome::Processed => {
-                if work.add(model, at, original, &mut self.marks) && !self.senders.is_empty() {
+                let is_first = work.add(model, at, original, &mut self.marks);
+                if is_first && !self.senders.is_empty() {
                     let record = Processed {
                         uid: original,
                         location,
