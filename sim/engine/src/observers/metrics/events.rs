@@ -200,6 +200,10 @@ impl Gatherer {
         if let Some(program) = self.names.clients.get(&process) {
             let positions = &mut self.consumers.entry(*program).or_default().positions;
             let position = positions.entry(partition).or_insert_with(|| Steps::starting_at(from.0));
+            // The wire shows a rewind only with the response, which may already bring the whole backlog.
+            if from.0 < position.last() {
+                position.set(SimTime(time.0.saturating_sub(1)), from.0);
+            }
             position.set(time, to.0);
         }
     }
