@@ -53,6 +53,8 @@ pub(super) struct TopicSends {
 #[derive(Clone, PartialEq, Debug, Default)]
 struct Outage {
     last_write: SimTime,
+    /// When the newest send that was written had begun. It is 0 for a topic.
+    newest_written: SimTime,
     /// From when to when sends have been waiting and failing since then.
     failing: Option<(SimTime, SimTime)>,
     /// Empty for a topic.
@@ -144,6 +146,7 @@ impl TopicSends {
     fn written(&mut self, sent: SimTime, now: SimTime, partition: PartitionIndex) {
         let outage = self.partitions.entry(partition).or_default();
         let is_first = outage.last_write == SimTime(0);
+        outage.newest_written = outage.newest_written.max(sent);
         self.longest_outage = self.longest_outage.max(outage.gaps.written(sent, now));
         let since = outage.end(sent, now).min(self.whole.end(sent, now));
         let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
@@ -163,6 +166,11 @@ impl TopicSends {
             Some(partition) => {
                 let outage = self.partitions.entry(partition).or_default();
                 self.longest_outage = self.longest_outage.max(outage.gaps.reveal(sent));
+                // A send that a later one has overtaken says nothing of the time since then. The wire reports such a
+                // failure only when the trial ends.
+                if sent < outage.newest_written {
+                    return;
+                }
                 outage.extend(sent, now)
             }
             // The send is taken to have waited for the partition that has been silent longest.
