@@ -381,7 +381,10 @@ fn measured(row: &SummaryRow, measure: &str, range: &MeasuredRange) -> String {
     }
     let mut unchecked = row.details.requirements.not_checked();
     if unchecked.any(|one| one.kind == crate::requirements::Kind::Measure && one.name == measure) {
-        return format!("{measure}: {figures} · not checked");
+        return match range.range {
+            Some(_) => format!("{measure}: {figures} · not checked"),
+            None => format!("{measure}: not checked"),
+        };
     }
     let (met, trials) = (numbers::thousands(range.met), numbers::thousands(range.trials));
     format!("{measure}: {figures} · met in {met} of {trials}")
