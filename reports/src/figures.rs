@@ -151,6 +151,8 @@ pub enum Unfinished {
     Overloaded,
     /// The nemesis injected faults for as long as the load lasted.
     NemesisLasted,
+    /// Records became late when the load rose, which may have happened without the fault too.
+    LoadRose,
 }
 
 /// One of the headline figures.
@@ -274,7 +276,9 @@ impl Recovery {
         Some(match self.unfinished.unwrap_or(Unfinished::LoadEnded) {
             Unfinished::LoadEnded => format!("the load ended first, so raise `duration` (try \"{enough}s\")"),
             Unfinished::ProducersStopped => {
-                format!("the producers stopped first, so raise their `stop` (try \"{enough}s\")")
+                format!(
+                    "the producers stopped first, so raise their `stop` (try \"{enough}s\"), or extend their `schedule`"
+                )
             }
             Unfinished::FaultLasted => format!(
                 "the fault lasted until the load ended, so give it a `for` that ends well before `duration` \
@@ -287,6 +291,9 @@ impl Recovery {
                      duration={}s`)",
                     enough.max(stop + 50.0)
                 )
+            }
+            Unfinished::LoadRose => {
+                "records became late when the load rose, so move that change away from the fault".to_owned()
             }
             Unfinished::CutOff => "a limit ended the trial first, so raise that limit".to_owned(),
             Unfinished::Overloaded => "a group cannot keep up with the load even without faults".to_owned(),

@@ -23,6 +23,11 @@ pub const TESTS: &[(&str, Test)] = tests![
     recovery_needs_load_and_ignores_warm_up,
     a_later_stage_meets_no_bound_without_the_records_of_the_earlier_one,
     the_wire_meets_no_bound_that_it_cannot_see,
+    the_wire_shows_records_that_a_group_gave_up,
+    the_wire_shows_the_lag_of_a_consumer_that_starts_again,
+    an_unanswered_request_is_no_gap_once_writes_go_on,
+    recovery_sees_an_outage_at_a_low_rate,
+    a_burst_during_a_fault_is_not_blamed_on_it,
 ];
 
 const SHOP: &str = r#"
@@ -345,4 +350,77 @@ fn the_wire_meets_no_bound_that_it_cannot_see(place: &Place) {
     for measure in ["'processed(billing).mean', above = 2", "'pause(billing)', below = '5s'"] {
         wire(&format!("measures = [{{ that = {measure} }}]"), "", 2);
     }
+}
+
+fn the_wire_shows_records_that_a_group_gave_up(place: &Place) {
+    let share = SHOP.replace(r#"["orders"] }"#, r#"["orders"], share = {}, service = "db" }"#);
+    let more = "evidence = 'wire'\ncluster.version = '4.4'\nservices = [{ name = 'db' }]
+        faults = [{ at = '20s', for = '20s', service_down = 'db' }]";
+    let line = run(place, &(share + more), "", 0);
+    assert!((19.0..22.0).contains(&recovery(&line, "billing")), "{line}");
+
+    let more = "evidence = 'wire'\nmeasures = [{ that = 'time_lag(billing)', below = '40s' }]
+        faults = [{ at = '20s', for = '20s', stop = 'client billing/1' }, RESET]";
+    let reset = "{ at = '35s', reset_offsets = { group = 'billing', topic = 'orders', to = 'latest' } }";
+    run(place, &format!("{SHOP}{}", more.replace("RESET", "")), "", 0);
+    run(place, &format!("{SHOP}{}", more.replace("RESET", reset)), "", 2);
+}
+
+fn the_wire_shows_the_lag_of_a_consumer_that_starts_again(place: &Place) {
+    let scenario = SHOP
+        .replace("workers", "consumers")
+        .replace(r#"topics = ["orders"]"#, "topic = 'orders'");
+    let scenario = scenario + "evidence = 'wire'\nmeasures = [{ that = 'time_lag(billing)', below = '20s' }]\n";
+    for (fault, exit) in [("pause", 0), ("kill", 1)] {
+        let faults = format!("faults = [{{ at = '30s', for = '5s', {fault} = 'client billing/1' }}]");
+        run(place, &format!("{scenario}{faults}"), "", exit);
+    }
+}
+
+fn an_unanswered_request_is_no_gap_once_writes_go_on(place: &Place) {
+    let config = "config = { 'delivery.timeout.ms' = 1100, 'request.timeout.ms' = 1000 }";
+    let scenario = SHOP.replace("rate = 10", &format!("rate = 10, stop = '50s', {config}"));
+    let scenario = scenario + "evidence = 'wire'\nmeasures = [{ that = 'gap(orders)', from = '40s', below = '5s' }]\n";
+    for (fault, exit) in [("at = '10s', for = '10s'", 0), ("at = '45s'", 1)] {
+        let faults = format!("faults = [{{ {fault}, partition = [['client shop/1']] }}]");
+        run(place, &format!("{scenario}{faults}"), "", exit);
+    }
+}
+
+fn recovery_sees_an_outage_at_a_low_rate(place: &Place) {
+    let quiet = SHOP.replace("60s", "100s").replace(
+        "rate = 10",
+        "rate = 10, schedule = [{ at = '19s', rate = 0, for = '20s' }]",
+    );
+    let line = run(
+        place,
+        &(quiet + "faults = [{ at = '20s', restart = 'client billing/1' }]"),
+        "",
+        0,
+    );
+    assert!(recovery(&line, "billing") > 40.0, "{line}");
+
+    let program =
+        r#"["orders"], program = "blocking-retry", attempts = 4, backoff = "10ms", failure = 0.3, service = "db" }"#;
+    let rare = SHOP.replace("60s", "200s").replace("rate = 10", "rate = 0.3");
+    let more = "services = [{ name = 'db' }]\nfaults = [{ at = '100s', for = '30s', service_down = 'db' }]";
+    let line = run(place, &(rare.replace(r#"["orders"] }"#, program) + more), "", 0);
+    assert!(recovery(&line, "billing") > 20.0, "{line}");
+}
+
+fn a_burst_during_a_fault_is_not_blamed_on_it(place: &Place) {
+    let scenario = SHOP.replace(
+        "rate = 10",
+        "rate = 10, schedule = [{ at = '35s', rate = 500, for = '1s' }]",
+    );
+    let scenario = scenario.replace(r#"["orders"] }"#, r#"["orders"], processing = "10ms" }"#);
+    let with = |fault: &str, exit| {
+        let more = format!(
+            "faults = [{{ at = '20s', for = '25s', {fault} }}]\nmeasures = [{{ that = 'recovery(billing)', below = '5s' }}]"
+        );
+        run(place, &(scenario.clone() + &more), "", exit)
+    };
+    let harmless = with("stop = 'a follower of orders/0'", 2);
+    assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], "load_rose");
+    with("pause = 'client billing/1'", 1);
 }

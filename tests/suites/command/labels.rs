@@ -74,8 +74,8 @@ fn labels_blame_a_fault_for_a_late_backlog_only_if_it_added_to_it(place: &Place)
     assert!(long_before["peak_lag"].as_u64().unwrap() < 20, "{long_before}");
     assert!(long_before["starting_lags"]["replay"].as_u64().unwrap() > 800);
 
-    let harmless = figures("75s", "kill = 'a follower of events/0'");
-    assert_eq!(recovery(&harmless), 0.0, "{harmless}");
+    let unrelated = figures("75s", "kill = 'a follower of events/0'");
+    assert!(recovery(&unrelated) < 20.0, "{unrelated}");
     let in_effect = figures("75s", "partition = [['client replay/1']]");
     assert!(recovery(&in_effect) >= 70.0, "{in_effect}");
 }

@@ -5,7 +5,8 @@ use core::time::Duration;
 use broker_core::sorted::{SortedMap, SortedSet};
 use reports::record::FaultBand;
 
-use crate::scenario::{Scenario, WorkerProgram};
+use crate::history::SimTime;
+use crate::scenario::{Scenario, WorkerGroup, WorkerProgram};
 
 /// What a trial was put through. Times are in seconds.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -37,8 +38,12 @@ pub struct Conditions {
     pub(super) consumer_starts: Vec<(String, f64)>,
     /// The name and the group of each `[[workers]]` entry.
     pub(super) worker_groups: Vec<(String, String)>,
-    /// The share of first attempts that fail in each group without any fault.
-    pub(super) failure_shares: SortedMap<String, f64>,
+    /// By group: the shares of records whose first attempt, and whose last one, fails without any fault.
+    pub(super) failure_shares: SortedMap<String, (f64, f64)>,
+    /// The group and the `stop` of each `[[workers]]` entry.
+    worker_stops: Vec<(String, Option<Duration>)>,
+    /// The topics of producers with `backpressure`.
+    pub(super) braked_topics: SortedSet<String>,
     /// What workers make of their inputs, other than retries and dead letters.
     pub(super) outputs: Vec<Output>,
     /// The topics that have only outputs, of workers or of pipelines.
@@ -96,12 +101,10 @@ impl Conditions {
             conditions
                 .worker_groups
                 .push((workers.name.clone(), workers.group.clone()));
-            let mut services = scenario.services.iter();
-            let service = services.find(|service| Some(&service.name) == workers.service.as_ref());
-            let success =
-                (1.0 - workers.failure) * (1.0 - workers.poison) * (1.0 - service.map_or(0.0, |it| it.failure));
-            let share = conditions.failure_shares.entry(workers.group.clone()).or_default();
-            *share = share.max(1.0 - success);
+            conditions.worker_stops.push((workers.group.clone(), workers.stop));
+            let (first, last) = failure_shares(scenario, workers);
+            let shares = conditions.failure_shares.entry(workers.group.clone()).or_default();
+            *shares = (shares.0.max(first), shares.1.max(last));
             match &workers.program {
                 WorkerProgram::RetryTopic {
                     retry_topic,
@@ -142,6 +145,9 @@ impl Conditions {
             conditions
                 .failure_topics
                 .retain(|topic| !producers.topics.contains(topic));
+            if producers.backpressure.is_some() {
+                conditions.braked_topics.extend(producers.topics.iter().cloned());
+            }
             let last_second = scenario.duration.saturating_sub(Duration::from_secs(1));
             let has_no_load =
                 !producers.schedule.is_empty() && producers.records(last_second, scenario.duration) == 0.0;
@@ -155,5 +161,31 @@ impl Conditions {
             .stopped_topics
             .retain(|topic| !conditions.loaded_topics.contains(topic));
         conditions
+    }
+
+    /// When the last workers of a group stop, if they all do.
+    pub(super) fn stop_of(&self, group: &str) -> Option<SimTime> {
+        let stops = self.worker_stops.iter().filter(|(name, _)| name == group);
+        let stops: Option<Vec<Duration>> = stops.map(|(_, stop)| *stop).collect();
+        stops?.into_iter().max().map(SimTime::after)
+    }
+}
+
+/// See [`Conditions::failure_shares`].
+fn failure_shares(scenario: &Scenario, workers: &WorkerGroup) -> (f64, f64) {
+    let mut services = scenario.services.iter();
+    let service = services.find(|service| Some(&service.name) == workers.service.as_ref());
+    let failure = 1.0 - (1.0 - workers.failure) * (1.0 - service.map_or(0.0, |service| service.failure));
+    let after = |attempts: u32| workers.poison + (1.0 - workers.poison) * libm::pow(failure, attempts.into());
+    match workers.program {
+        WorkerProgram::RetryTopic { attempts, .. } | WorkerProgram::BlockingRetry { attempts, .. } if attempts > 0 => {
+            (after(1), after(attempts))
+        }
+        // One failure fails its whole batch. Few batches are full, and the cap keeps an outage of the service in view.
+        WorkerProgram::Batch { size } => {
+            let share = (1.0 - libm::pow(1.0 - after(1), size.into())).min(0.5).max(after(1));
+            (share, share)
+        }
+        _ => (after(1), after(1)),
     }
 }

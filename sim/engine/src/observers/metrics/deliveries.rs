@@ -11,8 +11,7 @@ use crate::history::{PolledRecord, SimTime, Uid};
 /// Counts each record once, however often it is delivered.
 #[derive(Default)]
 pub(super) struct Distinct {
-    /// One bit for each uid.
-    seen: Vec<u64>,
+    pub seen: Seen,
     pub useful: Useful,
 }
 
@@ -32,19 +31,38 @@ impl Distinct {
     /// A record without a uid always counts. So does one whose value only looks as if it had one.
     #[inline]
     pub fn add(&mut self, model: View<'_>, time: SimTime, record: &PolledRecord) {
-        if let Some(Uid(uid)) = record.uid.filter(|uid| model.is_sent(*uid)) {
-            let word = (uid / 64) as usize;
-            let bit = 1 << (uid % 64);
-            if word >= self.seen.len() {
-                self.seen.resize(word + 1, 0);
-            }
-            if self.seen[word] & bit != 0 {
-                return;
-            }
-            self.seen[word] |= bit;
+        if record
+            .uid
+            .is_some_and(|uid| model.is_sent(uid) && !self.seen.insert(uid))
+        {
+            return;
         }
         self.useful
             .add(model, time, (record.partition, record.offset), record.partition.topic);
+    }
+}
+
+/// One bit for each uid.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Seen(Vec<u64>);
+
+impl Seen {
+    /// Returns whether the record is new.
+    #[inline]
+    fn insert(&mut self, uid: Uid) -> bool {
+        let is_new = !self.contains(uid);
+        let word = (uid.0 / 64) as usize;
+        if word >= self.0.len() {
+            self.0.resize(word + 1, 0);
+        }
+        self.0[word] |= 1 << (uid.0 % 64);
+        is_new
+    }
+
+    #[inline]
+    pub fn contains(&self, uid: Uid) -> bool {
+        let word = self.0.get((uid.0 / 64) as usize);
+        word.is_some_and(|word| word >> (uid.0 % 64) & 1 == 1)
     }
 }
 

@@ -8,6 +8,7 @@ use sim_check::delays::Delays;
 use sim_check::records::Records;
 
 use super::curve::{Shape, oldest};
+use super::deliveries::Seen;
 use super::sends::TopicSends;
 use super::steps::Steps;
 use crate::history::SimTime;
@@ -51,6 +52,8 @@ pub(super) struct Consumption {
     pub useful: Vec<Steps>,
     /// The offset from which they had yet to work in each partition, unless they report their work.
     pub positions: Vec<(TopicPartition, Steps)>,
+    /// What each of their programs has received, if they do not report their work and are no share group.
+    pub received: Vec<Seen>,
 }
 
 impl Exact {

@@ -107,11 +107,7 @@ impl Gatherer {
         let histories = model.groups(readers.exact.end);
         let members = SortedSet::from_iter(histories.values().flat_map(|group| programs(group, &self.names)));
         let consumers: SortedSet<usize> = self.consumers.keys().copied().collect();
-        let received = |program: usize| {
-            self.consumers
-                .get(&program)
-                .map(|consumer| consumer.received.useful.kept(model))
-        };
+        let received = |program: usize| self.consumers.get(&program).map(|consumer| &consumer.received);
         series.groups = take(&mut self.consumer_groups).finish(model, histories, &mut readers, received);
         let mut share_lags = Vec::new();
         for (id, group) in take(&mut self.share_groups) {
@@ -149,13 +145,7 @@ impl Gatherer {
                 });
             }
             if is_plain {
-                readers.add_work(
-                    name,
-                    &positions,
-                    consumer.received.useful.kept(model),
-                    None,
-                    consumer.reads_committed,
-                );
+                readers.add_deliveries(model, name, &positions, &[&consumer.received], consumer.reads_committed);
             }
         }
         series.lag.extend(share_lags);

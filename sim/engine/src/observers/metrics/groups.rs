@@ -6,7 +6,7 @@ use broker_core::types::{GroupEpoch, GroupId, MemberId};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand};
 use sim_check::view::{GroupHistory, Reader, Tenure, View};
 
-use super::deliveries::{ByTopic, Useful, subtract};
+use super::deliveries::{Distinct, Useful, subtract};
 use super::names::Names;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
@@ -81,12 +81,12 @@ impl Groups {
     }
 
     /// The series of all groups. What programs have `received` stands in for work that they do not report.
-    pub fn finish(
+    pub fn finish<'a>(
         mut self,
         model: View<'_>,
         mut histories: SortedMap<GroupId, GroupHistory>,
         readers: &mut Readers<'_>,
-        received: impl Fn(usize) -> Option<ByTopic>,
+        received: impl Fn(usize) -> Option<&'a Distinct>,
     ) -> Vec<GroupSeries> {
         for id in histories.keys() {
             self.0.entry(id.clone()).or_default();
@@ -108,8 +108,8 @@ impl Groups {
                 );
             } else {
                 let programs = programs(&history, readers.names);
-                let useful = programs.into_iter().filter_map(&received).flatten();
-                readers.add_work(&name, &positions, useful, None, history.reads_committed);
+                let received = Vec::from_iter(programs.into_iter().filter_map(&received));
+                readers.add_deliveries(model, &name, &positions, &received, history.reads_committed);
             }
             let reader = if history.reads_committed {
                 Reader::Group

@@ -5,11 +5,12 @@ use std::borrow::Cow;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{TopicId, TopicPartition};
 use reports::record::{LagSeries, PartitionLag};
-use sim_check::view::{Log, Reader};
+use sim_check::view::{Log, Reader, View};
 
 use super::Conditions;
 use super::buckets::Buckets;
 use super::curve::oldest;
+use super::deliveries::Distinct;
 use super::exact::{Consumption, Exact};
 use super::names::Names;
 use super::steps::Steps;
@@ -148,8 +149,26 @@ impl Readers<'_> {
             reads_committed,
             useful: useful.iter().map(|(_, total)| total.clone()).collect(),
             positions,
+            received: Vec::new(),
         });
         self.work.push((partitions, useful));
+    }
+
+    /// The same for programs that report no work, by what they have received.
+    pub fn add_deliveries(
+        &mut self,
+        model: View<'_>,
+        name: &str,
+        positions: &[Position<'_>],
+        received: &[&Distinct],
+        reads_committed: bool,
+    ) {
+        let is_new = !self.exact.readers.contains_key(name);
+        let useful = received.iter().flat_map(|program| program.useful.kept(model));
+        self.add_work(name, positions, useful, None, reads_committed);
+        if let Some(reader) = self.exact.readers.get_mut(name).filter(|_| is_new) {
+            reader.received = received.iter().map(|program| program.seen.clone()).collect();
+        }
     }
 
     /// Fills in [`Exact::useful`] so that each record counts once. `consumers` are the programs that read anything.

@@ -6,7 +6,7 @@ use sim_check::delays::{Delays, Fate, Setback};
 use sim_check::records::{Reader, Records, Sent};
 
 use super::exact::{Consumption, Exact};
-use super::steps::SECOND;
+use super::steps::{SECOND, Steps};
 use super::{Metrics, Series};
 use crate::history::SimTime;
 use crate::scenario::measures::Quantity;
@@ -35,7 +35,13 @@ impl Series {
         }
         for (name, consumption) in &exact.readers {
             if !records.readers.contains_key(name) {
-                let reader = by_positions(consumption, &records.sends, exact.end);
+                let mut reader = by_positions(consumption, &records.sends, exact.end);
+                if let Some((given_up, delays)) = exact
+                    .get(Quantity::DeadLettered, name)
+                    .zip(reader.delays.values_mut().next())
+                {
+                    add_dead_letters(delays, given_up);
+                }
                 exact.records.readers.insert(name.clone(), reader);
                 exact.unreported.insert(name.clone());
             }
@@ -66,7 +72,8 @@ impl Series {
     }
 }
 
-/// The wire does not show processing. A record is taken to be done when its reader's offset has passed it.
+/// The wire does not show processing. A record is taken to be done when its reader's offset has passed it, unless
+/// it was never delivered.
 fn by_positions(consumption: &Consumption, sends: &[Sent], end: SimTime) -> Reader {
     let mut reader = Reader::default();
     let mut by_partition: SortedMap<_, Vec<_>> = SortedMap::new();
@@ -97,7 +104,11 @@ fn by_positions(consumption: &Consumption, sends: &[Sent], end: SimTime) -> Read
             {
                 moved = time;
             }
-            if position.value > *offset {
+            let received = &consumption.received;
+            if position.value > *offset && !received.is_empty() && !received.iter().any(|seen| seen.contains(send.uid))
+            {
+                delays.setbacks.push(Setback::new(send.due, 1, Fate::Skipped));
+            } else if position.value > *offset {
                 delays.done_at_once(send.due, moved.max(*committed).min(end));
             } else {
                 delays.setbacks.push(Setback::new(send.due, 1, Fate::Remaining));
@@ -105,6 +116,17 @@ fn by_positions(consumption: &Consumption, sends: &[Sent], end: SimTime) -> Read
         }
     }
     reader
+}
+
+/// A share group's start offset also passes the records that it has given up. Only the times of that are known.
+fn add_dead_letters(delays: &mut Delays, given_up: &Steps) {
+    let mut previous = 0;
+    for (time, total) in given_up.changes().filter(|(_, total)| *total > 0) {
+        delays
+            .setbacks
+            .push(Setback::new(time, (total - previous) as u64, Fate::DeadLettered));
+        previous = total;
+    }
 }
 
 /// Where timestamps do not show when records were due, each may have been due right after the previous commit.

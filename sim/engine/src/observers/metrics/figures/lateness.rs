@@ -15,7 +15,9 @@ const PERIODS: usize = 6;
 pub(super) const PERIOD: Duration = Duration::from_secs(10);
 /// The longest wait of fewer records is a matter of chance.
 const PERIOD_RECORDS: u64 = 20;
-/// Setbacks that are further apart belong to different episodes.
+/// Fewer records may all miss a partition that is down.
+const PROBING_RECORDS: u64 = 10;
+/// Setbacks belong to different runs if they are further apart, and other records lie between them.
 pub(super) const LULL: Duration = Duration::from_secs(5);
 /// The log-likelihood ratio at which chance no longer explains a run of setbacks: about one run in 10,000.
 const BEYOND_CHANCE: f64 = 9.0;
@@ -27,12 +29,24 @@ pub(super) struct Lateness<'a> {
     /// When the load ended, and when the trial did.
     load_end: SimTime,
     end: SimTime,
-    /// The share of first attempts that the scenario makes fail without any fault.
-    failure_share: f64,
+    stated: Stated,
     /// The records that waited beyond [`GRACE`], or were still waiting, in the order in which they were due.
     waits: Vec<Range<SimTime>>,
     /// By the second in which the records were due.
     setbacks: BTreeMap<Fate, BTreeMap<u64, Tally>>,
+}
+
+/// What the scenario says of a stream. A calm period may be too short to show it.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub(super) struct Stated {
+    /// The share of records whose first attempt fails without any fault.
+    pub failure_share: f64,
+    /// The share whose last attempt does.
+    pub exhausted_share: f64,
+    /// Whether producers hold records back while a group lags, which they do in bursts.
+    pub has_backpressure: bool,
+    /// Whether waits last until a commit, which may come only at intervals.
+    pub waits_for_commits: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -61,7 +75,7 @@ struct Run {
 }
 
 impl<'a> Lateness<'a> {
-    pub fn new(delays: &'a Delays, load: Range<SimTime>, end: SimTime, failure_share: f64) -> Lateness<'a> {
+    pub fn new(delays: &'a Delays, load: Range<SimTime>, end: SimTime, stated: Stated) -> Lateness<'a> {
         let started = load.start;
         let mut waits = Vec::new();
         for (index, second) in (0..).zip(delays.seconds.iter()) {
@@ -76,15 +90,22 @@ impl<'a> Lateness<'a> {
         let mut waiting_since: BTreeMap<u64, SimTime> = BTreeMap::new();
         for setback in delays.setbacks.iter() {
             let second = setback.due.0 / SECOND;
-            if setback.attempted.is_some() && setback.fate != Fate::Retried {
-                // Its first attempt has counted for it.
-            } else if setback.fate.is_open() {
-                let since = waiting_since.entry(second).or_insert(setback.due);
-                *since = setback.due.min(*since);
-            } else if setback.due >= started {
-                let tally = setbacks.entry(setback.fate).or_default().entry(second).or_default();
+            let (fate, until) = match (setback.fate, setback.attempted) {
+                (Fate::Retried, Some(last_attempt)) => (Fate::Retried, last_attempt),
+                (fate, None) if fate.is_open() && setback.due < load.end => {
+                    let since = waiting_since.entry(second).or_insert(setback.due);
+                    *since = setback.due.min(*since);
+                    continue;
+                }
+                (fate, _) if fate.is_open() => continue,
+                // Without a dead-letter topic, a record that has used up its attempts is skipped.
+                (_, Some(_)) => (Fate::DeadLettered, setback.due),
+                (fate, None) => (fate, setback.due),
+            };
+            if setback.due >= started {
+                let tally = setbacks.entry(fate).or_default().entry(second).or_default();
                 tally.records += setback.records;
-                tally.until = tally.until.max(setback.attempted.unwrap_or(setback.due));
+                tally.until = tally.until.max(until);
             }
         }
         waits.extend(waiting_since.into_values().map(|since| since.max(started)..end));
@@ -94,7 +115,7 @@ impl<'a> Lateness<'a> {
             started,
             load_end: load.end,
             end,
-            failure_share,
+            stated,
             waits,
             setbacks,
         }
@@ -104,15 +125,15 @@ impl<'a> Lateness<'a> {
     /// setbacks vary by chance, so they are those of the median period.
     pub fn usual(&self, fault: SimTime) -> Usual {
         let periods = self.periods_before(fault);
-        let longest_wait = |period: &Range<u64>| {
-            let waits = period.clone().filter_map(|index| {
-                let wait = self.delays.seconds.get(index as usize)?.longest_wait * MILLISECOND;
-                // A wait that went on after the fault began counts only until then.
-                Some(wait.min(fault.0 - index * SECOND))
-            });
-            waits.max().filter(|_| self.attempted(period.clone()) > 0)
-        };
-        let wait = Duration::from_nanos(periods.iter().filter_map(longest_wait).min().unwrap_or(0));
+        let mut wait = self.calmest_wait(&periods, fault);
+        if self.stated.waits_for_commits
+            && periods
+                .iter()
+                .all(|period| period.end - period.start < PERIOD.as_secs())
+        {
+            let later = self.calmest_wait(&self.periods_before(self.load_end), self.end);
+            wait = wait.max(later.min(PERIOD / 2));
+        }
         let mut shares = BTreeMap::new();
         for (fate, tallies) in &self.setbacks {
             let share = |period: &Range<u64>| {
@@ -122,10 +143,12 @@ impl<'a> Lateness<'a> {
             let mut seen = Vec::from_iter(periods.iter().map(share));
             seen.sort_by(f64::total_cmp);
             let median = seen.get(seen.len().saturating_sub(1) / 2).copied().unwrap_or(0.0);
-            let stated = if *fate == Fate::Retried {
-                self.failure_share
-            } else {
-                0.0
+            let stated = match fate {
+                Fate::Retried => self.stated.failure_share,
+                Fate::DeadLettered => self.stated.exhausted_share,
+                // The cap keeps a producer that sends nothing at all in view.
+                Fate::NotSent if self.stated.has_backpressure => seen.last().map_or(0.0, |most| most.min(0.5)),
+                _ => 0.0,
             };
             shares.insert(*fate, median.max(stated));
         }
@@ -133,6 +156,43 @@ impl<'a> Lateness<'a> {
             limit: wait + wait / 2 + GRACE,
             shares,
         }
+    }
+
+    /// A wait that went on after `until` counts only that far.
+    fn calmest_wait(&self, periods: &[Range<u64>], until: SimTime) -> Duration {
+        let longest_wait = |period: &Range<u64>| {
+            let waits = period.clone().filter_map(|index| {
+                let wait = self.delays.seconds.get(index as usize)?.longest_wait * MILLISECOND;
+                Some(wait.min(until.0.saturating_sub(index * SECOND)))
+            });
+            waits.max().filter(|_| self.attempted(period.clone()) > 0)
+        };
+        Duration::from_nanos(periods.iter().filter_map(longest_wait).min().unwrap_or(0))
+    }
+
+    /// When enough records had been due after a time to show whether all was well.
+    pub fn probed(&self, after: SimTime) -> SimTime {
+        let mut records = 0;
+        for second in after.0.div_ceil(SECOND)..self.load_end.0.div_ceil(SECOND) {
+            records += self.offered(second..second + 1);
+            if records >= PROBING_RECORDS {
+                return SimTime((second + 1) * SECOND);
+            }
+        }
+        self.load_end
+    }
+
+    /// Whether the load around a time was over twice the median before a fault, by more than chance.
+    pub fn has_surged(&self, fault: SimTime, time: SimTime) -> bool {
+        let rate = |period: &Range<u64>| self.offered(period.clone()) as f64 / (period.end - period.start) as f64;
+        let mut rates = Vec::from_iter(self.periods_before(fault).iter().map(rate));
+        rates.sort_by(f64::total_cmp);
+        let second = time.0 / SECOND;
+        let around = second.saturating_sub(LULL.as_secs())..second + 2;
+        rates.get(rates.len() / 2).is_some_and(|usual| {
+            let doubled = (2.0 * usual * (around.end - around.start) as f64) as u64;
+            self.offered(around) > doubled + 2 * doubled.isqrt() + 2
+        })
     }
 
     /// The latest periods between start-up and a fault, in seconds.
@@ -199,7 +259,8 @@ impl<'a> Lateness<'a> {
                 },
                 second,
             );
-            let best = runs.last_mut().filter(|best| second - best.last <= LULL.as_secs());
+            let is_near = |last: u64| second - last <= LULL.as_secs() || self.offered(last + 1..second) == 0;
+            let best = runs.last_mut().filter(|best| is_near(best.last));
             match best.zip(open.map(|run| extend(run, run.last + 1))) {
                 Some((best, run)) if excess(&run) >= excess(&new) => {
                     if excess(&run) > excess(best) {
@@ -233,8 +294,11 @@ impl<'a> Lateness<'a> {
     }
 
     fn offered(&self, seconds: Range<u64>) -> u64 {
-        let given_up = self.setbacks.iter().filter(|(fate, _)| **fate != Fate::Retried);
-        let tallies = given_up.flat_map(|(_, tallies)| tallies.range(seconds.clone()));
+        let unattempted = self
+            .setbacks
+            .iter()
+            .filter(|(fate, _)| !matches!(fate, Fate::Retried | Fate::DeadLettered));
+        let tallies = unattempted.flat_map(|(_, tallies)| tallies.range(seconds.clone()));
         tallies.map(|(_, tally)| tally.records).sum::<u64>() + self.attempted(seconds.clone())
     }
 }
@@ -286,7 +350,15 @@ mod tests {
             }
         }
         let time = |seconds| SimTime(seconds * SECOND);
-        let lateness = Lateness::new(&delays, time(0)..time(200), time(210), failure_share);
+        let lateness = Lateness::new(
+            &delays,
+            time(0)..time(200),
+            time(210),
+            Stated {
+                failure_share,
+                ..Stated::default()
+            },
+        );
         let episodes = lateness.episodes(time(FAULT), &lateness.usual(time(FAULT)));
         Some(episodes.last()?.end.seconds().round() as u64)
     }

@@ -8,7 +8,7 @@ use reports::figures::{Recovery, Unfinished};
 use reports::record::FaultBand;
 use sim_check::delays::Delays;
 
-use super::lateness::{LULL, Lateness, PERIOD, Usual};
+use super::lateness::{LULL, Lateness, PERIOD, Stated, Usual};
 use super::{Lag, Trial};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::{Curve, Side};
@@ -18,7 +18,7 @@ use crate::scenario::measures::Quantity;
 
 /// Faults that begin within this time share their effects, which take a while to show.
 const TOGETHER: Duration = Duration::from_secs(5);
-/// Records that become late longer than this after a fault has ended have another cause.
+/// Records that become late longer than this after a fault has ended have another cause, unless hardly any came earlier.
 pub(super) const AFTERMATH: Duration = Duration::from_secs(15);
 
 /// The records of one topic, for its producers or for one reader.
@@ -26,10 +26,16 @@ struct Stream<'a> {
     delays: &'a Delays,
     /// Waits count from the end of start-up.
     started: SimTime,
-    /// When the producers that feed it reached their `stop`, if they did.
+    /// When its producers or its workers reached their `stop`, if they did.
     stopped: Option<SimTime>,
-    failure_share: f64,
+    stated: Stated,
     is_overloaded: bool,
+}
+
+/// When a fault held, and until when an episode that begins may be its effect.
+struct Reach {
+    held: Range<SimTime>,
+    until: SimTime,
 }
 
 impl Trial<'_> {
@@ -76,7 +82,8 @@ impl Trial<'_> {
         readers: impl Iterator<Item = &'n str>,
         topics: impl Iterator<Item = &'n str>,
     ) -> Vec<Recovery> {
-        let faults = &self.series.conditions.faults;
+        let conditions = &self.series.conditions;
+        let faults = &conditions.faults;
         if faults.is_empty() || self.exact.first_rise(Quantity::Sent).is_none() {
             return Vec::new();
         }
@@ -89,7 +96,10 @@ impl Trial<'_> {
                 delays,
                 started: started.min(self.calm_end),
                 stopped: self.topic_stopped(topic),
-                failure_share: 0.0,
+                stated: Stated {
+                    has_backpressure: conditions.braked_topics.contains(topic),
+                    ..Stated::default()
+                },
                 is_overloaded: false,
             }));
         }
@@ -97,11 +107,12 @@ impl Trial<'_> {
             delays,
             started: SimTime(0),
             stopped: None,
-            failure_share: 0.0,
+            stated: Stated::default(),
             is_overloaded: false,
         }));
         for name in readers {
             let lag = self.lag(name);
+            let (failure_share, exhausted_share) = conditions.failure_shares.get(name).copied().unwrap_or_default();
             // A fault ends start-up, even during the scenario's `warm_up`.
             let started = lag
                 .as_ref()
@@ -110,8 +121,17 @@ impl Trial<'_> {
                 streams.push(Stream {
                     delays,
                     started: started.max(self.late_start(name).unwrap_or_default()),
-                    stopped: self.topic_stopped(topic),
-                    failure_share: self.series.conditions.failure_shares.get(name).copied().unwrap_or(0.0),
+                    stopped: self
+                        .topic_stopped(topic)
+                        .into_iter()
+                        .chain(conditions.stop_of(name))
+                        .min(),
+                    stated: Stated {
+                        has_backpressure: conditions.braked_topics.contains(topic),
+                        waits_for_commits: self.exact.unreported.contains(name),
+                        failure_share,
+                        exhausted_share,
+                    },
                     is_overloaded: lag.as_ref().is_some_and(|lag| lag.is_overloaded),
                 });
             }
@@ -127,9 +147,13 @@ impl Trial<'_> {
     /// Lengthens each recovery to that of one stream.
     fn add_stream(&self, stream: &Stream<'_>, recoveries: &mut [Recovery]) {
         let load = stream.started..stream.stopped.unwrap_or(self.load_end);
-        let lateness = Lateness::new(stream.delays, load, self.exact.end, stream.failure_share);
+        let lateness = Lateness::new(stream.delays, load, self.exact.end, stream.stated);
         let faults = &self.series.conditions.faults;
-        let periods = Vec::from_iter(faults.iter().map(|fault| self.period_of(fault)));
+        let reaches = Vec::from_iter(faults.iter().map(|fault| {
+            let held = self.period_of(fault);
+            let until = (held.end + AFTERMATH).max(lateness.probed(held.end));
+            Reach { held, until }
+        }));
         // What was usual before the latest outage, and when that ended.
         let mut outage: Option<(Usual, SimTime)> = None;
         for (index, (fault, recovery)) in faults.iter().zip(recoveries).enumerate() {
@@ -138,11 +162,17 @@ impl Trial<'_> {
             if let Some((earlier, _)) = outage.as_ref().filter(|(_, ended)| *ended + PERIOD > began) {
                 usual.tighten(earlier);
             }
-            let is_its_own =
-                |episode: &Range<SimTime>| belongs_to(episode, usual.limit, &periods[index], &periods[index + 1..]);
-            let Some(last) = lateness.episodes(began, &usual).into_iter().rfind(is_its_own) else {
-                continue;
+            let mut episodes = lateness.episodes(began, &usual);
+            episodes.retain(|episode| belongs_to(episode, usual.limit, &reaches[index], &reaches[index + 1..]));
+            // Records that become late with a surge in the load may have been late without the fault too.
+            let is_doubtful = |episode: &mut Range<SimTime>| {
+                episode.start >= began + TOGETHER && lateness.has_surged(began, episode.start)
             };
+            while episodes.pop_if(is_doubtful).is_some() {
+                recovery.unfinished = recovery.unfinished.max(Some(Unfinished::LoadRose));
+                recovery.is_recovered = false;
+            }
+            let Some(last) = episodes.pop() else { continue };
             recovery.seconds = recovery.seconds.max(rounded(last.end.since(began).as_secs_f64()));
             recovery.unfinished = recovery.unfinished.max(self.unfinished(fault, stream, last.end));
             recovery.is_recovered = recovery.unfinished.is_none();
@@ -208,20 +238,19 @@ impl Trial<'_> {
     }
 }
 
-/// Whether an episode of records that wait beyond `limit` belongs to the fault that held in `own`.
+/// Whether an episode of records that wait beyond `limit` belongs to the fault with the reach `own`.
 ///
 /// A later fault takes over the episodes that begin within its reach, unless it is over first and the episode outlasts
 /// them both. Either may then be the cause.
-fn belongs_to(episode: &Range<SimTime>, limit: Duration, own: &Range<SimTime>, later: &[Range<SimTime>]) -> bool {
-    let is_in_reach = |fault: &Range<SimTime>| episode.start <= fault.end + AFTERMATH;
-    let takes_over = |fault: &Range<SimTime>| {
-        let is_outlasted = fault.end < own.end && own.end <= episode.end;
-        own.start + TOGETHER <= fault.start
-            && fault.start < episode.start + limit
-            && is_in_reach(fault)
+fn belongs_to(episode: &Range<SimTime>, limit: Duration, own: &Reach, later: &[Reach]) -> bool {
+    let takes_over = |fault: &Reach| {
+        let is_outlasted = fault.held.end < own.held.end && own.held.end <= episode.end;
+        own.held.start + TOGETHER <= fault.held.start
+            && fault.held.start < episode.start + limit
+            && episode.start <= fault.until
             && !is_outlasted
     };
-    is_in_reach(own) && (episode.start <= own.start || !later.iter().any(takes_over))
+    episode.start <= own.until && (episode.start <= own.held.start || !later.iter().any(takes_over))
 }
 
 #[cfg(test)]
@@ -231,6 +260,10 @@ mod tests {
     #[test]
     fn an_episode_belongs_to_the_latest_fault_that_can_have_caused_it() {
         let period = |seconds: Range<u64>| from_seconds(seconds.start as f64)..from_seconds(seconds.end as f64);
+        let reach = |seconds: Range<u64>| Reach {
+            until: period(seconds.clone()).end + AFTERMATH,
+            held: period(seconds),
+        };
         for (name, own, next, episode, expected) in [
             ("it begins with the fault", 20..30, 100..101, 20..35, true),
             ("it follows the fault", 20..30, 100..101, 44..50, true),
@@ -248,7 +281,7 @@ mod tests {
             ),
             ("it lasts until the long one is over", 20..90, 30..31, 33..95, true),
         ] {
-            let is_own = belongs_to(&period(episode), Duration::from_secs(1), &period(own), &[period(next)]);
+            let is_own = belongs_to(&period(episode), Duration::from_secs(1), &reach(own), &[reach(next)]);
             assert_eq!(is_own, expected, "{name}");
         }
     }

@@ -38,8 +38,21 @@ impl Feed {
         };
         self.entry(ms, PRODUCER, What::SendInvoked(record));
         self.store(ms + wait, (BROKER, BROKER), (orders(0), offset), batch.build());
-        self.high_watermark(ms + wait, orders(0), offset, offset + 1);
+        self.replicate(ms + wait, BROKER, orders(0), offset + 1);
         self.entry(ms + wait, PRODUCER, What::SendsOk(ok));
+    }
+
+    /// The readers get the record that [`Feed::write`] wrote at this offset.
+    fn read(&mut self, ms: u64, offset: i64) {
+        let record = PolledRecord {
+            partition: orders(0),
+            offset: Offset(offset),
+            leader_epoch: LeaderEpoch(0),
+            uid: Some(Uid(offset as u64 + 1)),
+            fingerprint: 0,
+            is_probe: false,
+        };
+        self.entry(ms, READER, What::Polled(vec![record]));
     }
 
     /// Ends the load at `load_ms`, and the trial 20 s later. It had one fault between these seconds.
@@ -116,9 +129,9 @@ fn a_backlog_that_drains_after_the_load_gives_a_lower_bound() {
     ] {
         let mut feed = Feed::with_topic();
         feed.write(1_000, 5, 0);
-        feed.seek(1_010, 1);
+        feed.read(1_010, 0);
         feed.write(31_000, 5, 1);
-        feed.seek(47_000, 2);
+        feed.read(47_000, 1);
         let recovery = &feed.finish_with_fault(30.0, fault_end, load_ms).figures(0).recoveries[0];
         assert_eq!((recovery.seconds, recovery.unfinished), (17.0, expected));
         assert_eq!(recovery.is_recovered, expected.is_none());
@@ -138,13 +151,11 @@ fn a_move_that_delays_a_producer_has_a_recovery_however_late_it_does_so() {
             let wait = if (30_000..40_000).contains(&ms) { slow_wait } else { 10 };
             feed.write(ms, wait, offset);
             ms += wait;
+            feed.read(ms, offset);
             offset += 1;
-            feed.seek(ms, offset);
         }
-        assert_eq!(
-            feed.finish_with_fault(10.0, 10.0, ms).figures(0).recoveries[0].seconds,
-            expected
-        );
+        let recovery = &feed.finish_with_fault(10.0, 10.0, ms).figures(0).recoveries[0];
+        assert_eq!((recovery.seconds, recovery.unfinished), (expected, None));
     }
 }
 
@@ -161,9 +172,9 @@ fn a_group_is_not_set_back_by_a_topic_that_it_does_not_read() {
         }),
     );
     feed.write(1_000, 5, 0);
-    feed.seek(1_010, 1);
+    feed.read(1_010, 0);
     feed.write(11_000, 9_000, 1);
-    feed.seek(20_000, 2);
+    feed.read(20_000, 1);
     let figures = feed.finish_with_fault(10.0, 20.0, 60_000).figures(0);
     assert_eq!(figures.groups["readers"].recovery, Some(10.0));
     assert_eq!(figures.groups["audit"].recovery, Some(0.0));
