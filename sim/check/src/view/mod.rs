@@ -12,7 +12,7 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicName, TopicPartition};
 use sim_history::steps::Steps;
 
-use crate::history::{SimTime, Uid};
+use crate::history::{Decision, SimTime, Uid};
 use crate::model::groups::owners::Owners;
 use crate::model::sends::{Outcome, Send};
 use crate::model::transactions::Status;
@@ -156,14 +156,14 @@ impl<'a> View<'a> {
         self.0.counter.readers.has_processed(&self.0.model, group, uid)
     }
 
-    /// The topic of the original, if a record is one of this group's retries.
+    /// The record that a group's own retry stands for, and where the group read it.
     #[must_use]
     #[inline]
-    pub fn topic_of_original(self, group: &GroupId, uid: Uid) -> Option<TopicId> {
+    pub fn original(self, group: &GroupId, uid: Uid) -> Option<(Uid, (TopicPartition, Offset))> {
         let groups = &self.0.model.groups;
         let copy = groups.copies.get(uid)?;
         copy.is_retry_of(groups.find(group)?.index)
-            .then_some(copy.input_location.0.topic)
+            .then_some((copy.input, copy.input_location))
     }
 
     /// Whether the record at this offset was sent in a transaction.
@@ -176,10 +176,22 @@ impl<'a> View<'a> {
                 .is_some_and(|status| status != Status::Plain)
     }
 
-    /// Whether the record at this offset was aborted.
+    /// Whether the record that was read at this offset was aborted.
     #[must_use]
-    pub fn is_aborted(self, partition: TopicPartition, offset: Offset) -> bool {
-        self.status(partition, offset) == Some(Status::ABORTED)
+    pub fn is_aborted(self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> bool {
+        let model = &self.0.model;
+        let stored = model.find(partition).and_then(|log| log.ledger.at(offset));
+        // After a loss, the offset may hold another record.
+        if let Some(record) = stored.filter(|record| record.uid == uid) {
+            return record.status == Status::ABORTED;
+        }
+        uid.and_then(|uid| model.transaction_of(uid))
+            .is_some_and(|transaction| {
+                !matches!(transaction.ended, Some((_, Decision::Commit)))
+                    && transaction
+                        .parts(model)
+                        .all(|part| part.status() != Some(Status::COMMITTED))
+            })
     }
 
     fn status(self, partition: TopicPartition, offset: Offset) -> Option<Status> {

@@ -20,10 +20,12 @@ pub(super) struct Distinct {
 pub(super) struct Useful {
     /// The running total of each topic.
     pub totals: ByTopic,
-    /// When it dealt with those of transactions, by where it read them and the topic that they count for. Whether they
-    /// were aborted may show only later.
-    transactional: SortedMap<(TopicPartition, TopicId), PackedVec<(SimTime, Offset)>>,
+    /// Those of transactions. Whether they were aborted may show only later.
+    transactional: SortedMap<TopicPartition, PackedVec<Read>>,
 }
+
+/// When a reader dealt with the record at an offset.
+type Read = (SimTime, (Offset, Option<Uid>));
 
 pub(super) type ByTopic = SortedMap<TopicId, Steps>;
 
@@ -38,7 +40,7 @@ impl Distinct {
             return;
         }
         self.useful
-            .add(model, time, (record.partition, record.offset), record.partition.topic);
+            .add(model, time, record.uid, (record.partition, record.offset));
     }
 }
 
@@ -67,32 +69,32 @@ impl Seen {
 }
 
 impl Useful {
-    /// A retry counts for the `topic` of its original.
+    /// For a retry, `uid` and the location are those of its original.
     #[inline]
     pub fn add(
         &mut self,
         model: View<'_>,
         time: SimTime,
+        uid: Option<Uid>,
         (partition, offset): (TopicPartition, Offset),
-        topic: TopicId,
     ) {
-        self.totals.entry(topic).or_default().count(time, 1);
+        self.totals.entry(partition.topic).or_default().count(time, 1);
         if model.is_transactional(partition, offset) {
             self.transactional
-                .entry((partition, topic))
+                .entry(partition)
                 .or_default()
-                .push((time, offset));
+                .push((time, (offset, uid)));
         }
     }
 
     /// The totals without aborted records, which only a `read_uncommitted` reader has.
     pub fn kept(&self, model: View<'_>) -> ByTopic {
         let mut totals = self.totals.clone();
-        for ((partition, topic), records) in &self.transactional {
+        for (partition, records) in &self.transactional {
             let aborted = records
                 .iter()
-                .filter(|(_, offset)| model.is_aborted(*partition, *offset));
-            subtract(&mut totals, aborted.map(|(time, _)| (time, *topic)));
+                .filter(|(_, (offset, uid))| model.is_aborted(*partition, *offset, *uid));
+            subtract(&mut totals, aborted.map(|(time, _)| (time, partition.topic)));
         }
         totals
     }

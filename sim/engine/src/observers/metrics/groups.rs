@@ -141,13 +141,10 @@ impl Groups {
 pub(super) fn count_useful(useful: &mut Useful, model: View<'_>, now: SimTime, group: &GroupId, ended: &ProcessEnded) {
     let record = &ended.processing;
     if ended.outcome == ProcessOutcome::Processed && !record.uid.is_some_and(|uid| model.has_processed(group, uid)) {
-        let original = record.uid.and_then(|uid| model.topic_of_original(group, uid));
-        useful.add(
-            model,
-            now,
-            (record.partition, record.offset),
-            original.unwrap_or(record.partition.topic),
-        );
+        match record.uid.and_then(|uid| model.original(group, uid)) {
+            Some((original, location)) => useful.add(model, now, Some(original), location),
+            None => useful.add(model, now, record.uid, (record.partition, record.offset)),
+        }
     }
 }
 
