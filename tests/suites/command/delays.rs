@@ -28,6 +28,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     an_unanswered_request_is_no_gap_once_writes_go_on,
     recovery_sees_an_outage_at_a_low_rate,
     a_burst_during_a_fault_is_not_blamed_on_it,
+    an_abort_that_a_worker_chooses_is_no_outage,
+    recovery_sees_backpressure_from_another_group,
 ];
 
 const SHOP: &str = r#"
@@ -423,4 +425,43 @@ fn a_burst_during_a_fault_is_not_blamed_on_it(place: &Place) {
     let harmless = with("stop = 'a follower of orders/0'", 2);
     assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], "load_rose");
     with("pause = 'client billing/1'", 1);
+}
+
+fn an_abort_that_a_worker_chooses_is_no_outage(place: &Place) {
+    let program = r#"["orders"], program = "transform", output_topic = "invoices", commit = "transaction", ABORTS }"#;
+    let aborts = "transactions = { duration = '3s', abort_rate = 0.15 }";
+    let scenario = SHOP
+        .replace("60s", "150s")
+        .replace(r#"["orders"] }"#, &program.replace("ABORTS", aborts));
+    let with = |fault: &str| {
+        let line = run(
+            place,
+            &format!("{scenario}faults = [{{ at = '60s', for = '60s', {fault} }}]"),
+            "",
+            0,
+        );
+        assert!(
+            number(&line["record_counts"]["topics"]["invoices"]["aborted"]) > 0.0,
+            "{line}"
+        );
+        number(&line["figures"][0]["recoveries"][0]["seconds"])
+    };
+    assert_eq!(with("slow_program = { target = 'client billing/1', factor = 2 }"), 0.0);
+    assert!(with("kill = 'leader of invoices/0'") > 7.0);
+}
+
+fn recovery_sees_backpressure_from_another_group(place: &Place) {
+    let scenario = SHOP
+        .replace("60s", "120s")
+        .replace(
+            "rate = 10",
+            "rate = 10, backpressure = { group = 'billing', lag = 400 }",
+        )
+        .replace("workers = [", "workers = [{ name = 'audit', topics = ['orders'] }, ");
+    let scenario = scenario + "faults = [{ at = '20s', restart = 'client billing/1' }]";
+    let longer_session = "--set workers.billing.consumer.session.timeout.ms=60000";
+    let line = run(place, &scenario, longer_session, 0);
+    assert!(recovery(&line, "audit") > 45.0, "{line}");
+    let line = run(place, &scenario.replace("lag = 400", "lag = 4000"), longer_session, 0);
+    assert_eq!(recovery(&line, "audit"), 0.0, "{line}");
 }

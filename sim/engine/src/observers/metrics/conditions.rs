@@ -42,8 +42,10 @@ pub struct Conditions {
     pub(super) failure_shares: SortedMap<String, (f64, f64)>,
     /// The group and the `stop` of each `[[workers]]` entry.
     worker_stops: Vec<(String, Option<Duration>)>,
-    /// The topics of producers with `backpressure`.
-    pub(super) braked_topics: SortedSet<String>,
+    /// The topics of producers with `backpressure`, each with the group whose lag they watch.
+    pub(super) braked_topics: SortedMap<String, String>,
+    /// For the topics that workers with an `abort_rate` write to: by how much an abort can delay a record.
+    pub(super) redo_times: SortedMap<String, Duration>,
     /// What workers make of their inputs, other than retries and dead letters.
     pub(super) outputs: Vec<Output>,
     /// The topics that have only outputs, of workers or of pipelines.
@@ -130,6 +132,12 @@ impl Conditions {
                 }
                 _ => {}
             }
+            if let Some(transactions) = workers.transactions.as_ref().filter(|own| own.abort_rate > 0.0) {
+                let topics = workers.program.output_topics().into_iter().map(String::from);
+                conditions
+                    .redo_times
+                    .extend(topics.map(|topic| (topic, transactions.duration)));
+            }
         }
         for pipeline in &scenario.pipelines {
             conditions.failure_topics.extend(pipeline.dead_letters.iter().cloned());
@@ -145,8 +153,11 @@ impl Conditions {
             conditions
                 .failure_topics
                 .retain(|topic| !producers.topics.contains(topic));
-            if producers.backpressure.is_some() {
-                conditions.braked_topics.extend(producers.topics.iter().cloned());
+            if let Some(backpressure) = &producers.backpressure {
+                let topics = producers.topics.iter();
+                conditions
+                    .braked_topics
+                    .extend(topics.map(|topic| (topic.clone(), backpressure.group.clone())));
             }
             let last_second = scenario.duration.saturating_sub(Duration::from_secs(1));
             let has_no_load =

@@ -47,6 +47,8 @@ pub(super) struct Stated {
     pub has_backpressure: bool,
     /// Whether waits last until a commit, which may come only at intervals.
     pub waits_for_commits: bool,
+    /// How much longer a record waits if the worker that made it chooses to abort.
+    pub redo_time: Duration,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -153,7 +155,7 @@ impl<'a> Lateness<'a> {
             shares.insert(*fate, median.max(stated));
         }
         Usual {
-            limit: wait + wait / 2 + GRACE,
+            limit: wait + wait / 2 + GRACE + self.stated.redo_time,
             shares,
         }
     }

@@ -6,7 +6,7 @@ use core::time::Duration;
 use broker_core::sorted::SortedSet;
 use reports::figures::{Recovery, Unfinished};
 use reports::record::FaultBand;
-use sim_check::delays::Delays;
+use sim_check::delays::{Delays, Fate};
 
 use super::lateness::{LULL, Lateness, PERIOD, Stated, Usual};
 use super::{Lag, Trial};
@@ -47,7 +47,37 @@ impl Trial<'_> {
         for reader in readers.iter() {
             topics.extend(self.exact.topics_of(reader));
         }
-        self.recoveries(readers.iter().copied(), topics.iter().copied())
+        let mut recoveries = self.recoveries(readers.iter().copied(), topics.iter().copied());
+        for topic in topics.iter() {
+            self.add_backpressure(topic, &mut recoveries);
+        }
+        recoveries
+    }
+
+    /// Lengthens each recovery to the last record that was held back while the watched group was still recovering.
+    /// That group's lag may need long after a fault to reach the producers' limit.
+    fn add_backpressure(&self, topic: &str, recoveries: &mut [Recovery]) {
+        let group = self.series.conditions.braked_topics.get(topic);
+        let Some((group, delays)) = group.zip(self.exact.records.topics.get(topic)) else {
+            return;
+        };
+        let of_group = self.recoveries([group.as_str()].into_iter(), core::iter::empty());
+        for (recovery, watched) in recoveries.iter_mut().zip(of_group) {
+            let period = from_seconds(watched.at)..from_seconds(watched.at + watched.seconds);
+            let held_back = delays.setbacks.iter().filter(|setback| setback.fate == Fate::NotSent);
+            let Some(last) = held_back
+                .map(|setback| setback.due)
+                .filter(|due| period.contains(due))
+                .max()
+            else {
+                continue;
+            };
+            recovery.seconds = recovery.seconds.max(rounded(last.since(period.start).as_secs_f64()));
+            if last + LULL >= self.load_end {
+                recovery.unfinished = recovery.unfinished.max(watched.unfinished);
+                recovery.is_recovered = recovery.unfinished.is_none();
+            }
+        }
     }
 
     /// The recovery of all readers and all topics from each fault.
@@ -97,7 +127,8 @@ impl Trial<'_> {
                 started: started.min(self.calm_end),
                 stopped: self.topic_stopped(topic),
                 stated: Stated {
-                    has_backpressure: conditions.braked_topics.contains(topic),
+                    has_backpressure: conditions.braked_topics.contains_key(topic),
+                    redo_time: conditions.redo_times.get(topic).copied().unwrap_or_default(),
                     ..Stated::default()
                 },
                 is_overloaded: false,
@@ -127,10 +158,11 @@ impl Trial<'_> {
                         .chain(conditions.stop_of(name))
                         .min(),
                     stated: Stated {
-                        has_backpressure: conditions.braked_topics.contains(topic),
+                        has_backpressure: conditions.braked_topics.contains_key(topic),
                         waits_for_commits: self.exact.unreported.contains(name),
                         failure_share,
                         exhausted_share,
+                        redo_time: conditions.redo_times.get(topic).copied().unwrap_or_default(),
                     },
                     is_overloaded: lag.as_ref().is_some_and(|lag| lag.is_overloaded),
                 });
