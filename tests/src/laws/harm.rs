@@ -13,9 +13,6 @@ pub(super) const LAW: Law = Law {
     check,
 };
 
-/// An outage that is longer, in seconds, must show in every trial.
-const CLEAR_OUTAGE: f64 = 5.0;
-
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let (scenario, outcome) = (&case.scenario, &case.outcome);
     let recoveries = outcome.figures()["recoveries"]
@@ -47,13 +44,18 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let load = scenario.duration() as f64 - start;
 
     let mut assert_shows = |name: &str, recovery: f64, harm: Harm| {
-        if harm.outage > CLEAR_OUTAGE {
-            checks.assert("an outage", recovery >= harm.end.min(load) / 2.0, scenario, || {
-                format!(
-                    "{name} recovers in {recovery:.1} s, but its records were harmed for {:.1} s",
-                    harm.end
-                )
-            });
+        if harm.outage_end > 0.0 {
+            checks.assert(
+                "an outage",
+                recovery >= harm.outage_end.min(load) / 2.0,
+                scenario,
+                || {
+                    format!(
+                        "{name} recovers in {recovery:.1} s, but its records were harmed for {:.1} s",
+                        harm.outage_end
+                    )
+                },
+            );
         }
     };
     let harm = oracle.of_trial();

@@ -12,6 +12,9 @@ use super::scenario::Scenario;
 /// A wait that exceeds those of the calm trial by less is no delay that a user would call an outage.
 const TOLERANCE: f64 = 1.0;
 
+/// An outage that is longer, in seconds, must show in every trial.
+const CLEAR_OUTAGE: f64 = 5.0;
+
 /// The seconds in which missing records are counted together.
 const WINDOW: f64 = 5.0;
 
@@ -23,15 +26,23 @@ const LONGEST_TRANSACTION: f64 = 5.0;
 pub(super) struct Harm {
     /// When the last record that it delayed was done, or the next one after the last that it destroyed.
     pub end: f64,
-    /// The longest that it delayed a record, or went on destroying records.
-    pub outage: f64,
+    /// The same for clear outages only. A stray loss long after one does not make it longer.
+    pub outage_end: f64,
 }
 
 impl Harm {
+    /// `outage` is how long a record was delayed, or records went on being destroyed.
+    fn new(end: f64, outage: f64) -> Harm {
+        Harm {
+            end,
+            outage_end: if outage > CLEAR_OUTAGE { end } else { 0.0 },
+        }
+    }
+
     fn max(self, other: Harm) -> Harm {
         Harm {
             end: self.end.max(other.end),
-            outage: self.outage.max(other.outage),
+            outage_end: self.outage_end.max(other.outage_end),
         }
     }
 }
@@ -81,7 +92,7 @@ impl Oracle<'_> {
     fn of_topic(&self, topic: &str) -> Harm {
         self.compare(|records| {
             let mut seen = BTreeSet::new();
-            let sends = (records.iter()).filter(|record| record.topic == topic && record.input.is_none());
+            let sends = records.iter().filter(|record| record.topic == topic);
             let sends = sends.filter(|record| record.fate != "upstream" && seen.insert(record.uid));
             sends.filter_map(Passage::into_topic).collect()
         })
@@ -96,7 +107,7 @@ impl Oracle<'_> {
             passages
         });
         let start = self.scenario.start() as f64;
-        let harms = [delayed, missing, failed].map(|harm| harm(&faulty, &calm, start));
+        let harms = [delayed, missing, unfinished, failed].map(|harm| harm(&faulty, &calm, start));
         harms.into_iter().fold(Harm::default(), Harm::max)
     }
 }
@@ -125,7 +136,8 @@ impl Passage {
         let done = done.map(|(acknowledged, committed)| acknowledged.max(committed));
         is_offered(record).then_some(Passage {
             due: record.due,
-            served: done,
+            // An output or a retry is due when its input was, and that wait is its group's.
+            served: done.filter(|_| record.input.is_none()),
             done,
             has_arrived: is_written,
             has_failed: !is_written,
@@ -172,20 +184,38 @@ fn delayed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
         // smaller excess counts only while the backlog of a larger one drains.
         let is_in_backlog = harm.end > 0.0 && passage.due < start + harm.end;
         if wait > if is_in_backlog { usual } else { 2.0 * usual } + TOLERANCE {
-            harm = harm.max(Harm {
-                end: served - start,
-                outage: wait - 2.0 * usual,
-            });
+            harm = harm.max(Harm::new(served - start, wait - 2.0 * usual));
         }
     }
     harm
 }
 
-/// Records that never arrived, where the calm trial never misses half as many in so short a time.
 fn missing(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
+    unusually_many(faulty, calm, start, |passage| !passage.has_arrived, 0)
+}
+
+/// Records that arrived and were never done. Two rare failures can meet, even if the calm trial has none.
+fn unfinished(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
+    unusually_many(
+        faulty,
+        calm,
+        start,
+        |passage| passage.has_arrived && passage.done.is_none(),
+        2,
+    )
+}
+
+/// Records of a kind, where the calm trial never has half as many in so short a time, apart from `spare` ones.
+fn unusually_many(
+    faulty: &[Passage],
+    calm: &[Passage],
+    start: f64,
+    is_hit: fn(&Passage) -> bool,
+    spare: usize,
+) -> Harm {
     let [faulty_dues, calm_dues] = [faulty, calm].map(|passages| {
-        let missing = passages.iter().filter(|passage| !passage.has_arrived);
-        Vec::from_iter(missing.map(|passage| passage.due))
+        let hit = passages.iter().filter(|passage| is_hit(passage));
+        Vec::from_iter(hit.map(|passage| passage.due))
     });
     let recent = |dues: &[f64], due: f64| {
         dues.partition_point(|other| *other <= due) - dues.partition_point(|other| *other < due - WINDOW)
@@ -194,7 +224,7 @@ fn missing(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
     let later = calm_dues.iter().filter(|due| **due > start - 10.0);
     let by_chance = later.map(|due| recent(&calm_dues, *due)).max().unwrap_or(0);
     let mut harmed = faulty_dues.clone();
-    harmed.retain(|due| recent(&faulty_dues, *due) > 2 * by_chance);
+    harmed.retain(|due| recent(&faulty_dues, *due) > 2 * by_chance + spare);
     let periods = harmed.chunk_by(|a, b| b - a <= WINDOW);
     let harms = periods.map(|dues| given_up(faulty, dues[0], dues[dues.len() - 1], start));
     harms.fold(Harm::default(), Harm::max)
@@ -208,7 +238,9 @@ fn failed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
     // Two rare failures can meet, even if the calm trial has none.
     let harms = runs(faulty).filter(|run| run.len() > 2 * by_chance + 2).map(|run| {
         let harm = given_up(faulty, run[0].due, run[run.len() - 1].due, start);
-        let retried = run.iter().filter_map(|passage| Some(passage.done? - start));
+        // Failures at both ends of the run may be chance, and their retries can come a minute later.
+        let certain = &run[by_chance..run.len() - by_chance];
+        let retried = certain.iter().filter_map(|passage| Some(passage.done? - start));
         let end = retried.fold(harm.end, f64::max);
         if harm.end > 0.0 { Harm { end, ..harm } } else { harm }
     });
@@ -221,9 +253,8 @@ fn given_up(passages: &[Passage], first: f64, last: f64, start: f64) -> Harm {
         return Harm::default();
     }
     let later = passages.iter().filter(|passage| passage.due > last);
-    let next = later.filter_map(|passage| passage.done).reduce(f64::min);
-    Harm {
-        end: next.unwrap_or(last) - start,
-        outage: last - first.max(start),
-    }
+    let next = later
+        .filter_map(|passage| passage.done.map(|done| passage.served.unwrap_or(done)))
+        .reduce(f64::min);
+    Harm::new(next.unwrap_or(last) - start, last - first.max(start))
 }
