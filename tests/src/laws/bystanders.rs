@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::bounds::{self, Variant};
+use super::measures::metric;
 use super::scenario::{Scenario, seconds, time};
 use super::tally::Checks;
 use super::{Case, Law};
@@ -16,7 +17,9 @@ pub(super) const LAW: Law = Law {
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let variants = [earlier_burst, earlier_fault, later_fault, busy_group].map(|variant| variant(&case.scenario));
     if let Some(variant) = case.choose(LAW.name, variants) {
-        let missed = bounds::missed(&case.outcome, f64::INFINITY);
+        let mut missed = bounds::missed(&case.outcome, f64::INFINITY);
+        // This is an exception. A worker that still has an earlier backlog, or earlier retries, does pause less.
+        missed.retain(|bound| variant.shift == 0 || metric(bound) != "pause");
         bounds::check(case.trial, &case.scenario, &variant, &missed, |_, _| true, checks);
     }
 }

@@ -7,7 +7,7 @@ use super::command::{Outcome, amount};
 use super::measures::{self, metric, subject};
 use super::scenario::Scenario;
 use super::tally::Checks;
-use super::{Case, Law};
+use super::{Case, Law, oracle};
 
 pub(super) const LAW: Law = Law {
     name: "3 giving up never helps",
@@ -27,6 +27,9 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         vec![one_attempt(scenario), short_retention(scenario)]
     } else if hits_reader {
         vec![short_retention(scenario)]
+    } else if fault["drop"]["response"] == true {
+        // A send that fails for want of its response is stored all the same, so nothing is given up.
+        vec![acks_one(scenario)]
     } else {
         vec![acks_one(scenario), no_retries(scenario), short_timeout(scenario)]
     };
@@ -48,10 +51,22 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let gave_up_more = |bound: &Value, outcome: &Outcome| {
         // Lag is in records, so only as many as the bound allows could have broken it.
         let least = bound["below"].as_f64().map_or(0, |lag| lag.ceil() as u64);
-        given_up(bound, outcome) >= given_up(bound, original) + least.max(LEAST_GIVEN_UP)
+        let earlier = if least > 0 {
+            queued_before(case, subject(bound))
+        } else {
+            0
+        };
+        given_up(bound, outcome) >= given_up(bound, original) + least.max(LEAST_GIVEN_UP) + earlier
     };
     let missed = bounds::missed(original, longest_ms);
     bounds::check(case.trial, &original.scenario, &variant, &missed, gave_up_more, checks);
+}
+
+/// The records that waited for a group before the incident. A variant may give them up before a measure's period.
+fn queued_before(case: &Case<'_>, group: &str) -> u64 {
+    let start = case.scenario.start() as f64;
+    let earlier = (case.records.iter().flatten()).filter(|record| record.group == group && record.due < start);
+    earlier.filter_map(oracle::wait).filter(|wait| *wait > 2.0).count() as u64
 }
 
 /// How many of the records that a measure is about were given up before their time ended.

@@ -29,7 +29,11 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
 /// Only for a single fault. A follower that stays down for longer, say, is not there to be elected uncleanly.
 fn longer_fault(scenario: &Scenario) -> Option<Variant> {
     let length = scenario.length().filter(|_| scenario.list("faults").len() == 1)?;
-    let longer = scenario.editing("faults", |fault| fault["for"] = time(2 * length + 10));
+    // A producer's backlog becomes lag only after the fault, which must therefore end within the measures' period.
+    let longest = scenario.duration() - scenario.start() - 15;
+    let longer = scenario.editing("faults", |fault| {
+        fault["for"] = time((2 * length + 10).min(longest).max(length))
+    });
     Variant::new("a longer fault", longer)
 }
 

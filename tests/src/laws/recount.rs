@@ -104,7 +104,9 @@ fn counts(case: &Case<'_>, name: &str, row: &Value, counts: &[Count], records: &
         let recounted = counted().count() as u64;
         // A topic that got no record has no row.
         let reported = if row.is_null() { Some(0) } else { amount(&row[count]) };
-        if reported != Some(0) || recounted > 0 {
+        // With `acks=0`, nobody knows how many sends failed.
+        let is_unknown = *count == "failed" && row[count].is_null();
+        if reported != Some(0) && !is_unknown || recounted > 0 {
             checks.assert("counts", reported == Some(recounted), &case.scenario, || {
                 format!("{count} of {name} is {}, and the records give {recounted}", row[count])
             });
@@ -189,8 +191,8 @@ fn processed_latency(case: &Case<'_>, records: &[Record], measure: &Value) -> Op
 /// The records of the load that were done before it ended, as a mean over the readers of each topic. The period begins
 /// with the half second of the first send.
 ///
-/// The rows do not tell whether two kinds of record count: work whose transaction commits only after the period, and
-/// a failed send that was stored, perhaps in an aborted transaction.
+/// The rows do not tell whether three kinds of record count: work whose transaction commits only after the period,
+/// a failed or lost send that was read, perhaps in an aborted transaction, and a lost record of a topic that nobody reads.
 fn throughput(case: &Case<'_>, records: &[Record], counts_unsure: bool) -> f64 {
     let scenario = &case.scenario;
     let first_send = records
@@ -199,17 +201,20 @@ fn throughput(case: &Case<'_>, records: &[Record], counts_unsure: bool) -> f64 {
         .fold(f64::INFINITY, f64::min);
     let (start, end) = ((2.0 * first_send).floor() / 2.0, scenario.duration() as f64);
     let (producers, readers) = (scenario.names("producers"), scenario.readers());
+    let has_transactions = (scenario.list("producers").iter()).any(|producers| producers.get("transactions").is_some());
     let mut useful = 0.0;
     for record in records {
         let done = match record.fate.as_str() {
             "written" => record.committed,
+            "lost" if counts_unsure && record.group.is_empty() => record.acknowledged,
             "processed" if counts_unsure && scenario.reader(&record.group)["commit"] == "transaction" => {
                 record.attempted
             }
             "processed" => record.done,
             _ => None,
         };
-        let is_kept = record.send != "aborted" && (counts_unsure || record.send != "failed");
+        let is_unsure = record.send == "failed" || record.send == "lost" && has_transactions;
+        let is_kept = record.send != "aborted" && (counts_unsure || !is_unsure);
         let is_load = producers
             .iter()
             .any(|name| record.producer.split('/').next() == Some(name));

@@ -1,6 +1,6 @@
 //! Law 8: a trial that stops during a breach or a stall does not meet the bound that the whole trial misses.
 //!
-//! The two trials are the same until the shorter one stops, so there is no noise to allow for.
+//! The two trials are nearly the same until the shorter one stops, so no further seeds are needed.
 
 use serde_json::{Value, json};
 
@@ -28,11 +28,17 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     } else {
         ("a shorter load", shorter)
     };
-    let bounds = [open_breaches(case), open_stalls(case, is_abrupt)].concat();
+    let mut bounds = [open_breaches(case), open_stalls(case, is_abrupt)].concat();
     if bounds.is_empty() {
         return;
     }
-    let outcome = case.trial.run(&shorter.with_measures(bounds.clone()));
+    let at_stop = Vec::from_iter(levels(&case.scenario).into_iter().map(|[_, at_stop]| at_stop));
+    let outcome = case.trial.run(&shorter.with_measures([&bounds[..], &at_stop].concat()));
+    // The last transactions of a load end differently, so the breach must be open in the shorter trial too.
+    bounds.retain(|bound| {
+        let level = at_stop.iter().find(|level| level["that"] == bound["that"]);
+        level.is_none_or(|level| outcome.value(level) >= case.outcome.value(level))
+    });
     checks.held(change, bounds.len());
     for bound in bounds.iter().filter(|bound| outcome.meets(bound)) {
         let evidence = outcome.result(bound)["evidence"].as_str().unwrap_or_default();
