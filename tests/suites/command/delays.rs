@@ -15,6 +15,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_bound_is_not_met_by_the_survivors_alone,
     a_bound_is_not_met_while_its_breach_is_open,
     throughput_leaves_out_aborted_records,
+    throughput_of_an_unread_topic_leaves_out_duplicates,
+    time_lag_is_not_met_by_deleting_the_inputs_of_an_abort,
     a_call_that_takes_effect_twice_is_repeated,
     a_deleted_record_that_a_reset_would_skip_has_both_causes,
     records_are_exported_with_their_text_as_text,
@@ -464,4 +466,30 @@ fn recovery_sees_backpressure_from_another_group(place: &Place) {
     assert!(recovery(&line, "audit") > 45.0, "{line}");
     let line = run(place, &scenario.replace("lag = 400", "lag = 4000"), longer_session, 0);
     assert_eq!(recovery(&line, "audit"), 0.0, "{line}");
+}
+
+fn throughput_of_an_unread_topic_leaves_out_duplicates(place: &Place) {
+    let scenario = "duration = '60s'\nwarm_start = true\ntopics = [{ name = 'orders' }]
+        producers = [{ name = 'shop', topic = 'orders', rate = 10, config = CONFIG }]
+        faults = [{ at = '10s', for = '20s', drop = { api = 'Produce', response = true, FROM_TO } }]";
+    let config = "{ 'enable.idempotence' = false, 'request.timeout.ms' = 1000 }";
+    let scenario = scenario.replace("FROM_TO", "from = 'leader of orders/0', to = 'client shop/1'");
+    let line = run(place, &scenario.replace("CONFIG", config), "", 0);
+    let orders = &line["record_counts"]["topics"]["orders"];
+    assert!(number(&orders["duplicated"]) > 0.0, "{orders}");
+    let counted = 60.0 * number(&line["figures"][0]["useful_throughput"]);
+    assert!((counted - number(&orders["acknowledged"])).abs() < 8.0, "{line}");
+}
+
+fn time_lag_is_not_met_by_deleting_the_inputs_of_an_abort(place: &Place) {
+    let program = r#"["orders"], program = "transform", output_topic = "invoices", commit = "transaction", TXN }"#;
+    let program = program.replace("TXN", "transactions = { duration = '5s' }");
+    let scenario = SHOP
+        .replace(r#"["orders"] }"#, &program)
+        .replace("rate = 10", "rate = 10, stop = '20s'");
+    let more = "measures = [{ that = 'time_lag(billing)', below = '100s' }]
+        faults = [{ at = '20.5s', restart = 'client billing/1' }, DELETE]";
+    let delete = "{ at = '22s', delete_records = { topic = 'orders' } }";
+    run(place, &format!("{scenario}{}", more.replace("DELETE", "")), "", 0);
+    run(place, &format!("{scenario}{}", more.replace("DELETE", delete)), "", 2);
 }

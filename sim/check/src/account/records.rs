@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
 use reports::account::Cause;
+use sim_history::steps::Steps;
 
 use super::delays::{Delays, Fate, Setback};
 use crate::history::{SimTime, Uid};
@@ -19,6 +20,8 @@ pub struct Records {
     pub topics: BTreeMap<String, Delays>,
     /// By topic: the periods in which a partition acknowledged records, but committed none.
     pub stalls: BTreeMap<String, Vec<(SimTime, SimTime)>>,
+    /// By topic: the running total of the copies after a record's first.
+    pub extra_copies: BTreeMap<String, Steps>,
     /// The groups and plain consumers that report their work.
     pub readers: BTreeMap<String, Reader>,
     /// In the order in which they began, without probes.
@@ -153,12 +156,15 @@ impl Timing {
         model: &Model,
         (send, due): Due,
         fate: Fate,
-        causes: impl Iterator<Item = Cause>,
+        causes: impl Iterator<Item = Cause> + Clone,
         end: SimTime,
     ) {
         if fate != Fate::Withdrawn {
+            // If an attempt was undone, a record that was then deleted still waited to be read.
+            let is_deletion = |cause| matches!(cause, Cause::Retention | Cause::DeleteRecords | Cause::TopicDeleted);
+            let was_deleted = causes.clone().any(is_deletion);
             let setback = Setback {
-                attempted: self.attempted.contains(send.uid).then_some(end),
+                attempted: (self.attempted.contains(send.uid) && !was_deleted).then_some(end),
                 ..Setback::new(due, 1, fate)
             };
             self.of(model, send.topic).setbacks.push(setback);

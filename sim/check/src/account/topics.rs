@@ -76,6 +76,7 @@ impl Topics {
                 self.writes.stored(model, send, committed.time);
             }
             if !is_first_copy {
+                self.writes.stored_again(send, committed.time);
                 if self.duplicated.insert(uid) {
                     self.topic(send.topic).duplicated.records += 1;
                     self.marks.add(Count::Duplicated, committed);

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Cause;
+use sim_history::steps::Steps;
 
 use super::delays::{Delays, Fate, GRACE, Setback};
 use super::records::{Records, SendOutcome};
@@ -19,6 +20,8 @@ const IDLE: Duration = Duration::from_secs(10);
 pub(crate) struct Writes {
     /// By [`Send::topic`].
     delays: Vec<Delays>,
+    /// By [`Send::topic`]: the running total of the copies after a record's first.
+    extra_copies: Vec<Steps>,
     /// Each with its topic.
     stalls: Vec<(u32, SimTime, SimTime)>,
     /// By partition: the index of the stall that its next loss would extend.
@@ -37,6 +40,13 @@ impl Writes {
             let due = model.sends.offered(send);
             grown(&mut self.delays, send.topic as usize).done_at_once(due, committed.max(ack.at.time));
         }
+    }
+
+    /// Another copy of a record has taken effect.
+    #[cold]
+    pub fn stored_again(&mut self, send: Send, committed: SimTime) {
+        let copies = grown(&mut self.extra_copies, send.topic as usize);
+        copies.set(committed, copies.last() + 1);
     }
 
     /// A send has failed. An abort fails the open sends of its transaction too, but only afterwards.
@@ -135,6 +145,9 @@ impl Writes {
             if delays != Delays::default() {
                 records.topics.insert(name(topic), delays);
             }
+        }
+        for (topic, copies) in (0..).zip(self.extra_copies.drain(..)) {
+            records.extra_copies.insert(name(topic), copies);
         }
         for (topic, from, until) in self.stalls.drain(..) {
             records.stalls.entry(name(topic)).or_default().push((from, until));

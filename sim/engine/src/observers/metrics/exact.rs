@@ -31,6 +31,8 @@ pub(super) struct Exact {
     pub written: SortedMap<String, Steps>,
     /// Running totals of useful work, each with its weight.
     pub useful: Vec<(Steps, f64)>,
+    /// The topics whose committed records count as useful work, each with the place of its total in `useful`.
+    pub unread: Vec<(String, usize)>,
     /// The delays and the setbacks of records.
     pub records: Records,
     /// The readers that do not report their work. Their delays last until their offsets pass a record.

@@ -243,6 +243,14 @@ impl Series {
         self.operations.processed_range = buckets.ranges(|parts| parts.rates(&exact.total(Quantity::Processed)));
     }
 
+    /// Duplicates are known only once the checks have finished, which is after the curves were drawn.
+    pub(super) fn redraw_useful_work(&mut self) {
+        let Some(exact) = &self.times.exact else { return };
+        let buckets = Buckets::covering(exact.end, exact.interval, Metrics::MAX_BUCKETS);
+        self.operations.useful_throughput = useful_rates(exact, buckets);
+        self.operations.useful_range = buckets.ranges(|parts| useful_rates(exact, parts));
+    }
+
     fn add_lag_totals(&mut self, exact: &Exact, buckets: Buckets) {
         for (name, lag) in exact.each(Quantity::Lag) {
             let mut range = LagRange::default();

@@ -216,6 +216,7 @@ impl Readers<'_> {
             // Workers that never got a partition did nothing.
             let is_for_workers = !conditions.is_from_wire && conditions.input_topics.contains(topic);
             if originals.contains(topic) && !read_topics.contains(topic) && !is_for_workers {
+                self.exact.unread.push((topic.clone(), useful.len()));
                 useful.push((topic.clone(), written.clone(), 1));
             }
         }

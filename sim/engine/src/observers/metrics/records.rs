@@ -49,6 +49,15 @@ impl Series {
         if is_untimed {
             exact.commit_gaps = Some(commit_gaps(exact));
         }
+        for (topic, index) in &exact.unread {
+            if let Some(copies) = records.extra_copies.get(topic) {
+                let (total, _) = &mut exact.useful[*index];
+                *total = total.combine(copies, |all, copies| (all - copies).max(0));
+            }
+        }
+        if !records.extra_copies.is_empty() && !self.operations.useful_throughput.is_empty() {
+            self.redraw_useful_work();
+        }
     }
 
     /// The delays of each reader, and those of the topics that nobody reads.
