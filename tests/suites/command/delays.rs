@@ -469,7 +469,7 @@ fn recovery_sees_backpressure_from_another_group(place: &Place) {
 }
 
 fn throughput_of_an_unread_topic_leaves_out_duplicates(place: &Place) {
-    let scenario = "duration = '60s'\nwarm_start = true\ntopics = [{ name = 'orders' }]
+    let scenario = "duration = '60s'\ntopics = [{ name = 'orders' }]
         producers = [{ name = 'shop', topic = 'orders', rate = 10, config = CONFIG }]
         faults = [{ at = '10s', for = '20s', drop = { api = 'Produce', response = true, FROM_TO } }]";
     let config = "{ 'enable.idempotence' = false, 'request.timeout.ms' = 1000 }";
@@ -477,8 +477,9 @@ fn throughput_of_an_unread_topic_leaves_out_duplicates(place: &Place) {
     let line = run(place, &scenario.replace("CONFIG", config), "", 0);
     let orders = &line["record_counts"]["topics"]["orders"];
     assert!(number(&orders["duplicated"]) > 0.0, "{orders}");
-    let counted = 60.0 * number(&line["figures"][0]["useful_throughput"]);
-    assert!((counted - number(&orders["acknowledged"])).abs() < 8.0, "{line}");
+    // The period begins with the first send.
+    let period = number(&orders["acknowledged"]) / number(&line["figures"][0]["useful_throughput"]);
+    assert!((58.0..=60.0).contains(&period), "{period}");
 }
 
 fn time_lag_is_not_met_by_deleting_the_inputs_of_an_abort(place: &Place) {
