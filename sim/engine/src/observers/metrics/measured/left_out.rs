@@ -39,7 +39,7 @@ impl Series {
                 }
             }
         };
-        let is_named = |name: &str| measure.of.as_ref().is_none_or(|of| of == name);
+        let is_named = |name: &str| measure.of.as_ref().is_none_or(|subject| subject == name);
         if measure.quantity == Quantity::PublishLatency {
             for (topic, delays) in &exact.records.topics {
                 add(delays, &|setback| {
