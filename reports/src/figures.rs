@@ -153,6 +153,8 @@ pub enum Unfinished {
     NemesisLasted,
     /// Records became late when the load rose, which may have happened without the fault too.
     LoadRose,
+    /// Records were already late when the fault began, and did not become much later.
+    AlreadyLate,
 }
 
 /// One of the headline figures.
@@ -294,6 +296,9 @@ impl Recovery {
             }
             Unfinished::LoadRose => {
                 "records became late when the load rose, so move that change away from the fault".to_owned()
+            }
+            Unfinished::AlreadyLate => {
+                "records were already late when the fault began, so let that backlog drain first".to_owned()
             }
             Unfinished::CutOff => "a limit ended the trial first, so raise that limit".to_owned(),
             Unfinished::Overloaded => "a group cannot keep up with the load even without faults".to_owned(),

@@ -30,6 +30,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     an_unanswered_request_is_no_gap_once_writes_go_on,
     recovery_sees_an_outage_at_a_low_rate,
     a_burst_during_a_fault_is_not_blamed_on_it,
+    a_backlog_before_a_fault_is_not_blamed_on_it,
     an_abort_that_a_worker_chooses_is_no_outage,
     recovery_sees_backpressure_from_another_group,
 ];
@@ -426,6 +427,23 @@ fn a_burst_during_a_fault_is_not_blamed_on_it(place: &Place) {
     };
     let harmless = with("stop = 'a follower of orders/0'", 2);
     assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], "load_rose");
+    with("pause = 'client billing/1'", 1);
+}
+
+fn a_backlog_before_a_fault_is_not_blamed_on_it(place: &Place) {
+    let scenario = SHOP.replace(
+        "rate = 10",
+        "rate = 10, schedule = [{ at = '20s', rate = 300, for = '1s' }]",
+    );
+    let scenario = scenario.replace(r#"["orders"] }"#, r#"["orders"], processing = "50ms" }"#);
+    let with = |fault: &str, exit| {
+        let more = format!(
+            "faults = [{{ at = '32s', for = '25s', {fault} }}]\nmeasures = [{{ that = 'recovery(billing)', below = '5s' }}]"
+        );
+        run(place, &(scenario.clone() + &more), "", exit)
+    };
+    let harmless = with("stop = 'a follower of orders/0'", 2);
+    assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], "already_late");
     with("pause = 'client billing/1'", 1);
 }
 

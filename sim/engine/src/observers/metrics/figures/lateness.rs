@@ -155,9 +155,28 @@ impl<'a> Lateness<'a> {
             shares.insert(*fate, median.max(stated));
         }
         Usual {
-            limit: wait + wait / 2 + GRACE + self.stated.redo_time,
+            limit: self.limit(wait),
             shares,
         }
+    }
+
+    /// If records were already late when a fault began, what counts as late beside that backlog.
+    pub fn beside_backlog(&self, fault: SimTime, usual: &Usual) -> Option<Usual> {
+        let waited = |wait: &Range<SimTime>| wait.end.min(fault).since(wait.start);
+        let recent = || {
+            self.waits
+                .iter()
+                .filter(|wait| wait.start < fault && wait.end + PERIOD > fault)
+        };
+        recent().find(|wait| wait.end > fault && waited(wait) > usual.limit)?;
+        Some(Usual {
+            limit: self.limit(recent().map(waited).max()?),
+            shares: usual.shares.clone(),
+        })
+    }
+
+    fn limit(&self, usual_wait: Duration) -> Duration {
+        usual_wait + usual_wait / 2 + GRACE + self.stated.redo_time
     }
 
     /// A wait that went on after `until` counts only that far.
@@ -205,7 +224,9 @@ impl<'a> Lateness<'a> {
         let mut records = 0;
         for second in (first..until).rev() {
             records += self.offered(second..second + 1);
-            let is_whole = until - second >= PERIOD.as_secs() && records >= PERIOD_RECORDS;
+            // The earliest period may be shorter, since it can be the only one before a burst.
+            let length = if second == first { PERIOD * 2 / 3 } else { PERIOD };
+            let is_whole = until - second >= length.as_secs() && records >= PERIOD_RECORDS;
             if is_whole || second == first && periods.is_empty() {
                 periods.push(second..until);
                 (until, records) = (second, 0);

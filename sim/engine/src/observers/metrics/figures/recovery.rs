@@ -194,8 +194,21 @@ impl Trial<'_> {
             if let Some((earlier, _)) = outage.as_ref().filter(|(_, ended)| *ended + PERIOD > began) {
                 usual.tighten(earlier);
             }
-            let mut episodes = lateness.episodes(began, &usual);
-            episodes.retain(|episode| belongs_to(episode, usual.limit, &reaches[index], &reaches[index + 1..]));
+            let own_episodes = |usual: &Usual| {
+                let mut episodes = lateness.episodes(began, usual);
+                episodes.retain(|episode| belongs_to(episode, usual.limit, &reaches[index], &reaches[index + 1..]));
+                episodes
+            };
+            // A backlog that no fault has caused would have taken time to drain without this one too.
+            if outage.as_ref().is_none_or(|(_, ended)| *ended <= began)
+                && let Some(backlog) = lateness.beside_backlog(began, &usual)
+                && own_episodes(&backlog).is_empty()
+            {
+                recovery.unfinished = recovery.unfinished.max(Some(Unfinished::AlreadyLate));
+                recovery.is_recovered = false;
+                continue;
+            }
+            let mut episodes = own_episodes(&usual);
             // Records that become late with a surge in the load may have been late without the fault too.
             let is_doubtful = |episode: &mut Range<SimTime>| {
                 episode.start >= began + TOGETHER && lateness.has_surged(began, episode.start)
