@@ -160,6 +160,38 @@ impl<'a> Lateness<'a> {
         }
     }
 
+    /// Allows for the waits that occur both before and after a fault, away from all faults and bursts. Retries and busy
+    /// workers cause those by chance, and the calmest period may have none. `reaches` are those of all faults.
+    pub fn allow_for_chance(&self, usual: &mut Usual, own: &Range<SimTime>, reaches: &[Range<SimTime>]) {
+        let overlaps = |one: &Range<SimTime>, other: &Range<SimTime>| one.start <= other.end && other.start <= one.end;
+        let span = PERIOD * PERIODS as u32;
+        let before = SimTime::after(own.start.since(SimTime::after(span))).max(self.started)..own.start;
+        let after = own.end..self.load_end.min(own.end + span);
+        let mut explained = self.episodes(before.start, usual);
+        explained.retain(|episode| {
+            let is_near = overlaps(episode, &(before.start..after.end));
+            is_near
+                && (reaches.iter().any(|reach| overlaps(episode, reach)) || self.has_surged(own.start, episode.start))
+        });
+        explained.extend(
+            reaches
+                .iter()
+                .filter(|reach| overlaps(reach, &(before.start..after.end)))
+                .cloned(),
+        );
+        let longest_wait = |period: &Range<SimTime>| {
+            let seconds = (period.start.0.div_ceil(SECOND)..period.end.0 / SECOND).filter(|index| {
+                let second = SimTime(index * SECOND)..SimTime((index + 1) * SECOND);
+                !explained.iter().any(|period| overlaps(period, &second))
+            });
+            let waits = seconds.filter_map(|index| Some(self.delays.seconds.get(index as usize)?.longest_wait));
+            Duration::from_millis(waits.max().unwrap_or(0))
+        };
+        usual.limit = usual
+            .limit
+            .max(self.limit(longest_wait(&before).min(longest_wait(&after))));
+    }
+
     /// If records were already late when a fault began, what counts as late beside that backlog.
     pub fn beside_backlog(&self, fault: SimTime, usual: &Usual) -> Option<Usual> {
         let waited = |wait: &Range<SimTime>| wait.end.min(fault).since(wait.start);

@@ -186,11 +186,13 @@ impl Trial<'_> {
             let until = (held.end + AFTERMATH).max(lateness.probed(held.end));
             Reach { held, until }
         }));
+        let periods = Vec::from_iter(reaches.iter().map(|reach| reach.held.start..reach.until));
         // What was usual before the latest outage, and when that ended.
         let mut outage: Option<(Usual, SimTime)> = None;
         for (index, (fault, recovery)) in faults.iter().zip(recoveries).enumerate() {
             let began = from_seconds(fault.from);
             let mut usual = lateness.usual(began);
+            lateness.allow_for_chance(&mut usual, &periods[index], &periods);
             if let Some((earlier, _)) = outage.as_ref().filter(|(_, ended)| *ended + PERIOD > began) {
                 usual.tighten(earlier);
             }
