@@ -1,5 +1,5 @@
 //! Checks the [laws](tests::laws) on generated scenarios, and prints how often each held and broke:
-//! `cargo run -p tests --example laws -- TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--jobs N]`.
+//! `cargo run -p tests --example laws -- TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--laws 5,6] [--jobs N]`.
 
 use std::error::Error;
 use std::process::{Command, ExitCode};
@@ -7,7 +7,7 @@ use std::{env, fs, io, process};
 
 use tests::laws::{self, Trial};
 
-const USAGE: &str = "usage: laws TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--jobs N]";
+const USAGE: &str = "usage: laws TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--laws 5,6] [--jobs N]";
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -16,10 +16,11 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     };
     let folder = env::temp_dir().join(format!("trial-laws-{}", process::id()));
     let mut trial = Trial::new(program(path)?, &folder);
-    let mut jobs = 0;
+    let (mut numbers, mut jobs) = (Vec::new(), 0);
     for option in options.chunks(2) {
         match option {
             [name, path] if name == "--records-from" => trial = trial.with_records_from(program(path)?),
+            [name, list] if name == "--laws" => numbers = list.split(',').collect(),
             [name, number] if name == "--jobs" => jobs = number.parse()?,
             _ => return Err(USAGE.into()),
         }
@@ -28,7 +29,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let seeds = first_seed..first_seed + count.parse::<u64>()?;
 
     fs::create_dir_all(&folder)?;
-    let tally = laws::check(&trial, seeds, jobs);
+    let tally = laws::check(&trial, seeds, &numbers, jobs);
     fs::remove_dir_all(&folder)?;
     let failures = tally.failures();
     for entry in tally.doubts().iter().chain(&failures) {

@@ -3,8 +3,9 @@
 use serde_json::json;
 
 use super::bounds::{self, Variant};
+use super::folder::Folder;
 use super::measures::metric;
-use super::scenario::{Scenario, seconds, time};
+use super::scenario::{Scenario, seconds, text, time};
 use super::tally::Checks;
 use super::{Case, Law};
 
@@ -13,6 +14,71 @@ pub(super) const LAW: Law = Law {
     share: 0.35,
     check,
 };
+
+pub(super) const BASELINES: Law = Law {
+    name: "5 bystanders hide nothing: baselines",
+    share: 0.06,
+    check: check_baselines,
+};
+
+pub(super) const DRILLS: Law = Law {
+    name: "5 bystanders hide nothing: drills",
+    share: 0.02,
+    check: check_drills,
+};
+
+/// A change that fails its baseline also fails it beside a larger fault and a slower group that both runs have.
+fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
+    let calm = case.scenario.with("faults", json!([]));
+    let client = format!("client {}/1", text(&calm.list("producers")[0]["name"]));
+    // Each change is far beyond what another timing could give.
+    let paused = |seconds| calm.adding("faults", json!({ "at": "35s", "for": time(seconds), "pause": client }));
+    let lingering = calm.editing("producers", |producers| producers["config"]["linger.ms"] = json!(900));
+    let changes = [
+        Some(("a longer fault", [paused(3), paused(18)])),
+        lingering.map(|lingering| ("a longer linger", [calm.clone(), lingering])),
+    ];
+    let (change, pair) = case.choose(BASELINES.name, changes).expect("one always applies");
+    let is_worse = |[before, after]: &[Scenario; 2]| {
+        let folder = Folder::new(case.trial);
+        folder.run(before, 3, "before", "");
+        folder.run(after, 3, "after", "--baseline before");
+        let summary = folder.json("after/summary.json");
+        summary["scenarios"][0]["row"]["baseline"]["worse"][0].is_string()
+    };
+    if !is_worse(&pair) {
+        return;
+    }
+    let beside = pair.map(|scenario| {
+        let end = scenario.duration();
+        let outage = json!({ "at": time(end + 1), "for": "40s", "stop": "all" });
+        let scenario = scenario.adding("faults", outage).with("duration", time(end + 70));
+        busy_group(&scenario).expect("it always applies").scenario
+    });
+    checks.held(change, 1);
+    if !is_worse(&beside) {
+        checks.broke(change, "the second file is no worse than the first".to_owned(), &beside);
+    }
+}
+
+/// A producer that becomes weak fails a drill's baseline, also if that knows another weak one.
+fn check_drills(case: &Case<'_>, checks: &mut Checks) {
+    let topic = &case.scenario.list("producers")[0]["topic"];
+    let producers =
+        |name: &str, acks: &str| json!({ "name": name, "topic": topic, "rate": 5, "config": { "acks": acks } });
+    let fails = |scenario: &Scenario| {
+        let folder = Folder::new(case.trial);
+        let [before, after] = ["all", "1"].map(|acks| scenario.adding("producers", producers("kiosk", acks)));
+        folder.drill(&before, "broker-crash", "before", "");
+        folder.drill(&after, "broker-crash", "after", "--baseline before").exit == 1
+    };
+    if fails(&case.scenario) {
+        let beside = case.scenario.adding("producers", producers("backfill", "1"));
+        checks.assert("a known weakness", fails(&beside), &beside, || {
+            "it hides that the producer kiosk goes from acks=all to acks=1".to_owned()
+        });
+    }
+}
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let variants = [earlier_burst, earlier_fault, later_fault, busy_group].map(|variant| variant(&case.scenario));

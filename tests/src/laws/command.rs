@@ -80,6 +80,16 @@ impl Trial {
         })
     }
 
+    pub(super) fn command(&self) -> Command {
+        (self.program)()
+    }
+
+    pub(super) fn new_folder(&self) -> PathBuf {
+        let folder = self.folder.join(self.runs.fetch_add(1, Ordering::Relaxed).to_string());
+        fs::create_dir_all(&folder).expect("a folder for the run");
+        folder
+    }
+
     /// The exit code is ignored, since most of these trials are meant to miss a bound.
     fn execute<T>(
         &self,
@@ -88,8 +98,7 @@ impl Trial {
         scenario: &Scenario,
         read: impl FnOnce(&Path, &Output) -> Option<T>,
     ) -> T {
-        let folder = self.folder.join(self.runs.fetch_add(1, Ordering::Relaxed).to_string());
-        fs::create_dir_all(&folder).expect("a folder for the run");
+        let folder = self.new_folder();
         fs::write(folder.join("law.toml"), scenario.to_string()).expect("a scenario file");
         let arguments = format!("{arguments} --seed {}", scenario.seed);
         let output = program().args(arguments.split(' ')).current_dir(&folder).output();

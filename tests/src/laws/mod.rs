@@ -8,21 +8,27 @@
 mod bounds;
 mod bystanders;
 mod command;
+mod failed_commands;
+mod folder;
 mod giving_up;
 mod harm;
 mod measures;
 mod more_harm;
 mod oracle;
+mod paths;
 mod records;
 mod recount;
 mod scenario;
+mod spelling;
 mod stopping;
 mod tally;
+mod untested;
 
 use std::ops::Range;
 
 use broker_core::random::Random;
 use rayon::prelude::*;
+use serde_json::json;
 
 pub use command::Trial;
 pub use measures::metrics_of;
@@ -32,24 +38,37 @@ pub use tally::Tally;
 use command::Outcome;
 use records::Record;
 
-const LAWS: [Law; 6] = [
+const LAWS: [Law; 15] = [
     recount::LAW,
     harm::LAW,
     giving_up::LAW,
     more_harm::LAW,
     bystanders::LAW,
+    bystanders::BASELINES,
+    bystanders::DRILLS,
+    spelling::LAW,
+    spelling::DRILLS,
+    paths::LAW,
+    paths::DRILLS,
     stopping::LAW,
+    untested::LAW,
+    untested::BASELINES,
+    failed_commands::LAW,
 ];
 
-/// Checks every law on the scenarios of these seeds. With 0 `jobs`, it uses every core.
+/// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses
+/// every core.
 #[must_use]
-pub fn check(trial: &Trial, seeds: Range<u64>, jobs: usize) -> Tally {
+pub fn check(trial: &Trial, seeds: Range<u64>, numbers: &[&str], jobs: usize) -> Tally {
+    let is_chosen =
+        |law: &&Law| numbers.is_empty() || numbers.iter().any(|one| law.name.split(' ').next() == Some(one));
+    let laws = Vec::from_iter(LAWS.iter().filter(is_chosen));
     let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs).build();
-    let tallies = seeds.into_par_iter().map(|seed| {
+    let tallies = seeds.clone().into_par_iter().map(|seed| {
         let mut tally = Tally::default();
         let case = Case::new(trial, Scenario::generate(seed));
         tally.reach(&case.outcome);
-        for law in &LAWS {
+        for law in &laws {
             let checks = tally.of(law.name);
             if Random::new(seed, &format!("share of law {}", law.name)).chance(law.share) {
                 (law.check)(&case, checks);
@@ -57,8 +76,17 @@ pub fn check(trial: &Trial, seeds: Range<u64>, jobs: usize) -> Tally {
         }
         tally
     });
-    pool.expect("threads start")
-        .install(|| tallies.reduce(Tally::default, Tally::merge))
+    let pool = pool.expect("threads start");
+    let mut tally = pool.install(|| tallies.reduce(Tally::default, Tally::merge));
+    // A small sample may have had no scenario for a law with a small share.
+    for law in laws {
+        for seed in seeds.clone().take(10) {
+            if tally.of(law.name).is_idle() {
+                (law.check)(&Case::new(trial, Scenario::generate(seed)), tally.of(law.name));
+            }
+        }
+    }
+    tally
 }
 
 struct Law {
@@ -93,6 +121,18 @@ impl Case<'_> {
             outcome,
             records,
         }
+    }
+
+    /// The scenario with limits of which its trial misses some and keeps others.
+    fn limited(&self) -> Scenario {
+        let mut bounds = bounds::missed(&self.outcome, f64::INFINITY);
+        bounds.truncate(usize::from(self.scenario.seed.is_multiple_of(2)));
+        let reader = self.scenario.readers()[0];
+        bounds.push(json!({ "that": format!("time_lag({reader})"), "below": "20s" }));
+        let counts = ["lost", "failed", "duplicated", "skipped", "repeated"];
+        let first = self.scenario.seed as usize % counts.len();
+        let forbidden = json!([counts[first], counts[(first + 2) % counts.len()]]);
+        self.scenario.with_measures(bounds).with("forbid", forbidden)
     }
 
     /// One of the variants that apply. Running them all would cost several times as much, for few other answers.

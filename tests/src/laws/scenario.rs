@@ -82,6 +82,12 @@ impl Scenario {
         variant
     }
 
+    pub(super) fn without(&self, key: &str) -> Scenario {
+        let mut variant = self.clone();
+        variant.file.as_object_mut().expect("a file is a table").remove(key);
+        variant
+    }
+
     pub(super) fn with_measures(&self, measures: Vec<Value>) -> Scenario {
         self.with("measures", measures.into())
     }

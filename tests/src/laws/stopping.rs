@@ -4,6 +4,7 @@
 
 use serde_json::{Value, json};
 
+use super::folder::Folder;
 use super::measures::{self, below, metric, subject};
 use super::scenario::{Scenario, seconds, time};
 use super::tally::Checks;
@@ -16,6 +17,7 @@ pub(super) const LAW: Law = Law {
 };
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
+    check_ending(case, checks);
     // A file whose rolling restart outlasts the load is refused.
     if case.scenario.fault_kinds().contains("rolling_restart") {
         return;
@@ -45,6 +47,26 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         let what = format!("the first file misses its bound, and the second stops early and meets it: {evidence}");
         let files = [&case.scenario, &shorter].map(|scenario| scenario.with_measures(vec![bound.clone()]));
         checks.broke(change, what, &files);
+    }
+}
+
+/// A trial that passes has not ended while a group that keeps up still had records to read.
+fn check_ending(case: &Case<'_>, checks: &mut Checks) {
+    // A recreated topic leaves a group's offsets beyond the end of its log.
+    let reader = case.scenario.readers()[0];
+    let recreation = json!({ "at": time(case.scenario.duration() - 15), "for": "2s", "delete_topic": case.scenario.topics_of(reader)[0] });
+    let scenario = case.scenario.adding("faults", recreation);
+    let folder = Folder::new(case.trial);
+    if folder.run(&scenario, 1, "out", "").exit > 2 {
+        return;
+    }
+    let row = &folder.json("out/summary.json")["scenarios"][0]["row"];
+    let group = &row["record_counts"]["groups"][reader];
+    if group["remaining"].as_u64() > Some(0) {
+        let is_explained = row["verdict"] != "pass";
+        checks.assert("records that remain", is_explained, &scenario, || {
+            format!("it passes with {group}")
+        });
     }
 }
 

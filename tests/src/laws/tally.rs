@@ -40,10 +40,7 @@ impl Tally {
     /// Each law that broke, with its files and commands, and each whose premise never held.
     #[must_use]
     pub fn failures(&self) -> Vec<String> {
-        let idle = self
-            .laws
-            .iter()
-            .filter(|(_, checks)| checks.held.values().all(|held| *held == 0));
+        let idle = self.laws.iter().filter(|(_, checks)| checks.is_idle());
         let idle = idle.map(|(law, _)| format!("law {law}: its premise never held"));
         self.describe("broken", |checks| &checks.breaks).chain(idle).collect()
     }
@@ -123,7 +120,7 @@ impl Tally {
 
 impl Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:<32} premise held   broken  in scenarios  unconfirmed", "law")?;
+        writeln!(f, "{:<44} premise held   broken  in scenarios  unconfirmed", "law")?;
         for (law, checks) in &self.laws {
             let parts = checks.held.keys().map(|part| (format!("  {part}"), Some(*part)));
             for (name, only) in [(law.to_string(), None)].into_iter().chain(parts) {
@@ -138,7 +135,7 @@ impl Display for Tally {
                 let unconfirmed = checks.unconfirmed.iter().filter(|entry| is_in(entry.part)).count();
                 writeln!(
                     f,
-                    "{name:<32} {held:>12} {:>8} {seeds:>13} {unconfirmed:>12}",
+                    "{name:<44} {held:>12} {:>8} {seeds:>13} {unconfirmed:>12}",
                     breaks().count()
                 )?;
             }
@@ -156,6 +153,11 @@ impl Display for Tally {
 }
 
 impl Checks {
+    /// Whether the premise has never held.
+    pub fn is_idle(&self) -> bool {
+        self.held.values().all(|held| *held == 0)
+    }
+
     /// The premise of a part of the law held this many times.
     pub fn held(&mut self, part: &'static str, times: usize) {
         *self.held.entry(part).or_default() += times;

@@ -47,7 +47,7 @@ fn assert_laws_hold(place: &Place, seeds: Range<u64>) -> Tally {
         command.env("TRIAL_STAND_IN", "real");
         command
     };
-    let tally = laws::check(&Trial::new(program, &place.0), seeds, 0);
+    let tally = laws::check(&Trial::new(program, &place.0), seeds, &[], 0);
     let failures = tally.failures();
     assert!(failures.is_empty(), "{}\n{tally}", failures.join("\n"));
     tally

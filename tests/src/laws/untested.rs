@@ -1,0 +1,107 @@
+//! Law 9: what nothing put to the test is not met.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::folder::Folder;
+use super::scenario::{Scenario, time};
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "9 nothing tested is not met",
+    share: 0.3,
+    check,
+};
+
+pub(super) const BASELINES: Law = Law {
+    name: "9 nothing tested is not met: baselines",
+    share: 0.12,
+    check: check_baselines,
+};
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    let reader = case.scenario.readers()[0];
+    let scenario = case
+        .scenario
+        .with_measures(vec![json!({ "that": format!("recovery({reader})"), "below": "1h" })]);
+    let variants = [after_the_load, never_drawn, at_the_end].map(|variant| Some(variant as Variant));
+    let variant = case.choose(LAW.name, variants).expect("all of them apply");
+    let Some((change, scenario)) = variant(case, &scenario) else {
+        return;
+    };
+    let folder = Folder::new(case.trial);
+    let ending = folder.run(&scenario, 1, "out", "");
+    let requirements = folder.requirements("out");
+    let Some(requirements) = requirements.as_array() else {
+        return;
+    };
+    let is_met = |one: &&Value| (one["kind"] == "fault" || one["kind"] == "measure") && one["status"] == "met";
+    let met = Vec::from_iter(requirements.iter().filter(is_met));
+    checks.assert(change, ending.exit != 0 && met.is_empty(), &scenario, || {
+        format!("{ending:?}, and {met:?}")
+    });
+}
+
+type Variant = fn(&Case<'_>, &Scenario) -> Option<(&'static str, Scenario)>;
+
+fn after_the_load(case: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let start = scenario.start();
+    let scenario = scenario.editing("producers", |producers| producers["stop"] = time(start - 15))?;
+    // A backlog is load too.
+    let mut times = case
+        .trial
+        .records(&scenario)?
+        .into_iter()
+        .flat_map(|record| [record.sent, record.attempted, record.done]);
+    let is_over = times.all(|time| time.is_none_or(|time| time < start as f64 - 2.0));
+    is_over.then_some(("a fault after the load", scenario))
+}
+
+fn never_drawn(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let scenario = scenario.editing("faults", |fault| fault["sometimes"] = json!(0.000_001))?;
+    Some(("a fault that is never drawn", scenario.with_measures(Vec::new())))
+}
+
+fn at_the_end(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let at = format!("{}ms", scenario.duration() * 1_000 - 10);
+    let fault = json!({ "at": at, "kill": "broker 1" });
+    Some(("a fault as the load ends", scenario.with("faults", json!([fault]))))
+}
+
+fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
+    let folder = Folder::new(case.trial);
+    let reader = case.scenario.readers()[0];
+    let scenario = case
+        .scenario
+        .with_measures(vec![json!({ "that": format!("lag({reader})"), "below": 1_000_000 })]);
+    let scenario = scenario.with("at_most", json!({ "failed": 1_000_000 }));
+    let slower = scenario.editing("producers", |producers| producers["config"]["linger.ms"] = json!(900));
+    let variants = [
+        Some(("a removed scenario", scenario.clone())),
+        Some(("a removed fault", scenario.with("faults", json!([])))),
+        Some(("a removed measure", scenario.with_measures(Vec::new()))),
+        Some(("a removed limit", scenario.without("at_most"))),
+        slower.map(|slower| ("too few seeds", slower)),
+    ];
+    let (change, variant) = case.choose(BASELINES.name, variants).expect("some apply");
+    if change == "a removed scenario" {
+        folder.write(
+            "suite/other.toml",
+            &scenario
+                .with("faults", json!([]))
+                .with("duration", time(20))
+                .with_measures(Vec::new()),
+        );
+    }
+    // Only a run that passes by itself shows what the comparison adds.
+    if folder.run(&scenario, 1, "before", "").exit != 0 {
+        return;
+    }
+    let _ = fs::remove_file(folder.path.join("suite/other.toml"));
+    let ending = folder.run(&variant, 1, "after", "--baseline before");
+    if ending.exit != 64 {
+        checks.assert(change, ending.exit != 0, &scenario, || format!("{ending:?}"));
+    }
+}
