@@ -210,13 +210,14 @@ pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Rul
         };
     };
     let answers = &partition.leader_acks[..partition.leader_acks.partition_point(|ack| ack.at <= acked)];
-    let mut of_record = answers
-        .iter()
-        .rev()
-        .filter(|ack| ack.first <= offset && offset <= ack.last);
+    let mut of_offset = answers.iter().filter(|ack| ack.first <= offset && offset <= ack.last);
     // A response can reach its producer after a later leader has acknowledged another record at the same offset.
-    let append = partition.append_of_record(uid, offset, Some(acked));
-    let Some(ack) = of_record.find(|ack| append.is_none_or(|append| append.epoch == ack.epoch)) else {
+    // The leader that appended this one may have had a new epoch by the time that it answered.
+    let ack = match partition.append_of_record(uid, offset, Some(acked)) {
+        Some(append) => of_offset.find(|ack| ack.slot == append.slot as usize && ack.at >= append.at),
+        None => of_offset.next_back(),
+    };
+    let Some(ack) = ack else {
         return Ruling::Violation;
     };
     if ack.epoch < newest {

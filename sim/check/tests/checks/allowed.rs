@@ -95,6 +95,37 @@ const STORIES: &[Story<'_>] = &[
         finds: "(lost-write)",
     },
     Story {
+        name: "acks=1 answered in the leader's next epoch",
+        contract: PLAIN,
+        script: "
+            send a
+            1 appends a
+            elect 1 isr 1,2,3
+            1 leads
+            1 answers 1 0-0
+            ok acks=1 a@0
+            kill 1
+            elect 2 isr 2,3
+            2 leads
+            3 follows",
+        finds: "(lost-write)",
+    },
+    Story {
+        name: "the same loss with acks=all",
+        contract: PLAIN,
+        script: "
+            send a
+            1 appends a
+            elect 1 isr 1,2,3
+            1 leads
+            ok a@0
+            kill 1
+            elect 2 isr 2,3
+            2 leads
+            3 follows",
+        finds: "lost-write",
+    },
+    Story {
         name: "acks=1 and another record at the offset",
         contract: PLAIN,
         script: "
