@@ -134,7 +134,9 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             "group {id} has not reached offset {start}, at which {label} now starts"
         ));
     }
-    if is_end(committed) {
+    // An offset that was kept from a deleted topic can lie beyond records that nobody has read.
+    let is_beyond_log = committed > Some(end) && position > Some(end) && partition.ledger.versions.is_empty();
+    if is_end(committed) && !is_beyond_log {
         // An offset may have been committed before processing, or before the log lost the records below it.
         let is_processing = workers.commit != CommitMode::Transaction
             && owner.is_some_and(|owner| group.utilization.is_processing(owner, partition.id));
@@ -156,11 +158,12 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             .chain(model.offsets_of_committed_transactions(group.index, partition.id))
             .max()
     };
-    if is_end(position) && (owes_no_commit || partition.ledger.versions.is_empty() && is_end(highest())) {
+    let is_at_end = is_end(position) && !is_beyond_log;
+    if is_at_end && (owes_no_commit || partition.ledger.versions.is_empty() && is_end(highest())) {
         return None;
     }
     // Nor has one that was reset to the end, as `latest` does after a loss of offsets. The reset has a rule of its own.
-    if is_end(position) && is_end(group.work.of(partition.id).and_then(Progress::last_jump)) {
+    if is_at_end && is_end(group.work.of(partition.id).and_then(Progress::last_jump)) {
         return None;
     }
     let state = match (committed.filter(|_| !owes_no_commit), position) {
