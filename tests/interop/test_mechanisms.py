@@ -50,8 +50,8 @@ value = '{{"id": ${{id}}}}'
     return execute(folder)
 
 
-def execute(folder: Path) -> dict[str, Any]:
-    arguments = ["exec", "shop.toml", "--no-plots", "--json"]
+def execute(folder: Path, *flags: str) -> dict[str, Any]:
+    arguments = ["exec", "shop.toml", "--no-plots", "--json", *flags]
     done = subprocess.run([TRIAL, *arguments], cwd=folder, capture_output=True, text=True)
     return json.loads(done.stdout.splitlines()[-1])
 
@@ -118,6 +118,22 @@ def test_a_file_that_is_emptied_at_a_start_is_not_taken_for_an_early_commit(tmp_
 def test_results_that_end_for_good_are_not_taken_for_a_dropped_input(tmp_path: Path) -> None:
     assert steps(run(tmp_path, "tires")) == {"stopped writing, without a fault"}
     assert steps(run(tmp_path, "drops-20")) == {"no step failed, without a fault"}
+
+
+def test_a_fault_at_another_time_does_not_explain_the_end_of_the_results(tmp_path: Path) -> None:
+    earlier = '{ at = "1s", for = "100ms", slow_disk = { target = "broker 1", factor = 2 } }'
+    assert steps(run(tmp_path, "tires", earlier)) == {"stopped writing"}
+    later = '{ at = "10s", for = "200ms", pause = "broker 1" }'
+    assert steps(run(tmp_path, "tires", later)) <= {"stopped writing", "stopped writing, without a fault"}
+
+
+def test_a_stall_names_the_heartbeats_that_fail(tmp_path: Path) -> None:
+    command = [sys.executable, str(HERE / "findings/outcast.py")]
+    programs = f"programs.service.command={json.dumps(command)}"
+    run(tmp_path, "")
+    first_sentence = execute(tmp_path, "--set", programs)["evidence"].split(". ")[0]
+    assert "service/1's heartbeats fail" in first_sentence
+    assert "never joins its group again" in first_sentence
 
 
 def test_at_most_once_is_not_tested_without_any_output(tmp_path: Path) -> None:

@@ -122,7 +122,7 @@ pub fn cause_of(error: ErrorCode) -> Option<&'static str> {
         E::TransactionAbortable => "the transaction cannot be committed, and must be aborted",
         E::CoordinatorNotAvailable => "no coordinator can write to its internal topic",
         E::CoordinatorLoadInProgress => "the coordinator is still loading its state",
-        E::NotCoordinator => "the coordinator has moved",
+        E::NotCoordinator => "that broker is not the coordinator",
         E::RebalanceInProgress => "the group is rebalancing",
         E::IllegalGeneration | E::StaleMemberEpoch | E::FencedMemberEpoch => {
             "the member's generation or epoch is stale"

@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
-use broker_core::protocol::ApiKey;
+use broker_core::protocol::{ApiKey, ErrorCode};
 use broker_core::types::NodeId;
 use sim_check::programs::{Call, Cause, FailedStep, Observed, Spell};
 use sim_history::history::SimTime;
-use sim_history::words::Names;
+use sim_history::words::{Names, error_name};
 
 /// So many requests in a row are a loop.
 const LOOP: u32 = 20;
@@ -107,13 +107,22 @@ impl<'a> Standstill<'a> {
                     None => format!("{name} stopped fetching at {}", fetches.last),
                 }
             }
-            Standstill::OnlyFetches => match last.and_then(|last| retry_before(model, last)) {
-                Some(failed) => format!(
+            Standstill::OnlyFetches => match (
+                refused_heartbeat(model, node, time),
+                last.and_then(|last| retry_before(model, last)),
+            ) {
+                (Some(error), _) => format!(
+                    "{name}'s heartbeats fail ({}), and it never joins its group again",
+                    error_name(error)
+                ),
+                (None, Some(failed)) => format!(
                     "{name} goes on fetching, but its producer sent nothing more once it had retried a failed {} ({})",
                     wording.operation(failed),
                     wording.result(failed)
                 ),
-                None => format!("{name} goes on fetching, but neither processes nor commits the remaining records"),
+                (None, None) => {
+                    format!("{name} goes on fetching, but neither processes nor commits the remaining records")
+                }
             },
         }
     }
@@ -126,11 +135,30 @@ fn last_send<'a>(model: &Observed<'a>, node: NodeId, time: SimTime) -> Option<&'
     calls.iter().rfind(|call| call.client == node && call.is_of_producer())
 }
 
-/// A request like `last` that failed shortly before it.
+/// The request that `last` repeats, if that failed shortly before it.
 fn retry_before<'a>(model: &Observed<'a>, last: &Call) -> Option<&'a Call> {
     let earlier = model.handling.calls.between(SimTime::default(), last.sent.time);
-    let failed = earlier.iter().rfind(|call| call.is_like(last) && call.has_failed())?;
-    (last.sent.time <= failed.ended.time + RELATED).then_some(failed)
+    let previous = earlier
+        .iter()
+        .rfind(|call| call.is_like(last) && call.sent < last.sent && call.ended <= last.sent)?;
+    (previous.has_failed() && last.sent.time <= previous.ended.time + RELATED).then_some(previous)
+}
+
+/// The error with which a member's heartbeats have long been failing, if it has not tried to join since.
+fn refused_heartbeat(model: &Observed<'_>, node: NodeId, time: SimTime) -> Option<ErrorCode> {
+    let spell = |api| {
+        Some(
+            model
+                .handling
+                .spells
+                .before(node, time)
+                .find(|(other, _)| *other == api)?
+                .1,
+        )
+    };
+    let (error, since) = spell(ApiKey::Heartbeat).filter(|spell| spell.lasts_at(time))?.refused?;
+    let has_joined = spell(ApiKey::JoinGroup).is_some_and(|joins| joins.last > since);
+    (since + RELATED < time && !has_joined).then_some(error)
 }
 
 /// The broker that is down at `time`, if no other is.

@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 use core::ops::Range;
 
 use broker_core::machine::RequestId;
-use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -139,6 +139,10 @@ impl Handling {
 
     pub(super) fn returned(&mut self, at: At, link: Link, id: RequestId, response: &Response) {
         self.calls.returned(at, link, id, response);
+        if let Response::Heartbeat(body) = response {
+            let error = Some(body.error).filter(|error| !error.is_ok());
+            self.spells.answered(at.time, link.client, ApiKey::Heartbeat, error);
+        }
         let Response::Metadata(body) = response else { return };
         for topic in &body.topics {
             if topic.error == ErrorCode::UnknownTopicOrPartition {

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::protocol::ApiKey;
+use broker_core::protocol::{ApiKey, ErrorCode};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
@@ -19,6 +19,8 @@ pub struct Spell {
     pub count: u32,
     /// When a connection last closed while one of them was in flight.
     pub lost: Option<SimTime>,
+    /// For heartbeats: the error of the last response, and since when every response has had one.
+    pub refused: Option<(ErrorCode, SimTime)>,
 }
 
 #[derive(Default)]
@@ -49,7 +51,14 @@ impl Spells {
                 last: time,
                 count: 1,
                 lost: None,
+                refused: None,
             }),
+        }
+    }
+
+    pub(super) fn answered(&mut self, time: SimTime, client: NodeId, api: ApiKey, error: Option<ErrorCode>) {
+        if let Some(spell) = self.0.get_mut(&(client, api)).and_then(|spells| spells.last_mut()) {
+            spell.refused = error.map(|error| (error, spell.refused.map_or(time, |(_, since)| since)));
         }
     }
 

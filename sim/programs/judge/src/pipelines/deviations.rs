@@ -39,8 +39,8 @@ pub(super) struct Tracer<'a> {
     early_repliers: SortedSet<NodeId>,
     /// The instances that write results.
     writers: SortedSet<NodeId>,
-    /// Whether the results end long before the inputs.
-    has_stopped_writing: bool,
+    /// If the results end long before the inputs, the time from the last input with a result to the next one.
+    stopped_writing: Option<Period>,
 }
 
 /// An input that has its result. A row has no times.
@@ -77,14 +77,22 @@ impl<'a> Tracer<'a> {
             rows: BTreeMap::new(),
             early_repliers: SortedSet::new(),
             writers: SortedSet::new(),
-            has_stopped_writing: false,
+            stopped_writing: None,
         };
         for records in pipeline.by_id.values() {
             tracer.add(records);
         }
         if let Some(last) = tracer.records.values().map(|success| success.input.at).max() {
             let inputs = pipeline.by_id.values().flat_map(|records| &records.inputs);
-            tracer.has_stopped_writing = inputs.filter(|input| input.at > last).count() >= DEAD_TAIL;
+            let tail = Vec::from_iter(inputs.filter(|input| input.at > last));
+            let first = tail
+                .iter()
+                .min_by_key(|input| input.at)
+                .filter(|_| tail.len() >= DEAD_TAIL);
+            tracer.stopped_writing = first.map(|first| {
+                let received = service.deliveries(**first).next().map_or(first.at, |one| one.at);
+                last.time..=received.time + STRAGGLING / 2
+            });
         }
         let store = match &pipeline.spec.sink {
             Some(Listed::Database(query)) => Some(&query.program),
@@ -205,9 +213,13 @@ impl<'a> Tracer<'a> {
 
     /// Whether nothing but the end of all results explains the loss of an input.
     fn is_in_dead_tail(&self, input: &Input<'_>, mishap: &Deviation) -> bool {
-        self.has_stopped_writing
-            && mishap.step == FailedStep::Unseen
-            && input.record.is_some_and(|record| self.next_success(record).is_none())
+        mishap.step == FailedStep::Unseen && self.dead_tail_of(input.record).is_some()
+    }
+
+    /// When the results ended, if this input came after that.
+    fn dead_tail_of(&self, record: Option<Traced>) -> Option<&Period> {
+        let is_in_tail = self.next_success(record?).is_none();
+        self.stopped_writing.as_ref().filter(|_| is_in_tail)
     }
 
     /// Whether the record was still on its way to its output when the same process committed past it.
@@ -305,7 +317,7 @@ impl<'a> Tracer<'a> {
         } else {
             self.failed_output(&works, matched)
                 .or_else(|| self.exit_after_retry(works.first()?, input.record))
-                .or_else(|| self.loss(&works))
+                .or_else(|| self.loss(&works, input.record))
         };
         seen.unwrap_or_else(|| match works.first() {
             Some(work) => Deviation::unseen(Some(work.node), work.due),
@@ -417,7 +429,7 @@ impl<'a> Tracer<'a> {
     }
 
     /// Why no output was sent.
-    fn loss(&self, works: &[Work]) -> Option<Deviation> {
+    fn loss(&self, works: &[Work], record: Option<Traced>) -> Option<Deviation> {
         let mishaps = &self.mishaps;
         let spec = &self.service.pipeline.spec;
         let has_topic = !spec.outputs.is_empty() || spec.source.is_some();
@@ -427,6 +439,11 @@ impl<'a> Tracer<'a> {
         } else {
             FailedStep::Consume
         };
+        // A fault that failed no request explains the end of all results only if it held at that moment.
+        let may_be_outage = self.dead_tail_of(record).is_none_or(|end| {
+            let mut faults = self.service.model.disturbances(*end.start(), *end.end());
+            faults.next().is_some()
+        });
         let explanations: [Explanation<'_>; 9] = [
             &|work| mishaps.failed_call(work.node, &self.until_exit(work)),
             &|work| mishaps.broken_connection(work.node, &self.until_exit(work)),
@@ -445,7 +462,7 @@ impl<'a> Tracer<'a> {
                     &(*work.period.start()..=work.due + STRAGGLING),
                 )
             },
-            &|work| mishaps.outage(work.node, &work.period, kafka_step.clone()),
+            &|work| may_be_outage.then(|| mishaps.outage(work.node, &work.period, kafka_step.clone()))?,
         ];
         explanations.iter().find_map(|explain| works.iter().find_map(explain))
     }
