@@ -106,6 +106,26 @@ fn scenarios_in(folder: &str) -> Vec<Scenario> {
     files.map(|path| files::load_one(path).unwrap().scenario).collect()
 }
 
+/// A producer whose backlog fills batches that no segment can hold never gets a record through.
+#[test]
+fn no_swarm_draws_a_batch_that_exceeds_a_segment() {
+    let mut doomed = BTreeSet::new();
+    for swarm in scenarios_in("swarm") {
+        for case in (0..12).map(|seed| swarm.case(seed)) {
+            for producers in &case.producers {
+                let mut topics = case
+                    .topics
+                    .iter()
+                    .filter(|topic| producers.topics.contains(&topic.name));
+                if topics.any(|topic| u64::from(producers.config.batch_size) > u64::from(topic.config.segment_bytes)) {
+                    doomed.insert(format!("{}: {}", swarm.name, producers.name));
+                }
+            }
+        }
+    }
+    assert_eq!(doomed, BTreeSet::new());
+}
+
 #[test]
 #[ignore = "long"]
 fn swarms_draw_their_features_independently() {

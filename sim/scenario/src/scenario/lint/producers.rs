@@ -24,6 +24,7 @@ impl Lint<'_> {
                 continue;
             }
             self.record_size(&path, group);
+            self.batch_size(&path, group);
             let end = group.end(scenario.duration);
             if let Some(late) = group.schedule.iter().position(|change| change.at >= end) {
                 let at = show_duration(group.schedule[late].at);
@@ -95,6 +96,27 @@ impl Lint<'_> {
             format!("`max.message.bytes` of `{}` ({limit})", topic.name)
         });
         of_producer.chain(of_topics).collect()
+    }
+
+    /// Records that queue during an outage fill whole batches, and a leader refuses one that exceeds a segment.
+    fn batch_size(&mut self, path: &str, group: &ProducerGroup) {
+        let size = group.least_batch_size().max(group.config.batch_size.into());
+        let mut topics = group.topics.iter().filter_map(|name| self.scenario.topic(name));
+        if let Some(topic) = topics.find(|topic| size > topic.config.segment_bytes.into())
+            && !self.expects_failed_sends()
+        {
+            let message = format!(
+                "a batch of {} bytes exceeds `segment.bytes` of `{}`, so its sends fail",
+                show_count(size),
+                topic.name
+            );
+            let key = Named::of_producer(&group.config, "batch.size").quoted();
+            self.add(
+                path,
+                message,
+                format!("raise `segment.bytes`, or keep {key} and each record below it"),
+            );
+        }
     }
 
     fn record_size(&mut self, path: &str, group: &ProducerGroup) {

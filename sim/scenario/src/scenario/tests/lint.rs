@@ -144,6 +144,17 @@ fn latest_skips_on_new_partitions() {
 }
 
 #[test]
+fn batches_that_exceed_a_segment() {
+    let small = ("topics", "config = { 'segment.bytes' = 2000000 }");
+    let large = ("producers", "config = { 'batch.size' = 3000000 }");
+    warns(
+        "exceeds `segment.bytes`",
+        &[small, large],
+        &[&[("topics", "config = { 'segment.bytes' = 3000000 }")]],
+    );
+}
+
+#[test]
 fn records_that_are_too_large() {
     let large = ("producers", "rate = 0.1, record_size = 1048570");
     let raised = ("producers", "config = { 'max.request.size' = 2000000 }");
