@@ -400,6 +400,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         evidence: sim_scenario::scenario::Evidence::Clients,
         wall_clock: None,
         failure: None,
+        undrawn_faults: Vec::new(),
         fork: None,
         cases: None,
         name: "check".to_owned(),

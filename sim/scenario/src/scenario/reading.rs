@@ -73,6 +73,7 @@ pub(super) fn read_case(
         wall_clock: read.wall_clock.filter(|_| !leaves_virtual_time),
         evidence: imposed.evidence.unwrap_or(read.evidence),
         time: imposed.time.or(read.time),
+        undrawn_faults: draws.absent.iter().filter_map(undrawn_fault).collect(),
         ..read
     };
     let (problems, mut marks) = notes.finish();
@@ -94,6 +95,15 @@ pub(super) fn read_case(
         parsed: Parsed { scenario, marks },
         draws,
     })
+}
+
+fn undrawn_fault((path, keys): &(String, Vec<String>)) -> Option<(Option<usize>, &'static str)> {
+    if path == ".nemesis" {
+        return Some((None, "nemesis"));
+    }
+    let index = path.strip_prefix(".faults.")?.parse().ok()?;
+    let mut kinds = crate::faults::registry::NAMES.into_iter();
+    Some((Some(index), kinds.find(|kind| keys.iter().any(|key| key == kind))?))
 }
 
 /// Replaces each `rate_file` with the steps that it gives. Those of a `schedule` come on top.

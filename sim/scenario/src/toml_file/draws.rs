@@ -80,6 +80,8 @@ pub struct Draws {
     pub chosen: Vec<Range<usize>>,
     /// The keys whose values vary with the seed.
     pub keys: Vec<DrawnKey>,
+    /// The path and the keys of each table that `sometimes` left out.
+    pub(crate) absent: Vec<(String, Vec<String>)>,
 }
 
 /// A key whose value is drawn per seed.
@@ -211,7 +213,12 @@ impl<'i> Drawing<'i> {
         self.draws.places.push(probability.span());
         self.note(path, probability.span(), false);
         match number_of(probability.get_ref()).filter(|probability| (0.0..=1.0).contains(probability)) {
-            Some(probability) => self.random(path).chance(probability),
+            Some(probability) if self.random(path).chance(probability) => true,
+            Some(_) => {
+                let keys = table.keys().map(|key| key.get_ref().to_string());
+                self.draws.absent.push((path.to_owned(), keys.collect()));
+                false
+            }
             None => {
                 let hint = "a number from 0 to 1: the share of seeds that have this table";
                 self.wrong::<()>(&probability.span(), "`sometimes` must be a probability", hint);

@@ -102,6 +102,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         quirks: Vec::new(),
         quirk_set: Default::default(),
         failure: None,
+        undrawn_faults: Vec::new(),
         fork: None,
         cases: None,
         expect: Expectation::Pass,

@@ -64,7 +64,16 @@ fn a_case_is_a_whole_file_and_the_same_again() {
         let case = scenario.case(seed);
         assert_eq!(case, file().case(seed));
         let written = parse("cases", "written.toml", &to_toml(&case)).expect("it is written as a scenario");
-        assert_eq!(written.scenario, *case, "seed {seed}");
+        // A written case has nothing left to draw.
+        let undrawn_faults = Vec::new();
+        assert_eq!(
+            written.scenario,
+            Scenario {
+                undrawn_faults,
+                ..case.into_owned()
+            },
+            "seed {seed}"
+        );
     }
 }
 
