@@ -4,6 +4,16 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+/// Reads a stored file, without the byte order mark that an editor may have added.
+#[doc(hidden)]
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = fs::read(path)?;
+    if bytes.starts_with("\u{feff}".as_bytes()) {
+        bytes.drain(..3);
+    }
+    Ok(bytes)
+}
+
 /// Writes `bytes` to `path`: a reader finds the old file, or the new one, never a part of it, even if this process
 /// dies on the way. The bytes go to a neighbour of `path` first, which then takes its name.
 ///

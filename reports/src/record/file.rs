@@ -1,7 +1,7 @@
 //! The file `record.json`.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use serde::Deserialize;
 
@@ -103,7 +103,7 @@ pub fn save(record: &RunRecord, path: &Path) -> Result<(), SaveError> {
 /// One for each way in which a file can be no record that this version understands; each says what to do about it.
 pub fn load(path: &Path) -> Result<RunRecord, LoadError> {
     let path = path.to_owned();
-    let text = match fs::read(&path) {
+    let text = match crate::whole::read(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(LoadError::Missing { path }),
         Err(source) => return Err(LoadError::Io { path, source }),

@@ -79,7 +79,7 @@ impl Bands {
         let mut bands = Bands::default();
         for folder in folders {
             let path = folder.as_ref().join(FILE);
-            let part = match fs::read(&path) {
+            let part = match whole::read(&path) {
                 Ok(bytes) => Bands::parse(&bytes),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => Err(error.to_string()),
