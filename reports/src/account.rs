@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::requirements::Subject;
+
 pub use amount::Amount;
 pub use cause::{Cause, Causes};
 
@@ -279,6 +281,41 @@ impl Account {
         topics
             .chain(groups)
             .filter_map(|(name, amount)| Some((name.as_str(), amount?)))
+    }
+
+    /// A count of one topic or group, if it has that count.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn count_of(&self, subject: &Subject, count: Count) -> Option<Amount> {
+        match subject {
+            Subject::Topic(name) => self.topics.get(name)?.get(count),
+            Subject::Group(name) => self.groups.get(name)?.get(count),
+            Subject::Cluster => None,
+        }
+    }
+
+    /// The causes of the counts of one topic or group.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn causes_of(&self, subject: &Subject) -> Causes {
+        let causes = match subject {
+            Subject::Topic(name) => self.topics.get(name).map(|topic| &topic.causes),
+            Subject::Group(name) => self.groups.get(name).map(|group| &group.causes),
+            Subject::Cluster => None,
+        };
+        causes.cloned().unwrap_or_default()
+    }
+
+    /// The records that a group had to read, or that were sent to a topic or to the whole cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn records_of(&self, subject: &Subject) -> u64 {
+        let sent = |topic: &Topic| topic.acknowledged.records + topic.failed.records;
+        match subject {
+            Subject::Topic(name) => self.topics.get(name).map_or(0, sent),
+            Subject::Group(name) => self.groups.get(name).map_or(0, Group::records),
+            Subject::Cluster => self.topics.values().map(sent).sum(),
+        }
     }
 
     /// The sum of a count over all topics or groups.

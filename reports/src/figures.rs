@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::account::Anomalies;
-use crate::latency::Span;
+use crate::latency::{Distribution, Span};
 use crate::numbers::{counted, rounded};
 
 /// The figures of one trial. Times are simulated seconds.
@@ -84,6 +84,29 @@ pub struct GroupFigures {
     pub is_recovered: bool,
     /// Whether it cannot keep up with the load even while no fault holds.
     pub is_overloaded: bool,
+    /// From when its records were due until it had processed them, or polled them if that is all that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay: Option<Percentiles>,
+}
+
+/// A time in milliseconds, over the whole trial. A fault can hide a change from the 99th percentile, but not from the
+/// median.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Percentiles {
+    /// The median.
+    pub p50_ms: f64,
+    /// The 99th percentile.
+    pub p99_ms: f64,
+}
+
+impl From<&Distribution> for Percentiles {
+    fn from(distribution: &Distribution) -> Percentiles {
+        Percentiles {
+            p50_ms: distribution.quantile(0.5),
+            p99_ms: distribution.quantile(0.99),
+        }
+    }
 }
 
 /// The figures of one topic.
@@ -94,6 +117,9 @@ pub struct TopicFigures {
     /// The longest time, in seconds, for which sends waited or failed while one of its partitions took no write.
     /// Absent in a trial that is judged from the wire, which does not show waiting sends.
     pub longest_outage: Option<f64>,
+    /// From a send until its acknowledgement.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub publish: Option<Percentiles>,
 }
 
 /// A measure in one trial, for the comparison with a baseline.
@@ -132,6 +158,12 @@ pub struct Recovery {
     /// Why `seconds` is only a lower bound; absent in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<Unfinished>,
+    /// Its entry of `[[faults]]`, by a name that is the same in every seed: `kill leader of orders/0`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry: Option<String>,
+    /// If there are several groups, the seconds of each that had late records.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub groups: BTreeMap<String, f64>,
 }
 
 /// Why a recovery was not seen to its end under load.
@@ -235,7 +267,7 @@ impl Figure {
 
 impl Figures {
     /// Rises whenever the same trial may give another figure, so that a baseline's values are not compared with it.
-    pub const DEFINITIONS: u32 = 1;
+    pub const DEFINITIONS: u32 = 2;
 
     /// The value of a figure, if the trial has it.
     #[must_use]
@@ -263,7 +295,7 @@ impl Recovery {
             at,
             seconds,
             is_recovered,
-            unfinished: None,
+            ..Recovery::default()
         }
     }
 

@@ -3,11 +3,17 @@
 //! The last line, JUnit, Markdown, JSON and the exit code under `--strict` all derive from [`Requirements`].
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::Cause;
 use crate::numbers::{counted, thousands};
 use crate::table::{Cell, Table};
+
+/// The name of the [`Kind::Fault`] that stands for all drawn faults.
+#[doc(hidden)]
+pub const NEMESIS: &str = "nemesis";
 
 /// Something that the user asked for, and how it ended in one trial or in several.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,6 +35,43 @@ pub struct Requirement {
     /// The number of trials in which it ended so. It is absent if single trials do not decide it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trials: Option<u64>,
+    /// For a limit, what those trials showed of each topic or group that it applies to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subjects: Vec<SubjectResult>,
+}
+
+/// What a result is about.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Subject {
+    /// A topic.
+    Topic(String),
+    /// A group, or consumers without one.
+    Group(String),
+    /// No single topic or group.
+    #[default]
+    Cluster,
+}
+
+/// The part of one subject in the result of a limit. A limit on a count applies to the sum of all subjects.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct SubjectResult {
+    /// Whose part it is.
+    pub subject: Subject,
+    /// Whether it has a part in a miss.
+    #[serde(rename = "missed", skip_serializing_if = "core::ops::Not::not")]
+    pub is_missed: bool,
+    /// The evidence: how many of its records were judged.
+    pub judged: u64,
+    /// What the count or the check came to. A measure has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub amount: Option<u64>,
+    /// How many records of a count each cause accounts for.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub causes: BTreeMap<Cause, u64>,
 }
 
 /// Where a requirement was asked for.
@@ -85,7 +128,42 @@ pub struct Requirements(Vec<Requirement>);
 #[doc(hidden)]
 pub struct Listing(Vec<(String, Requirement)>);
 
+impl Subject {
+    /// Its name in a sentence.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Subject::Topic(name) | Subject::Group(name) => name,
+            Subject::Cluster => "the cluster",
+        }
+    }
+}
+
+impl SubjectResult {
+    fn merge(&mut self, other: SubjectResult) {
+        self.is_missed |= other.is_missed;
+        self.judged = self.judged.saturating_add(other.judged);
+        self.amount = self.amount.into_iter().chain(other.amount).reduce(u64::saturating_add);
+        for (cause, records) in other.causes {
+            let known = self.causes.entry(cause).or_default();
+            *known = known.saturating_add(records);
+        }
+    }
+}
+
 impl Requirement {
+    /// A requirement that nothing has put to the test yet.
+    #[must_use]
+    pub fn open(kind: Kind, name: impl Into<String>) -> Requirement {
+        Requirement::new(kind, name).idle("no trial put it to the test")
+    }
+
+    /// The same, but met.
+    #[must_use]
+    pub fn met(self) -> Requirement {
+        self.ended(Status::Met, false, String::new())
+    }
+
     /// A requirement that was met.
     #[must_use]
     pub fn new(kind: Kind, name: impl Into<String>) -> Requirement {
@@ -96,6 +174,7 @@ impl Requirement {
             reason: String::new(),
             is_idle: false,
             trials: None,
+            subjects: Vec::new(),
         }
     }
 
@@ -145,6 +224,12 @@ impl Requirement {
             if other.reason < self.reason {
                 self.reason = other.reason;
             }
+            for part in other.subjects {
+                match self.subjects.binary_search_by(|known| known.subject.cmp(&part.subject)) {
+                    Ok(index) => self.subjects[index].merge(part),
+                    Err(index) => self.subjects.insert(index, part),
+                }
+            }
         }
     }
 }
@@ -191,6 +276,22 @@ impl Requirements {
     /// Keeps only those for which `keep` is true.
     pub fn retain(&mut self, keep: impl FnMut(&Requirement) -> bool) {
         self.0.retain(keep);
+    }
+
+    /// What an earlier run required of its trials, and this one no longer does. `forbid` and `at_most` are two ways to
+    /// write one limit.
+    #[doc(hidden)]
+    pub fn gone_since<'a>(&'a self, earlier: &'a Requirements) -> impl Iterator<Item = &'a Requirement> {
+        earlier.iter().filter(|one| match one.kind {
+            Kind::Forbid | Kind::AtMost => self
+                .get(Kind::Forbid, &one.name)
+                .or(self.get(Kind::AtMost, &one.name))
+                .is_none(),
+            Kind::AtLeast | Kind::Measure | Kind::Pipeline | Kind::Invariant => self.get(one.kind, &one.name).is_none(),
+            // Entries of `[[faults]]` are named by their position, so their recoveries are compared instead.
+            Kind::Fault => one.name == NEMESIS && self.get(one.kind, NEMESIS).is_none(),
+            Kind::Expect | Kind::Baseline | Kind::Failure | Kind::Scenario | Kind::Shards => false,
+        })
     }
 
     /// Lets other trials decide all that were not checked.

@@ -50,7 +50,7 @@ pub struct RunSummary {
     /// The shards of a merged run that it does not cover, in the same form.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_shards: Vec<(u16, u16)>,
-    /// The selected scenarios of which no trial ran, each with the reason.
+    /// The scenarios that were selected, or that the baseline has, and of which no trial ran, each with the reason.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub not_run: Requirements,
     /// For a shard of a run, a hash of all scenarios and seeds that the shards divide. Absent before 0.11.0.
@@ -153,7 +153,7 @@ impl RunSummary {
     /// When it is not there, or is none.
     pub fn load(folder: &Path) -> Result<RunSummary, RunError> {
         let path = folder.join(FILE);
-        let text = match std::fs::read(&path) {
+        let text = match whole::read(&path) {
             Ok(text) => text,
             Err(cause) => return Err(RunError::Read { path, cause }),
         };
@@ -221,7 +221,7 @@ impl RunSummary {
         let mut listing = Listing::of_rows(self.scenarios.iter().map(|scenario| &scenario.row));
         let mut own = self.not_run.clone();
         if !self.missing_shards.is_empty() {
-            own.set(Requirement::new(Kind::Shards, "").unknown(self.missing_shards_text().join("; ")));
+            own.set(Requirement::open(Kind::Shards, "").unknown(self.missing_shards_text().join("; ")));
         }
         listing.add("", own);
         listing

@@ -11,6 +11,7 @@ use crate::account::{Account, Count};
 use crate::escape;
 use crate::figures::Figure;
 use crate::numbers::{counted, time};
+use crate::requirements::{Kind, Status};
 use crate::summary::Cell;
 use crate::table::{self, Table};
 
@@ -205,9 +206,14 @@ impl<'a> Grid<'a> {
 }
 
 impl Row<'_> {
-    /// Whether no seed missed a bound, failed a check or was inconclusive.
+    /// Whether no seed missed a bound, failed a check or was inconclusive, and every bound was checked.
     pub fn holds(&self) -> bool {
-        self.summary.row.verdict.is_as_expected()
+        self.summary.row.verdict.is_as_expected() && !self.has_unchecked_bound()
+    }
+
+    fn has_unchecked_bound(&self) -> bool {
+        let mut unchecked = self.summary.row.details.requirements.not_checked();
+        unchecked.any(|one| matches!(one.kind, Kind::Forbid | Kind::AtMost | Kind::AtLeast | Kind::Measure))
     }
 
     pub fn has_bounds(&self) -> bool {
@@ -230,6 +236,9 @@ impl Row<'_> {
 
     /// `no, 11 of 20`
     fn held(&self) -> String {
+        if self.summary.row.verdict.is_as_expected() && self.has_unchecked_bound() {
+            return Status::NotChecked.to_string();
+        }
         let trials = self.summary.row.trials;
         let failed = self.summary.failures.iter().map(|failure| failure.count).sum();
         let answer = if self.holds() { "yes" } else { "no" };

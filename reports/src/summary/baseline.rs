@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::numbers::counted;
+use crate::requirements::{Kind, Requirement};
 use crate::table::{Cell, Table};
 
 /// What `--baseline` found for one scenario.
@@ -12,11 +13,14 @@ use crate::table::{Cell, Table};
 pub struct BaselineVerdict {
     /// How many figures were judged. If it is 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
-    /// Whether figures were left out because one run does not know them, or is from an older release.
+    /// Whether something was left out: a figure that is unknown or has too few seeds, or a fault or bound that has gone.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_partial: bool,
     /// A sentence for each figure that is worse.
     pub worse: Vec<String>,
+    /// A sentence for each count of harmed records that has fallen. The figures in `worse` may be its price.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub gained: Vec<String>,
     /// What was not compared, and what else the reader must know.
     pub notes: Vec<String>,
     /// Every figure that both runs have, worst first.
@@ -74,7 +78,36 @@ impl BaselineVerdict {
     pub fn headline(&self) -> String {
         match self.judged {
             0 => "no figure could be judged".to_owned(),
-            judged => format!("{} of {} worse", self.worse.len(), counted(judged, "figure")),
+            judged => {
+                let worse = format!("{} of {} worse", self.worse.len(), counted(judged, "figure"));
+                match self.gains() {
+                    Some(gains) => format!("{worse}, but {gains}"),
+                    None => worse,
+                }
+            }
+        }
+    }
+
+    /// What a run that is worse has gained in return, if anything.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gains(&self) -> Option<String> {
+        (self.is_worse() && !self.gained.is_empty()).then(|| self.gained.join("; "))
+    }
+
+    pub(super) fn requirement(&self) -> Requirement {
+        let baseline = Requirement::open(Kind::Baseline, "");
+        let worse = self.worse.join("; ");
+        if let Some(gains) = self.gains() {
+            baseline.missed(format!("gained: {gains}; cost: {worse}"))
+        } else if self.is_worse() {
+            baseline.missed(worse)
+        } else if self.judged == 0 {
+            baseline.unknown([&[self.headline()], &self.notes[..]].concat().join("; "))
+        } else if self.is_partial {
+            baseline.unknown(format!("not everything was compared: {}", self.notes.join("; ")))
+        } else {
+            baseline.met()
         }
     }
 

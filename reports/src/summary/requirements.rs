@@ -20,21 +20,12 @@ impl SummaryRow {
     pub fn requirements(&self) -> Requirements {
         let mut all = self.details.requirements.clone();
         for check in self.missing() {
-            all.set(Requirement::new(Kind::Expect, check).missed("no trial showed it"));
+            all.set(Requirement::open(Kind::Expect, check).missed("no trial showed it"));
         }
         // A stored row has the result of its own comparison, which a merge or a later comparison replaces.
         all.retain(|one| one.kind != Kind::Baseline);
         if let Some(verdict) = &self.baseline {
-            let baseline = Requirement::new(Kind::Baseline, "");
-            all.set(if verdict.is_worse() {
-                baseline.missed(verdict.worse.join("; "))
-            } else if verdict.judged == 0 {
-                baseline.unknown([&[verdict.headline()], &verdict.notes[..]].concat().join("; "))
-            } else if verdict.is_partial {
-                baseline.unknown("some figures could not be compared, as the notes say")
-            } else {
-                baseline
-            });
+            all.set(verdict.requirement());
         }
         self.add_from_coverage(&mut all);
         all
@@ -48,11 +39,11 @@ impl SummaryRow {
             && self.derived.is_none()
             && let Some(reason) = self.coverage.faults()
         {
-            all.set(Requirement::new(Kind::Fault, "plan").idle(reason));
+            all.set(Requirement::open(Kind::Fault, "plan").idle(reason));
         }
         if lacks(&[Kind::Forbid, Kind::AtMost]) && !self.coverage.unenforced.is_empty() {
             let reasons = Vec::from_iter(self.coverage.unenforced.keys().map(String::as_str));
-            all.set(Requirement::new(Kind::Forbid, "").idle(reasons.join("; ")));
+            all.set(Requirement::open(Kind::Forbid, "").idle(reasons.join("; ")));
         }
     }
 }

@@ -12,6 +12,7 @@ use reports::account::{Account, Cause, Count};
 use reports::details::{Batches, Details, ErrorCount, Errors};
 use reports::permissions::Permissions;
 
+use super::activity::Activity;
 use crate::history::{At, Entry, Observer, SendFailed, SendUnknown, Uid, What};
 use crate::scenario::Scenario;
 use crate::verdict::cause_of;
@@ -36,6 +37,7 @@ pub(crate) struct Causes {
     consumers: SortedSet<NodeId>,
     /// Those that received a record.
     served: SortedSet<NodeId>,
+    pub activity: Activity,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -87,6 +89,7 @@ impl Observer for Causes {
             What::SendInvoked(record) if record.is_probe => drop(self.probes.insert(record.uid)),
             What::SendInvoked(record) => {
                 let size = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len) as u64;
+                self.activity.sent(&record.topic, entry.at.time);
                 let bytes = size(&record.key) + size(&record.value);
                 match self.sent.get_mut(&record.topic) {
                     Some(sent) => sent.add(1, bytes),
@@ -108,13 +111,23 @@ impl Observer for Causes {
             What::ConsumerOpened(_) => drop(self.consumers.insert(entry.process)),
             What::Polled(records) if records.iter().any(|record| !record.is_probe) => {
                 self.served.insert(entry.process);
+                for run in records.chunk_by(|a, b| a.partition.topic == b.partition.topic) {
+                    self.read(run[0].partition.topic, entry.at);
+                }
             }
+            What::ProcessEnded(ended) => self.read(ended.processing.partition.topic, entry.at),
             _ => {}
         }
     }
 }
 
 impl Causes {
+    fn read(&mut self, topic: TopicId, at: At) {
+        if let Some(topic) = self.topics.get(&topic) {
+            self.activity.read(topic, at.time);
+        }
+    }
+
     /// A share consumer has acquired records. The history that is derived from the wire has no polls for it.
     pub(crate) fn acquired(&mut self, client: NodeId) {
         self.served.insert(client);

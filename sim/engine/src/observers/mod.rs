@@ -1,5 +1,6 @@
 //! Observers that measure a trial without judging it.
 
+pub(crate) mod activity;
 pub(crate) mod causes;
 pub mod journey;
 pub mod metrics;

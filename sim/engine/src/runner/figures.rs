@@ -5,12 +5,18 @@ use reports::figures::{Figures, MeasureValue};
 use reports::summary::MeasuredRange;
 
 use super::outcome::Outcome;
+use super::outcome::faults::Injected;
 use crate::observers::metrics::Series;
 use crate::scenario::Scenario;
 use crate::scenario::measures::{Measure, Quantity, Reading};
 
-pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Scenario) {
+pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Scenario, faults: &[Injected<'_>]) {
     let mut figures = series.figures(outcome.seed);
+    let mut faults = Vec::from_iter(faults);
+    faults.sort_by_key(|fault| fault.fired.from);
+    for (recovery, fault) in figures.recoveries.iter_mut().zip(faults) {
+        recovery.entry = fault.entry_name(scenario);
+    }
     figures.has_ambiguous_calls = scenario
         .services
         .iter()

@@ -49,7 +49,7 @@ use fan_out::FanOut;
 #[doc(hidden)]
 pub use fresh::on_fresh_thread;
 use from_wire::FromWire;
-use outcome::bounds::Seen;
+use outcome::limits::Seen;
 use outcome::{Guests, IdleFault, Unenforced, Warning};
 pub use outcome::{Judgement, Outcome, Verdict};
 pub use own_checks::View;
@@ -394,7 +394,10 @@ fn conclude(
         identities: Default::default(),
     };
     outcome.identities.is_cut_off = length.is_cut_off;
+    let activity = &observers.causes.activity;
+    let faults = outcome::faults::injected(scenario, &outcome.plan, &report.faults, activity, &judged.load);
     let trial = outcome::requirements::Trial {
+        faults: &faults,
         scenario,
         outcome: &outcome,
         guests,
@@ -412,7 +415,7 @@ fn conclude(
         judged.sequences.splice(..0, distinct.and_then(|one| one.sequence));
     }
     if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
-        figures::add_figures(&mut outcome, series, scenario);
+        figures::add_figures(&mut outcome, series, scenario, &faults);
     }
     if let Some(series) = series.filter(|_| wanted.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &judged.load, &report, series);

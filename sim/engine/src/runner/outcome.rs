@@ -17,9 +17,10 @@ use crate::panics::Panic;
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Findings, Ruling};
 
-pub(super) mod bounds;
+pub(super) mod faults;
 mod identities;
 mod judgement;
+pub(super) mod limits;
 pub(super) mod requirements;
 mod signature;
 mod unenforced;
@@ -29,7 +30,7 @@ mod warning;
 pub use identities::{Accepted, Identities, Occurrence, identified};
 pub use judgement::{Judgement, Verdict};
 #[doc(hidden)]
-pub use requirements::idle_limits;
+pub use limits::{Limit, Limited};
 pub use signature::Signature;
 #[doc(hidden)]
 pub use unenforced::Guests;
@@ -124,8 +125,8 @@ impl Outcome {
     }
 
     /// What the limits of its scenario are judged by.
-    fn seen(&self) -> bounds::Seen<'_> {
-        bounds::Seen {
+    fn seen(&self) -> limits::Seen<'_> {
+        limits::Seen {
             findings: &self.findings,
             measured: &self.measures,
             account: &self.details.account,

@@ -45,7 +45,8 @@ impl<'a> Failures<'a> {
                 });
                 group.count += failure.count;
                 group.scenarios += 1;
-                group.trials += scenario.row.trials;
+                // An unconfirmed failure is of a trial that was not counted.
+                group.trials += scenario.row.trials.max(failure.count);
             }
         }
         let mut signatures: Vec<_> = all.into_values().collect();

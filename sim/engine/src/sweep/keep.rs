@@ -21,6 +21,9 @@ use crate::verdict::Check;
 
 /// The folder above all runs whose place nobody chose.
 const RUNS: &str = "trial-runs";
+/// The link to the folder of the last of those runs.
+#[doc(hidden)]
+pub const LATEST: &str = "trial-runs/latest";
 /// In virtual time, programs do not see a folder with this file in the listing of its parent.
 const MARKER: &str = ".trial-output";
 /// The folder of `TRIAL_STATE`, in that of its trial.
@@ -386,7 +389,7 @@ fn make_by_time(time: &str) -> Result<PathBuf, KeepError> {
 
 /// Takes the place of the old link in one step: there is a `latest` at every moment.
 fn point_latest_to(path: &Path) -> Result<(), KeepError> {
-    let latest = Path::new(RUNS).join("latest");
+    let latest = PathBuf::from(LATEST);
     let target = path.strip_prefix(RUNS).unwrap_or(path);
     let new = Path::new(RUNS).join(format!(".latest.{}", std::process::id()));
     let _ = fs::remove_file(&new);

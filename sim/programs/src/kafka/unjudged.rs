@@ -15,7 +15,7 @@ pub fn unjudged(case: &Scenario) -> Vec<Requirement> {
     let mut unjudged = Vec::new();
     for measure in &case.measures {
         if let Some(why) = measure_obstacle(case, measure) {
-            let requirement = Requirement::new(Kind::Measure, measure.to_string());
+            let requirement = Requirement::open(Kind::Measure, measure.to_string());
             unjudged.push(requirement.unknown(format!("the measure {measure}, which {why}")));
         }
     }
@@ -29,12 +29,12 @@ pub fn unjudged(case: &Scenario) -> Vec<Requirement> {
         .filter(|(_, check)| !is_checked_on_kafka(*check))
     {
         let reason = format!("{} in `{kind}`, which {NEEDS_MODEL}", check.name());
-        unjudged.push(Requirement::new(kind, check.title()).unknown(reason));
+        unjudged.push(Requirement::open(kind, check.title()).unknown(reason));
     }
     let checks = case.at_least.keys().map(|check| check.name());
     for name in checks.chain(case.counts_at_least.keys().map(|count| count.key())) {
         let reason = format!("{name} in `at_least`, which needs the model's timing");
-        unjudged.push(Requirement::new(Kind::AtLeast, name).unknown(reason));
+        unjudged.push(Requirement::open(Kind::AtLeast, name).unknown(reason));
     }
     unjudged
 }

@@ -8,7 +8,10 @@ mod recovery;
 mod start_up;
 mod sticky;
 
-use reports::figures::{Figures, Recovery, TopicFigures};
+use std::collections::BTreeMap;
+
+use reports::figures::{Figures, Percentiles, Recovery, TopicFigures};
+use reports::latency::{Distribution, Span};
 
 use super::curve::Curve;
 use super::exact::{Consumption, Exact};
@@ -52,6 +55,7 @@ impl Series {
         trial.add_throughput(&mut figures);
         trial.add_groups(&mut figures);
         trial.add_topics(&mut figures);
+        trial.add_latencies(&mut figures);
         for group in &self.groups {
             figures.rebalances += group.totals.rebalances.saturating_sub(group.forming_epochs() as u64);
         }
@@ -157,6 +161,7 @@ impl<'a> Trial<'a> {
     }
 
     fn add_groups(&self, figures: &mut Figures) {
+        figures.recoveries = self.all_recoveries();
         for name in self.exact.readers.keys() {
             let mut group = figures.groups.remove(name).unwrap_or_default();
             group.is_recovered = true;
@@ -177,10 +182,34 @@ impl<'a> Trial<'a> {
                 let recoveries = self.recoveries_of(name);
                 group.recovery = recoveries.iter().map(|recovery| recovery.seconds).reduce(f64::max);
                 group.is_recovered = recoveries.iter().all(|recovery| recovery.is_recovered);
+                for (own, of_all) in recoveries.iter().zip(&mut figures.recoveries) {
+                    if own.seconds > 0.0 && self.exact.readers.len() > 1 {
+                        of_all.groups.insert(name.clone(), own.seconds);
+                    }
+                }
             }
             figures.groups.insert(name.clone(), group);
         }
-        figures.recoveries = self.all_recoveries();
+    }
+
+    /// Adds the delay of each group, and the publish latency of each topic.
+    fn add_latencies(&self, figures: &mut Figures) {
+        let mut latencies: BTreeMap<(Span, &str), Distribution> = BTreeMap::new();
+        for (span, program, topic, distribution) in self.series.times.distributions() {
+            let mut workers = self.series.conditions.worker_groups.iter();
+            let group = workers
+                .find(|(name, _)| name == program)
+                .map_or(program, |(_, group)| group);
+            let subject = if span == Span::Publish { topic } else { group };
+            latencies.entry((span, subject)).or_default().add(&distribution);
+        }
+        let percentiles = |span, name: &str| latencies.get(&(span, name)).map(Percentiles::from);
+        for (name, group) in &mut figures.groups {
+            group.delay = percentiles(Span::Processed, name).or(percentiles(Span::EndToEnd, name));
+        }
+        for (name, topic) in &mut figures.topics {
+            topic.publish = percentiles(Span::Publish, name);
+        }
     }
 
     fn add_topics(&self, figures: &mut Figures) {

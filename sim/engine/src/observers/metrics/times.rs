@@ -51,6 +51,8 @@ struct Taken {
     /// Whether `each` is kept.
     keeps_each: bool,
     each: IndexedMap<(Quantity, Option<NodeId>, Route), Samples>,
+    /// Otherwise, only the distribution of each client with each topic is.
+    by_client: IndexedMap<(Quantity, Option<NodeId>, TopicId), Distribution>,
 }
 
 /// The topic of a record, and that of its original if it is a retry.
@@ -73,6 +75,8 @@ pub struct Times {
     early: Early,
     latencies: Latencies,
     parts: Vec<Part>,
+    /// The latencies by program and topic, in a trial that has no `parts`.
+    by_client: Vec<(Span, String, String, Distribution)>,
     /// When each level and count changed. [`Metrics::finish`](super::Metrics::finish) adds it.
     pub(super) exact: Option<Box<Exact>>,
 }
@@ -231,12 +235,24 @@ impl Stopwatch {
             let known = self.topics.get(&topic);
             known.map_or_else(|| topic.to_string(), ToString::to_string)
         };
+        let program = |process: Option<NodeId>| process.and_then(|process| self.programs.get(&process)).cloned();
+        let by_client = self
+            .taken
+            .by_client
+            .into_iter()
+            .filter_map(|((quantity, process, topic), distribution)| {
+                Some((
+                    span_of(quantity)?,
+                    program(process).unwrap_or_default(),
+                    name(topic),
+                    distribution,
+                ))
+            });
         let mut parts: SortedMap<_, Vec<PackedVec<Time>>> = SortedMap::new();
         for ((quantity, process, (topic, first_topic)), times) in self.taken.each {
-            let program = process.and_then(|process| self.programs.get(&process)).cloned();
             let key = (
                 quantity,
-                program.unwrap_or_default(),
+                program(process).unwrap_or_default(),
                 name(topic),
                 first_topic.map(name),
             );
@@ -258,6 +274,7 @@ impl Stopwatch {
             early: self.taken.early,
             latencies: latencies.filter_map(|(span, taken)| Some((span, taken?))).collect(),
             parts: parts.collect(),
+            by_client: by_client.collect(),
             exact: None,
         }
     }
@@ -270,6 +287,7 @@ impl Taken {
             && let Some(span) = span_of(quantity)
         {
             let distribution = self.latencies[span as usize].get_or_insert_default();
+            let mut own = (!self.keeps_each).then(|| self.by_client.entry((quantity, process, route.0)).or_default());
             // The records of a batch are often sent at the same time.
             let mut rest = begun;
             while let [first, ..] = rest {
@@ -282,6 +300,9 @@ impl Taken {
                 }
                 let nanos = now.0 - first.0;
                 distribution.record_many(nanos, count);
+                if let Some(own) = &mut own {
+                    own.record_many(nanos, count);
+                }
                 self.early.record(span, Time { at: now, nanos, count });
             }
         }
@@ -322,6 +343,18 @@ impl Times {
     #[must_use]
     pub fn latencies(&self) -> Latencies {
         self.latencies.clone()
+    }
+
+    /// The same with the program and the topic of each. A pair can occur more than once.
+    pub(super) fn distributions(&self) -> impl Iterator<Item = (Span, &str, &str, Distribution)> {
+        let of_clients = self
+            .by_client
+            .iter()
+            .map(|(span, program, topic, all)| (*span, &**program, &**topic, all.clone()));
+        of_clients.chain(
+            self.spans()
+                .map(|(span, part)| (span, &*part.program, &*part.topic, part.distribution())),
+        )
     }
 
     /// Those that end in a consumer, without the start-up that lasted until `from` seconds.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use reports::findings::{Harm, Identified, Identity};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::bounds::misses;
+use super::limits::misses;
 use super::{Judgement, Outcome, Signature, Verdict};
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Word};
@@ -114,7 +114,7 @@ impl Outcome {
             Some(signature) if matches!(signature, Signature::Count(..)) || signature.word() == Word::Missed => {
                 // The signature names only the first, which would hide the others once it is accepted.
                 let all = misses(scenario, self.seen(), self.identities.undecided.is_none());
-                Vec::from_iter(all.iter().map(|(_, signature)| signature.to_string())).join(", ")
+                Vec::from_iter(all.iter().map(|(signature, _)| signature.to_string())).join(", ")
             }
             _ => return,
         };

@@ -4,7 +4,7 @@ use reports::account::{Account, Count};
 use reports::record::Measured;
 use reports::requirements::Kind;
 
-use super::bounds::{Seen, amount, misses};
+use super::limits::{Seen, amount, misses};
 use super::signature::Signature;
 use crate::history::SimTime;
 use crate::scenario::{Expectation, Scenario};
@@ -111,8 +111,8 @@ impl Judgement {
         // What was seen before a limit ended the trial was seen; what was not seen might still have come.
         let is_whole = !matches!(verdict, Verdict::Inconclusive { .. });
         let misses = misses(scenario, seen, is_whole);
-        if let Some((_, first)) = misses.first() {
-            let evidence = Vec::from_iter(misses.iter().map(|(missed, _)| &*missed.reason));
+        if let Some((first, _)) = misses.first() {
+            let evidence = Vec::from_iter(misses.iter().map(|(_, reason)| reason.as_str()));
             return Judgement::new(first.word(), Some(first.clone()), evidence.join("; "), found);
         }
         if let Verdict::Inconclusive { reason } = verdict {

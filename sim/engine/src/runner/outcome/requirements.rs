@@ -1,16 +1,18 @@
-//! Lists what a scenario asks for, and how each of those requirements ended in one trial.
+//! Gives each requirement of a scenario its result in one trial.
 //!
-//! The judgement knows only what was missed. Whatever was not missed is met only if the trial put it to the test.
+//! A requirement starts as not checked. What the trial saw can make it missed. It is met only if the trial put it to the
+//! test, and left no [`Doubt`].
 
 use reports::account::{Cause, Count};
-use reports::requirements::{Kind, Requirement, Requirements, Status};
+use reports::requirements::{Kind, Requirement, Requirements, Subject, SubjectResult};
 use sim_check::Distinct;
 
-use super::bounds::bounds;
+use super::faults::{self, Injected};
+use super::limits::amount;
 use super::unenforced::{Guests, has_keys, why_unenforced};
-use super::{Judgement, Outcome};
-use crate::nemesis;
-use crate::scenario::measures::Quantity;
+use super::{Judgement, Limit, Limited, Outcome};
+use crate::history::SimTime;
+use crate::scenario::measures::{Quantity, Whose};
 use crate::scenario::places::input_name;
 use crate::scenario::{Measure, Scenario};
 use crate::verdict::{Check, Finding, Ruling, Unit};
@@ -36,98 +38,136 @@ pub(in crate::runner) struct Trial<'a> {
     pub compared: &'a [reports::checked::Counts],
     /// Whether each invariant held, by its index.
     pub invariants: &'a std::collections::BTreeMap<usize, Option<bool>>,
+    pub faults: &'a [Injected<'a>],
 }
 
-/// The scenario's limits, each as not checked for this reason. Any trial that judges one outweighs that.
-#[doc(hidden)]
-pub fn idle_limits(scenario: &Scenario, reason: &str) -> Requirements {
-    let mut limits = Requirements::default();
-    let mut add = |kind, name: String| limits.set(Requirement::new(kind, name).idle(reason));
-    for name in &scenario.forbid {
-        add(Kind::Forbid, title(name));
-    }
-    for (kind, checks, counts) in [
-        (Kind::AtMost, &scenario.at_most, &scenario.counts_at_most),
-        (Kind::AtLeast, &scenario.at_least, &scenario.counts_at_least),
-    ] {
-        checks.keys().for_each(|check| add(kind, check.title()));
-        counts.keys().for_each(|count| add(kind, count.key().to_owned()));
-    }
-    for measure in scenario.measures.iter().filter(|measure| measure.is_bounded()) {
-        add(Kind::Measure, measure_name(measure));
-    }
-    limits
+/// Why a requirement that was not missed is not met either.
+enum Doubt {
+    /// Nothing put it to the test.
+    Idle(String),
+    /// A miss may have gone unseen.
+    Unknown(String),
 }
 
-/// The name under which summaries list a measure that has a bound.
-fn measure_name(measure: &Measure) -> String {
-    let name = format!("{measure} {} {}", measure.bounds(), measure.window());
-    name.trim_end().to_owned()
+/// `Ok` if the trial has shown that a requirement holds.
+type Evidence = Result<(), Doubt>;
+
+fn idle(reason: Option<impl Into<String>>) -> Evidence {
+    reason.map_or(Ok(()), |reason| Err(Doubt::Idle(reason.into())))
 }
 
-/// A name from `forbid` or `expect`, for a reader.
-fn title(name: &str) -> String {
-    Check::from_name(name).map_or_else(|| name.to_owned(), Check::title)
+fn unknown(reason: Option<impl Into<String>>) -> Evidence {
+    reason.map_or(Ok(()), |reason| Err(Doubt::Unknown(reason.into())))
+}
+
+fn decide(open: Requirement, miss: Option<String>, evidence: Evidence) -> Requirement {
+    match (miss, evidence) {
+        (Some(reason), _) => open.missed(reason),
+        (None, Ok(())) => open.met(),
+        (None, Err(Doubt::Idle(reason))) => open.idle(reason),
+        (None, Err(Doubt::Unknown(reason))) => open.unknown(reason),
+    }
 }
 
 impl Trial<'_> {
     pub fn requirements(&self) -> Requirements {
+        let limits = Vec::from_iter(Limit::all(self.scenario).iter().map(|limit| self.limit(limit)));
+        let faults = faults::requirements(self.scenario, self.faults);
         let mut all = Requirements::default();
-        for mut requirement in [self.limits(), self.expectations(), self.outputs(), self.faults()].concat() {
+        for mut requirement in [limits, self.expectations(), self.outputs(), faults].concat() {
             requirement.trials = Some(1);
             all.set(requirement);
         }
         all
     }
 
-    fn limits(&self) -> Vec<Requirement> {
-        let findings = &self.outcome.findings;
-        let mut limits = Vec::new();
-        for check in self.scenario.forbid.iter().filter_map(|name| Check::from_name(name)) {
-            let requirement = Requirement::new(Kind::Forbid, check.title());
-            limits.push(match findings.found(check) {
-                0 => self.earned_by_check(requirement, check),
-                found => requirement.missed(format!("it found {}", check.unit().show(found))),
-            });
-        }
-        for (requirement, signature) in bounds(self.scenario, self.outcome.seen(), self.undecided.is_none()) {
-            limits.push(match signature {
-                _ if requirement.status != Status::Met => requirement,
-                super::Signature::AtMost(check) => self.earned_by_check(requirement, check),
-                super::Signature::Count(Kind::Forbid | Kind::AtMost, count) => match self.why_uncounted(count) {
-                    Some(reason) => requirement.idle(reason),
-                    None => self.if_decided(requirement),
-                },
-                super::Signature::Measure(_) => match self.why_unmeasured(&requirement.name) {
-                    Some(reason) => requirement.idle(reason),
-                    None => match self.why_misleading(&requirement.name) {
-                        Some(reason) => requirement.unknown(reason),
-                        None => requirement,
-                    },
-                },
-                _ => self.if_decided(requirement),
-            });
-        }
-        limits
+    fn limit(&self, limit: &Limit) -> Requirement {
+        let miss = limit.miss(self.scenario, self.outcome.seen(), self.undecided.is_none());
+        let subjects = self.subjects(limit, miss.is_some());
+        let mut result = decide(limit.open(), miss, self.evidence(limit));
+        result.subjects = subjects;
+        result
     }
 
-    /// A limit that a check has not exceeded is met only if the check had something to judge, and could judge it.
-    fn earned_by_check(&self, requirement: Requirement, check: Check) -> Requirement {
+    fn evidence(&self, limit: &Limit) -> Evidence {
+        let is_upper = limit.kind != Kind::AtLeast;
+        match limit.on {
+            Limited::Measure(index) => {
+                let (measure, measured) = (&self.scenario.measures[index], &self.outcome.measures[index]);
+                unknown(measured.is_met.is_none().then_some(&measured.evidence))?;
+                idle(self.why_unmeasured(measure))?;
+                return unknown(self.why_misleading(measure));
+            }
+            Limited::Check(check) if is_upper => self.evidence_of_check(check)?,
+            Limited::Check(_) => {}
+            Limited::Count(count) => {
+                let (amount, doubt) = amount(self.scenario, self.outcome.seen(), count);
+                let doubt = doubt.filter(|_| is_upper || amount.records < limit.amount);
+                unknown(doubt.map(|doubt| format!("the count is {amount}, because {doubt}")))?;
+                idle(self.why_uncounted(count).filter(|_| is_upper))?;
+            }
+        }
+        self.is_decided()
+    }
+
+    /// A check must have had something to judge, and have been able to judge it.
+    fn evidence_of_check(&self, check: Check) -> Evidence {
         let findings = &self.outcome.findings;
         if findings.found(check) == 0 {
-            if let Some(reason) = why_unenforced(self.scenario, self.guests, check) {
-                return requirement.idle(reason);
-            }
-            if check.unit() == Unit::Records && self.has_no_records() {
-                return requirement.idle("no record was sent");
-            }
+            idle(why_unenforced(self.scenario, self.guests, check))?;
+            idle((check.unit() == Unit::Records && self.has_no_records()).then_some("no record was sent"))?;
         }
-        for finding in findings.kept().iter().filter(|finding| finding.check == check) {
-            if let Ruling::Unknown(reason) = &finding.ruling {
-                return requirement.unknown(format!("a finding cannot be decided: {reason}"));
+        unknown(findings.kept().iter().find_map(|finding| match &finding.ruling {
+            Ruling::Unknown(reason) if finding.check == check => Some(format!("a finding cannot be decided: {reason}")),
+            _ => None,
+        }))
+    }
+
+    /// The part of each topic or group in a limit's result.
+    fn subjects(&self, limit: &Limit, is_missed: bool) -> Vec<SubjectResult> {
+        let account = &self.outcome.details.account;
+        let subjects = match limit.on {
+            Limited::Count(count) if count.is_of_groups() => {
+                account.groups.keys().cloned().map(Subject::Group).collect()
             }
+            Limited::Count(_) => account.topics.keys().cloned().map(Subject::Topic).collect(),
+            Limited::Check(_) => vec![Subject::Cluster],
+            Limited::Measure(index) => vec![self.subject_of(&self.scenario.measures[index])],
+        };
+        let part = |subject: Subject| {
+            let mut part = SubjectResult::default();
+            part.judged = account.records_of(&subject);
+            part.amount = limit.found(self.outcome.seen());
+            if let Limited::Count(count) = limit.on {
+                part.amount = account.count_of(&subject, count).map(|amount| amount.records);
+                part.causes = account.causes_of(&subject).of(count).collect();
+            }
+            part.is_missed = is_missed && (limit.kind == Kind::AtLeast || part.amount != Some(0));
+            part.subject = subject;
+            part
+        };
+        Vec::from_iter(subjects.into_iter().map(part))
+    }
+
+    /// The metric says what kind of thing a name stands for.
+    fn subject_of(&self, measure: &Measure) -> Subject {
+        let Some(name) = measure.of.clone() else {
+            return Subject::Cluster;
+        };
+        let workers = self.scenario.workers.iter().find(|workers| workers.name == name);
+        let is_reader = workers.is_some() || self.scenario.consumers.iter().any(|one| one.name == name);
+        let is_of_reading = matches!(
+            measure.quantity,
+            Quantity::Consumed | Quantity::EndToEndLatency | Quantity::ProcessedLatency | Quantity::Pause
+        );
+        match measure.quantity.whose() {
+            Whose::Readers | Whose::Group => Subject::Group(name),
+            _ if is_reader && is_of_reading => Subject::Group(workers.map_or(name, |workers| workers.group.clone())),
+            Whose::Topic | Whose::ProgramsOrTopic if self.scenario.topics.iter().any(|topic| topic.name == name) => {
+                Subject::Topic(name)
+            }
+            _ => Subject::Cluster,
         }
-        self.if_decided(requirement)
     }
 
     /// A pipeline can have inputs that never reach Kafka.
@@ -174,18 +214,16 @@ impl Trial<'_> {
     }
 
     /// Why a lag or a recovery time could not have been above zero, if it could not.
-    fn why_unmeasured(&self, name: &str) -> Option<&'static str> {
-        let mut measures = self.scenario.measures.iter();
-        let measure = measures.find(|measure| measure_name(measure) == name)?;
+    fn why_unmeasured(&self, measure: &Measure) -> Option<&'static str> {
         if measure.quantity == Quantity::Recovery {
-            let until = measure.end(self.scenario.duration);
-            let mut faults = self.outcome.plan.iter().zip(&self.outcome.fired);
-            // A fault with a trigger begins at some time after its `at`.
-            let has_fault = faults.any(|(planned, fired)| {
-                *fired && planned.at <= until && (planned.at >= measure.from || planned.occasions.when.is_some())
-            });
-            if !has_fault {
+            let period = SimTime::after(measure.from)..=SimTime::after(measure.end(self.scenario.duration));
+            let faults = Vec::from_iter(self.faults.iter().filter(|fault| period.contains(&fault.fired.from)));
+            if faults.is_empty() {
                 return Some("no fault took effect in its period");
+            }
+            let mut loaded = faults.iter().flat_map(|fault| &fault.topics);
+            if !loaded.any(|topic| measure.of.as_ref().is_none_or(|group| self.may_read(group, topic))) {
+                return Some("no fault in its period met the group's load");
             }
         }
         let group = self.outcome.details.account.groups.get(measure.of.as_ref()?)?;
@@ -194,10 +232,18 @@ impl Trial<'_> {
         (is_of_lag && had_nothing).then_some("the group had no record to read")
     }
 
+    /// The scenario does not say what real programs read.
+    fn may_read(&self, group: &str, topic: &str) -> bool {
+        let workers = self.scenario.workers.iter().filter(|workers| workers.group == group);
+        let consumers = self.scenario.consumers.iter().filter(|one| one.name == group);
+        let mut topics = Vec::from_iter(workers.flat_map(|workers| workers.subscription()));
+        topics.extend(consumers.map(|consumers| consumers.topic.as_str()));
+        topics.is_empty() || topics.contains(&topic)
+    }
+
     /// Why a measure that kept its bound may have done so only because of what it leaves out or counts twice.
-    fn why_misleading(&self, name: &str) -> Option<String> {
+    fn why_misleading(&self, measure: &Measure) -> Option<String> {
         let measures = &self.scenario.measures;
-        let measure = measures.iter().find(|measure| measure_name(measure) == name)?;
         match measure.quantity {
             Quantity::Failed if measure.below.is_some() => {
                 let is_unknown_bounded = measures.iter().any(|other| other.quantity == Quantity::Unknown);
@@ -229,57 +275,53 @@ impl Trial<'_> {
         }
     }
 
-    fn if_decided(&self, requirement: Requirement) -> Requirement {
-        match self.undecided {
-            Some(reason) => requirement.unknown(format!("a trial had no verdict: {reason}")),
-            None => requirement,
-        }
+    fn is_decided(&self) -> Evidence {
+        unknown(self.undecided.map(|reason| format!("a trial had no verdict: {reason}")))
     }
 
     /// One trial that shows it is enough. The summary knows whether all of them together must.
     fn expectations(&self) -> Vec<Requirement> {
-        let mut expectations = Vec::new();
-        for name in self.scenario.expect.names() {
-            let requirement = Requirement::new(Kind::Expect, title(name));
-            expectations.push(if self.outcome.judgement.found.contains(&name.as_str()) {
-                requirement
-            } else {
-                requirement.idle("these seeds do not show it")
-            });
-        }
-        expectations
+        let expectation = |name: &String| {
+            let title = Check::from_name(name).map_or_else(|| name.clone(), Check::title);
+            let is_absent = !self.outcome.judgement.found.contains(&name.as_str());
+            let evidence = idle(is_absent.then_some("these seeds do not show it"));
+            decide(Requirement::open(Kind::Expect, title), None, evidence)
+        };
+        self.scenario.expect.names().iter().map(expectation).collect()
     }
 
     fn outputs(&self) -> Vec<Requirement> {
         let mut outputs = Vec::new();
+        let mut findings = self.outcome.findings.kept().iter();
+        let violation = findings.find(|finding| self.breaks_a_pipeline(finding));
         for (index, (pipeline, counts)) in self.scenario.pipelines.iter().zip(self.compared).enumerate() {
-            let name = format!("{} (from {})", index + 1, input_name(pipeline));
-            let requirement = Requirement::new(Kind::Pipeline, name);
-            let mut violations = self.outcome.findings.kept().iter();
-            let violation = violations.find(|finding| self.breaks_a_pipeline(finding));
-            let mut own = self.distinct.iter().filter(|one| one.pipeline == Some(index));
-            let own = own.find(|one| self.breaks_a_pipeline(&one.finding));
-            let is_only = self.scenario.pipelines.len() == 1;
-            outputs.push(
-                if let Some(finding) = own.map(|one| &one.finding).or(violation.filter(|_| is_only)) {
-                    requirement.missed(finding.signature())
-                } else if violation.is_some() && self.distinct.is_empty() {
-                    requirement.unknown("a pipeline failed, and it may be this one")
-                } else if counts.assumed > 0 {
-                    requirement.unknown("only an assumption excuses some inputs; set its `declined` or `transient`")
-                } else if counts.total == 0 {
-                    requirement.idle("no input was compared with an output")
-                } else if counts.without_id > 0 {
-                    requirement.idle("some inputs had no id to compare; correct `match`, or filter them out")
-                } else {
-                    self.if_decided(requirement)
-                },
-            );
+            let own = self.distinct.iter().filter(|one| one.pipeline == Some(index));
+            let own = own
+                .map(|one| &one.finding)
+                .find(|finding| self.breaks_a_pipeline(finding));
+            let miss = own.or(violation.filter(|_| self.scenario.pipelines.len() == 1));
+            let evidence = if violation.is_some() && self.distinct.is_empty() {
+                unknown(Some("a pipeline failed, and it may be this one"))
+            } else if counts.assumed > 0 {
+                unknown(Some(
+                    "only an assumption excuses some inputs; set its `declined` or `transient`",
+                ))
+            } else if counts.total == 0 {
+                idle(Some("no input was compared with an output"))
+            } else if counts.without_id > 0 {
+                idle(Some(
+                    "some inputs had no id to compare; correct `match`, or filter them out",
+                ))
+            } else {
+                self.is_decided()
+            };
+            let open = Requirement::open(Kind::Pipeline, format!("{} (from {})", index + 1, input_name(pipeline)));
+            outputs.push(decide(open, miss.map(Finding::signature), evidence));
         }
         for (index, invariant) in self.scenario.invariants.iter().enumerate() {
-            let requirement = Requirement::new(Kind::Invariant, &invariant.name);
+            let requirement = Requirement::open(Kind::Invariant, &invariant.name);
             outputs.push(match self.invariants.get(&index) {
-                Some(Some(true)) => requirement,
+                Some(Some(true)) => requirement.met(),
                 Some(Some(false)) => requirement.missed("it did not hold"),
                 Some(None) | None => requirement.unknown("its command gave no result"),
             });
@@ -291,41 +333,5 @@ impl Trial<'_> {
         PIPELINE_CHECKS.contains(&finding.check)
             && Judgement::is_failed_by(self.scenario, finding)
             && !self.scenario.allow.iter().any(|id| id == finding.check.id())
-    }
-
-    /// Each entry of `[[faults]]` must take effect in some trial, and so must some fault of the nemesis.
-    fn faults(&self) -> Vec<Requirement> {
-        let scenario = self.scenario;
-        let mut has_fired = vec![false; scenario.faults.len()];
-        let mut has_drawn_fired = false;
-        // The plan has the fixed faults in this order, with the drawn ones between them.
-        let mut fixed = nemesis::fixed(scenario).into_iter().peekable();
-        for (planned, &fired) in self.outcome.plan.iter().zip(&self.outcome.fired) {
-            match fixed.next_if(|(_, next)| next == planned) {
-                Some((entry, _)) => has_fired[entry] |= fired,
-                None => has_drawn_fired |= fired,
-            }
-        }
-        let mut faults = Vec::new();
-        for (index, planned) in scenario.faults.iter().enumerate() {
-            let name = format!("{} ({})", index + 1, planned.fault.entry().key.name);
-            let requirement = Requirement::new(Kind::Fault, name);
-            faults.push(if has_fired[index] {
-                requirement
-            } else if planned.occasions.when.is_some() {
-                requirement.idle("its trigger never fired, or it had no effect")
-            } else {
-                requirement.idle("it never took effect")
-            });
-        }
-        if scenario.nemesis.is_some() {
-            let requirement = Requirement::new(Kind::Fault, "nemesis");
-            faults.push(if has_drawn_fired {
-                requirement
-            } else {
-                requirement.idle("no drawn fault took effect")
-            });
-        }
-        faults
     }
 }

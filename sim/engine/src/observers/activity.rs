@@ -1,0 +1,43 @@
+//! When each topic had load, so that a fault that met none does not count as tested.
+
+use core::ops::RangeInclusive;
+use core::time::Duration;
+
+use broker_core::sorted::IndexedMap;
+use broker_core::types::TopicName;
+
+use crate::history::SimTime;
+
+/// A fault can harm records for this long after its end, so shorter pauses in the load need not be known.
+pub(crate) const AFTER_EFFECT: Duration = Duration::from_secs(10);
+
+/// The periods in which records were sent to each topic, or waited there for a reader.
+#[derive(Default)]
+pub(crate) struct Activity(IndexedMap<TopicName, Vec<RangeInclusive<SimTime>>>);
+
+impl Activity {
+    pub fn sent(&mut self, topic: &TopicName, now: SimTime) {
+        let Some(periods) = self.0.get_mut(topic) else {
+            return drop(self.0.insert(topic.clone(), vec![now..=now]));
+        };
+        match periods.last_mut() {
+            Some(last) if now < *last.end() + AFTER_EFFECT => *last = *last.start()..=now,
+            _ => periods.push(now..=now),
+        }
+    }
+
+    /// A record that is read now has waited since the last send, or longer.
+    pub fn read(&mut self, topic: &TopicName, now: SimTime) {
+        if let Some(last) = self.0.get_mut(topic).and_then(|periods| periods.last_mut()) {
+            *last = *last.start()..=now;
+        }
+    }
+
+    /// The topics that had load at some time of a period.
+    pub fn topics_during(&self, period: RangeInclusive<SimTime>) -> impl Iterator<Item = &str> {
+        let overlaps =
+            move |other: &RangeInclusive<SimTime>| other.start() <= period.end() && period.start() <= other.end();
+        let loaded = self.0.iter().filter(move |(_, periods)| periods.iter().any(&overlaps));
+        loaded.map(|(topic, _)| &*topic.0)
+    }
+}
