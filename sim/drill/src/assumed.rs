@@ -92,7 +92,7 @@ pub(crate) fn mark(scenario: &Scenario, row: &mut Row) {
                 kind if kind.tests_capacity() => workers.topics.iter().all(|topic| has_assumed_load(topic)),
                 kind => kind.hits_consumers() && workers.assumed_library && !cell.has(Harm::NoStandby),
             }),
-            Subject::Cluster => false,
+            _ => false,
         };
     }
 }

@@ -1,43 +1,80 @@
 //! Tells the weaknesses that an earlier drill had from new ones.
 //!
 //! Which brokers are tried, and which failures hit a narrow window, depends on the seed. A weakness is therefore
-//! identified by its subject, its harm and the setting at fault, and by the kind of failure only where that is unknown.
-//! No sentence, client name or rerun is part of it.
+//! identified by its subject, its harm, the setting at fault and that setting's owner, and by the kind of failure only
+//! where no setting is known. No sentence or rerun is part of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reports::requirements::{self, Requirement};
+
 use crate::cure::Cure;
 use crate::kind::Kind;
-use crate::results::{Cause, Cell, Harm, Results, Subject};
+use crate::results::{Cause, Cell, Harm, Results, Subject, Suspect};
 
 /// What a baseline knows of one subject.
 #[derive(Default)]
 struct Known<'a> {
-    /// The harms that each setting caused, and its worst grade.
-    settings: BTreeMap<&'a str, (BTreeSet<Harm>, u64)>,
+    /// By setting and owner: the harms that it caused, and its worst grade.
+    settings: BTreeMap<(&'a str, Option<&'a str>), (BTreeSet<Harm>, u64)>,
     /// The harms of each kind of failure, and whether all of them had a cause.
     kinds: BTreeMap<Kind, (BTreeSet<Harm>, bool)>,
     missed: BTreeSet<(&'a str, Kind)>,
 }
 
+/// How a cell compares with the baseline, from good to bad.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Change {
+    NoWorse,
+    /// A file from before 0.12.0 does not say enough.
+    Unknown,
+    Worse,
+}
+
+struct Baseline<'a> {
+    subjects: BTreeMap<&'a Subject, Known<'a>>,
+    clients: &'a BTreeSet<String>,
+    /// Those of its clients that the scenario no longer has. A new name may stand for one of them.
+    gone: BTreeSet<&'a str>,
+}
+
 impl Results {
     /// Marks the cells that are no worse than in `baseline`.
     pub fn compare(&mut self, baseline: &Results) {
-        let mut known: BTreeMap<&Subject, Known<'_>> = BTreeMap::new();
+        let mut known = Baseline {
+            subjects: BTreeMap::new(),
+            clients: &baseline.clients,
+            gone: baseline
+                .clients
+                .iter()
+                .filter(|name| !self.clients.contains(*name))
+                .map(String::as_str)
+                .collect(),
+        };
         for (row, cell) in baseline.cells() {
             if !row.kind.is_severe() && cell.harm().is_some() {
-                known.entry(&cell.subject).or_default().add(row.kind, cell);
+                known.subjects.entry(&cell.subject).or_default().add(row.kind, cell);
             }
         }
+        let gone = self.requirements.gone_since(&baseline.requirements);
+        let mut doubts = BTreeSet::from_iter(gone.map(|one| format!("only the baseline has {}", one.title())));
         // An older file has no `kinds`, so only its rows show what it tried.
         let mut compared = BTreeSet::from_iter(baseline.kinds.iter().map(String::as_str));
         compared.extend(baseline.rows.iter().map(|row| row.kind.name()));
         for row in &mut self.rows {
             row.is_beyond_baseline = !row.kind.is_severe() && !compared.contains(row.kind.name());
-            for cell in &mut row.cells {
-                let covers = |known: &Known<'_>| known.covers(row.kind, cell);
-                cell.is_known = cell.harm().is_some() && known.get(&cell.subject).is_some_and(covers);
+            for cell in row.cells.iter_mut().filter(|cell| cell.harm().is_some()) {
+                let change = known.change(row.kind, cell);
+                cell.is_known = change != Change::Worse;
+                if change == Change::Unknown && !row.kind.is_severe() {
+                    doubts.insert("it is from an earlier release, which stored too little; store it again".to_owned());
+                }
             }
+        }
+        if !doubts.is_empty() {
+            let requirement = Requirement::open(requirements::Kind::Baseline, "");
+            self.requirements
+                .set(requirement.unknown(Vec::from_iter(doubts).join("; ")));
         }
         self.has_baseline = true;
         self.judge_failures();
@@ -51,36 +88,79 @@ impl<'a> Known<'a> {
         let (harms, is_explained) = self.kinds.entry(kind).or_insert((BTreeSet::new(), true));
         harms.extend(&cell.harms);
         *is_explained &= !cell.causes.is_empty() || !cell.suspects.is_empty();
-        let mut grades = BTreeMap::from_iter(
-            cell.causes
-                .iter()
-                .filter(|cause| cause.of.is_none())
-                .map(|cause| (identity(cause), released_grade(cause))),
-        );
-        grades.extend(cell.suspects.iter().map(|(setting, grade)| (setting.as_str(), *grade)));
-        for (setting, grade) in grades.into_iter().filter(|_| !kind.tests_capacity()) {
-            let (harms, worst) = self.settings.entry(setting).or_default();
-            harms.extend(&cell.harms);
+        let mut grades = BTreeMap::new();
+        for suspect in &cell.weaknesses {
+            grades.insert((&*suspect.setting, suspect.owner.as_deref()), suspect.grade);
+        }
+        if grades.is_empty() {
+            let causes = cell.causes.iter().filter(|cause| cause.of.is_none());
+            grades.extend(causes.map(|cause| ((identity(cause), None), released_grade(cause))));
+            grades.extend(
+                cell.suspects
+                    .iter()
+                    .map(|(setting, grade)| ((&**setting, None), *grade)),
+            );
+        }
+        for (key, grade) in grades {
+            let (harms, worst) = self.settings.entry(key).or_default();
+            harms.extend(cell.harms.iter().filter(|_| !kind.tests_capacity()));
             *worst = grade.max(*worst);
         }
     }
+}
 
-    fn covers(&self, kind: Kind, cell: &Cell) -> bool {
-        if cell
-            .missed
-            .iter()
-            .any(|miss| !self.missed.contains(&(miss.name.as_str(), kind)))
-        {
-            return false;
+impl Baseline<'_> {
+    fn change(&self, kind: Kind, cell: &Cell) -> Change {
+        let nothing = Known::default();
+        let of = |subject: &Subject| self.subjects.get(subject).unwrap_or(&nothing);
+        let known = of(&cell.subject);
+        let is_released = self.clients.is_empty();
+        let mut change = Change::NoWorse;
+        let mut harms = cell.harms.clone();
+        for miss in cell.missed.iter().map(|miss| (miss.name.as_str(), kind)) {
+            if known.missed.contains(&miss) {
+                continue;
+            }
+            // Earlier releases filed most misses under the cluster.
+            if !is_released || !of(&Subject::Cluster).missed.contains(&miss) {
+                return Change::Worse;
+            }
+            harms.remove(&Harm::MissedBound);
+            change = Change::Unknown;
         }
-        let of_kind = self.kinds.get(&kind);
-        if cell.suspects.is_empty() || kind.tests_capacity() || of_kind.is_some_and(|(_, is_explained)| !is_explained) {
-            return of_kind.is_some_and(|(harms, _)| is_no_worse(&cell.harms, harms));
+        if harms.is_empty() {
+            return change;
         }
-        cell.suspects.iter().all(|(setting, grade)| {
-            let known = self.settings.get(setting.as_str());
-            known.is_some_and(|(harms, worst)| grade <= worst && is_no_worse(&cell.harms, harms))
-        })
+        let of_kind = known.kinds.get(&kind);
+        let is_by_kind = cell.weaknesses.is_empty()
+            || kind.tests_capacity()
+            || of_kind.is_some_and(|(_, is_explained)| !is_explained);
+        if is_by_kind && !of_kind.is_some_and(|(known, _)| is_no_worse(&harms, known)) {
+            return Change::Worse;
+        }
+        let mut matched = BTreeSet::new();
+        for Suspect { owner, setting, grade } in &cell.weaknesses {
+            let owner = owner.as_deref().filter(|_| !is_released);
+            let is_new_name = owner.is_some_and(|owner| !self.clients.contains(owner));
+            let former_names = self.gone.iter().filter(|_| is_new_name).map(|name| Some(*name));
+            let keys = former_names.chain([owner]).map(|owner| (setting.as_str(), owner));
+            let candidates = keys.filter_map(|key| Some((key, known.settings.get(&key)?)));
+            let candidates = candidates.filter(|(key, _)| is_released || !matched.contains(key));
+            // The least grade that covers it leaves the worse ones for other renamed clients.
+            let Some((key, (known_harms, worst))) = candidates.min_by_key(|(_, (_, worst))| (worst < grade, *worst))
+            else {
+                change = change.max(if is_by_kind { Change::NoWorse } else { Change::Worse });
+                continue;
+            };
+            let is_ungraded = is_released && *worst == 0;
+            if grade > worst && !is_ungraded || !is_by_kind && !is_no_worse(&harms, known_harms) {
+                return Change::Worse;
+            }
+            if !matched.insert(key) || grade > worst {
+                change = change.max(Change::Unknown);
+            }
+        }
+        change
     }
 }
 
@@ -90,14 +170,21 @@ fn is_no_worse(harms: &BTreeSet<Harm>, known: &BTreeSet<Harm>) -> bool {
     harms.iter().all(|harm| known.contains(harm) || Some(harm) < worst_gone)
 }
 
-/// The settings that a first trial points to, each with its grade.
-pub(crate) fn suspects(cures: &[Cure]) -> BTreeMap<String, u64> {
-    let mut suspects: BTreeMap<String, u64> = BTreeMap::new();
-    for cure in cures {
-        let grade = suspects.entry(identity(&cure.cause).to_owned()).or_default();
-        *grade = cure.grade.max(*grade);
+impl Cell {
+    /// Notes the settings that its first trial points to.
+    pub(crate) fn set_weaknesses(&mut self, cures: &[Cure]) {
+        let mut grades: BTreeMap<(&str, &Option<String>), u64> = BTreeMap::new();
+        for cure in cures {
+            let grade = grades.entry((identity(&cure.cause), &cure.owner)).or_default();
+            *grade = cure.grade.max(*grade);
+        }
+        for ((setting, owner), grade) in grades {
+            let worst = self.suspects.entry(setting.to_owned()).or_default();
+            *worst = grade.max(*worst);
+            let (owner, setting) = (owner.clone(), setting.to_owned());
+            self.weaknesses.insert(Suspect { owner, setting, grade });
+        }
     }
-    suspects
 }
 
 /// The setting without its owner, unless that is an internal topic, which has no cell of its own.
@@ -119,84 +206,4 @@ fn released_grade(cause: &Cause) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::row;
-
-    fn drill(kind: Kind, harms: &[Harm], cures: &[Cure]) -> Results {
-        let mut row = row(kind, &[("orders", harms)]);
-        row.cells[0].causes = cures.iter().map(|cure| cure.cause.clone()).collect();
-        row.cells[0].suspects = suspects(cures);
-        Results {
-            rows: vec![row],
-            ..Results::default()
-        }
-    }
-
-    fn crash(harms: &[Harm], cures: &[Cure]) -> Results {
-        drill(Kind::BrokerCrash, harms, cures)
-    }
-
-    fn timeout(value: u64) -> Cure {
-        let text = format!("the failover waits for session.timeout.ms={value}");
-        Cure::cause("session.timeout.ms", text).graded(value)
-    }
-
-    fn is_worse(mut results: Results, baseline: &Results) -> bool {
-        results.compare(baseline);
-        results.has_failed()
-    }
-
-    #[test]
-    fn a_shorter_timeout_passes_and_a_longer_one_fails_also_against_a_released_file() {
-        let mut baseline = crash(&[Harm::SlowFailover], &[timeout(240)]);
-        for _ in 0..2 {
-            assert!(!is_worse(crash(&[Harm::SlowFailover], &[timeout(120)]), &baseline));
-            assert!(is_worse(crash(&[Harm::SlowFailover], &[timeout(241)]), &baseline));
-            baseline.rows[0].cells[0].suspects.clear();
-        }
-    }
-
-    #[test]
-    fn names_and_wording_are_no_part_of_a_weakness() {
-        let baseline = crash(&[Harm::Loss], &[Cure::cause("shop: acks", "acks=1")]);
-        assert!(!is_worse(
-            crash(&[Harm::Loss], &[Cure::cause("web: acks", "weak acks")]),
-            &baseline
-        ));
-        assert!(is_worse(
-            crash(&[Harm::Loss], &[Cure::cause("shop: retries", "acks=1")]),
-            &baseline
-        ));
-    }
-
-    #[test]
-    fn an_internal_topic_is_a_weakness_of_its_own() {
-        let of = |topic: &str| {
-            crash(
-                &[Harm::Outage],
-                &[Cure::cause(&format!("{topic}: replication.factor"), "")],
-            )
-        };
-        assert!(is_worse(of("__consumer_offsets"), &of("orders")));
-    }
-
-    #[test]
-    fn a_lesser_harm_may_replace_a_worse_one_but_not_join_it() {
-        let baseline = crash(&[Harm::Outage], &[timeout(900)]);
-        assert!(!is_worse(crash(&[Harm::SlowFailover], &[timeout(200)]), &baseline));
-        assert!(is_worse(
-            crash(&[Harm::FailedSends, Harm::Outage], &[timeout(900)]),
-            &baseline
-        ));
-        assert!(is_worse(crash(&[Harm::Loss], &[timeout(900)]), &baseline));
-    }
-
-    #[test]
-    fn a_kind_that_the_baseline_did_not_know_fails_nothing() {
-        let mut baseline = crash(&[], &[]);
-        assert!(!is_worse(drill(Kind::DiskFills, &[Harm::Outage], &[]), &baseline));
-        baseline.kinds.push(Kind::DiskFills.name().into());
-        assert!(is_worse(drill(Kind::DiskFills, &[Harm::Outage], &[]), &baseline));
-    }
-}
+mod tests;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::AcksSetting;
 use reports::requirements::{self, Requirement, Requirements};
-use sim_engine::runner::outcome::idle_limits;
+use sim_engine::runner::outcome::Limit;
 use sim_history::verdict::Check;
 use sim_scenario::scenario::measures::{Aggregate, Quantity};
 use sim_scenario::scenario::parse::parse;
@@ -35,6 +35,7 @@ const AFTERMATH: Duration = Duration::from_secs(25);
 pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut Requirements) -> Scenario {
     let mut base = Scenario {
         faults: Vec::new(),
+        undrawn_faults: Vec::new(),
         nemesis: None,
         failure: None,
         compare: None,
@@ -83,7 +84,7 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
             Quantity::Retried | Quantity::DeadLettered | Quantity::Stored
         );
         if measure.from > first_fault || ends_early || grows_with_time {
-            let requirement = Requirement::new(requirements::Kind::Measure, measure.to_string());
+            let requirement = Requirement::open(requirements::Kind::Measure, measure.to_string());
             unchecked.set(requirement.unknown("it depends on the file's own timeline"));
         } else {
             base.measures.push(Measure {
@@ -94,16 +95,17 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
         }
     }
     for id in scenario.forbid.iter().filter(|id| !base.forbid.contains(id)) {
-        let requirement = Requirement::new(requirements::Kind::Forbid, id);
+        let requirement = Requirement::open(requirements::Kind::Forbid, id);
         unchecked.set(requirement.unknown("the drill's own producers write to retry and dead-letter topics"));
     }
-    for requirement in idle_limits(scenario, "it is about the file's own faults").iter() {
-        if requirement.kind == requirements::Kind::AtLeast {
-            unchecked.set(requirement.clone());
-        }
+    for limit in Limit::all(scenario)
+        .iter()
+        .filter(|limit| limit.kind == requirements::Kind::AtLeast)
+    {
+        unchecked.set(limit.open().idle("it is about the file's own faults"));
     }
     for name in scenario.expect.names() {
-        let requirement = Requirement::new(requirements::Kind::Expect, name);
+        let requirement = Requirement::open(requirements::Kind::Expect, name);
         unchecked.set(requirement.idle("it is about the file's own faults"));
     }
     base
@@ -131,9 +133,8 @@ pub(crate) struct Case {
     /// A probing load that needed no change is the full one.
     pub load: Load,
     pub is_primed: bool,
-    /// The counts and checks that the user forbids, and how many of the first measures are the user's.
-    pub own_forbid: Vec<String>,
-    pub own_measures: usize,
+    /// The user's limits that apply. The scenario also has the drill's own criteria.
+    pub limits: Vec<Limit>,
     /// What `scenario` is a scale model of, if it is one.
     pub disk_model: Option<DiskModel>,
 }
@@ -155,8 +156,7 @@ impl Case {
                 failure: failure.clone(),
                 load: Load::Full,
                 is_primed: false,
-                own_forbid: Vec::new(),
-                own_measures: 0,
+                limits: Vec::new(),
                 disk_model: Some(model),
             });
         }
@@ -184,8 +184,11 @@ impl Case {
         }
         if load == Load::Probe || kind.is_severe() {
             scenario.measures.clear();
-            scenario.at_most.clear();
-            scenario.counts_at_most.clear();
+            // Harm that must not happen at all counts under any load.
+            scenario.at_most.retain(|_, most| *most == 0 && !kind.is_severe());
+            scenario
+                .counts_at_most
+                .retain(|_, most| *most == 0 && !kind.is_severe());
         }
         if kind.tests_capacity() || kind == Kind::SurvivorLoad {
             scenario
@@ -200,28 +203,23 @@ impl Case {
         };
         scenario.faults = script.faults;
         scenario.teaches = format!("What happens when {} {}.", failure.target(), kind.verb());
-        let own_measures = scenario.measures.len();
-        let own_forbid = if kind.is_severe() {
-            Vec::new()
-        } else {
-            scenario.forbid.clone()
-        };
+        let mut limits = Limit::all(&scenario);
+        limits.retain(|_| !kind.is_severe());
         require_survival(&mut scenario, kind);
         Ok(Case {
             scenario: finish(scenario, name, script.end + aftermath)?,
             failure: failure.clone(),
             load,
             is_primed,
-            own_forbid,
-            own_measures,
+            limits,
             disk_model: None,
         })
     }
 }
 
-/// The loads under which a kind of failure is tried. Bounds on lag or latency mean nothing under a probing load.
+/// The loads under which a kind of failure is tried. A probing load cannot show that a limit is kept.
 pub(crate) fn loads(base: &Scenario, kind: Kind, wants_full: bool) -> &'static [Load] {
-    let has_bounds = !base.measures.is_empty() || !base.at_most.is_empty() || !base.counts_at_most.is_empty();
+    let has_bounds = !Limit::all(base).is_empty();
     let has_real_load = base.producers.iter().any(|producers| !producers.assumed_rate);
     let has_lag_to_show = has_real_load && !load::busy_readers(base).is_empty() && load::affordable_share(base) >= 1.0;
     let needs_full = (wants_full || has_bounds || has_lag_to_show) && !kind.is_severe();

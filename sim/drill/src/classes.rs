@@ -174,6 +174,14 @@ impl Selection {
     }
 }
 
+/// The names of all producers, consumers and workers.
+pub(crate) fn clients(scenario: &Scenario) -> BTreeSet<String> {
+    let producers = scenario.producers.iter().map(|producers| &producers.name);
+    let consumers = scenario.consumers.iter().map(|consumers| &consumers.name);
+    let workers = scenario.workers.iter().map(|workers| &workers.name);
+    producers.chain(consumers).chain(workers).cloned().collect()
+}
+
 /// All topics, groups and consumers.
 pub(crate) fn subjects(scenario: &Scenario) -> BTreeSet<Subject> {
     let mut subjects = groups(scenario);
@@ -228,7 +236,7 @@ fn needed_by<C: Ord>(
                 needed.extend(inputs.into_iter().chain(workers.outputs().map(topic)));
             }
         }
-        Subject::Cluster => {}
+        _ => {}
     }
     needed
 }

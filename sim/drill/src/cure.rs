@@ -21,6 +21,8 @@ pub(crate) struct Cure {
     pub remains: Option<Harm>,
     /// How bad the setting's value is. More is worse.
     pub grade: u64,
+    /// The clients that have the setting, if it is a client's.
+    pub owner: Option<String>,
 }
 
 /// An operation, and what the scenario is like after it.
@@ -49,11 +51,22 @@ impl Cure {
             steps: Vec::new(),
             remains: None,
             grade: 0,
+            owner: None,
         }
     }
 
     pub fn graded(mut self, grade: u64) -> Cure {
         self.grade = grade;
+        self
+    }
+
+    /// For a setting of which less is worse. The grade stays exact as a JSON number.
+    pub fn graded_by_lack(self, value: u64) -> Cure {
+        self.graded((1_u64 << 52).saturating_sub(value))
+    }
+
+    pub fn owned_by(mut self, clients: &str) -> Cure {
+        self.owner = Some(clients.to_owned());
         self
     }
 
@@ -97,7 +110,7 @@ impl Cure {
                 edit(workers);
             }
         });
-        self.with(change, [step])
+        self.owned_by(name).with(change, [step])
     }
 
     /// Edits the consumers of a `[[workers]]` entry.
@@ -123,7 +136,7 @@ impl Cure {
                 edit(&mut workers.producer);
             }
         });
-        self.with(text, [step])
+        self.owned_by(name).with(text, [step])
     }
 
     pub fn price(mut self, price: impl Into<String>) -> Cure {

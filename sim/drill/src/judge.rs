@@ -4,12 +4,13 @@ pub(crate) mod cells;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::{Count, Group};
+use reports::account::Group;
 use reports::latency::{Distribution, Span};
-use reports::record::RunRecord;
-use reports::requirements::{self, Status};
+use reports::record::{Measured, RunRecord};
+use reports::requirements::Requirements;
+use sim_engine::runner::outcome::{Limit, Limited};
 use sim_engine::runner::{Outcome, Verdict};
-use sim_history::verdict::{Check, Ruling};
+use sim_history::verdict::{Check, Finding, Ruling};
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::Scenario;
@@ -65,7 +66,16 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     if kind == Kind::NoFailure && outcome.findings.found(Check::KeyMoved) > 0 {
         add_split_keys(&case.scenario, &groups, &mut row.cells);
     }
-    add_misses(case, outcome, &mut row.cells);
+    for cell in &mut row.cells {
+        cell.counted_causes = account.causes_of(&cell.subject);
+    }
+    add_misses(
+        &case.limits,
+        &outcome.details.requirements,
+        &outcome.measures,
+        &mut row.cells,
+    );
+    add_findings(&case.limits, outcome, &mut row.cells);
     add_ephemeral_storage(&case.scenario, kind, &mut row.cells);
     if kind.hits_consumers() {
         row.cells
@@ -94,10 +104,7 @@ pub(crate) fn latencies(scenario: &Scenario, record: &RunRecord) -> BTreeMap<Sub
 /// Adds what a trial cannot show, since it never takes the disks of a majority of the voters.
 fn add_ephemeral_storage(scenario: &Scenario, kind: Kind, cells: &mut Vec<Cell>) {
     if kind == Kind::EphemeralStorage && scenario.described.disks.iter().any(|disk| disk.ephemeral) {
-        if cells.last().is_none_or(|cell| cell.subject != Subject::Cluster) {
-            cells.push(Cell::new(Subject::Cluster));
-        }
-        cells.last_mut().expect("one was just added").harms.insert(Harm::AtRisk);
+        cell_of(cells, &Subject::Cluster).harms.insert(Harm::AtRisk);
     }
     if kind == Kind::PowerLoss {
         for cell in cells {
@@ -125,55 +132,56 @@ fn add_split_keys(scenario: &Scenario, groups: &BTreeMap<String, Group>, cells: 
     }
 }
 
-/// Adds the user's missed bounds, and violations of Kafka's guarantees.
-fn add_misses(case: &Case, outcome: &Outcome, cells: &mut Vec<Cell>) {
-    let mut cluster = Cell::new(Subject::Cluster);
-    for (measure, measured) in case.scenario.measures[..case.own_measures]
-        .iter()
-        .zip(&outcome.measures)
-    {
-        if measured.is_met == Some(false) {
-            let named = cells
-                .iter_mut()
-                .find(|cell| measure.of.as_deref() == Some(cell.subject.name()));
-            add_miss(named.unwrap_or(&mut cluster), &measured.what, &measured.evidence);
-        }
-    }
-    for requirement in outcome.details.requirements.iter() {
-        let is_of_count = matches!(
-            requirement.kind,
-            requirements::Kind::Forbid | requirements::Kind::AtMost
-        ) && Count::from_name(&requirement.name).is_some();
-        if is_of_count && requirement.status == Status::Missed && !case.failure.kind.is_severe() {
-            add_miss(&mut cluster, &requirement.name, &requirement.reason);
-        }
-    }
-    let mut failed = BTreeSet::new();
-    for finding in outcome.findings.kept() {
-        let check = finding.check;
-        let is_forbidden = case.own_forbid.iter().any(|id| id == check.id());
-        let most = if is_forbidden {
-            Some(&0)
-        } else {
-            case.scenario.at_most.get(&check)
+/// Files each missed limit on a count or a measure under its subjects.
+fn add_misses(limits: &[Limit], results: &Requirements, measured: &[Measured], cells: &mut Vec<Cell>) {
+    for (limit, result) in limits.iter().filter_map(|limit| Some((limit, limit.result(results)?))) {
+        let name = match limit.on {
+            Limited::Count(_) => &result.name,
+            Limited::Measure(index) => &measured[index].what,
+            _ => continue,
         };
-        let found = outcome.findings.found(check);
-        if (finding.ruling == Ruling::Violation || most.is_some_and(|most| found > *most)) && failed.insert(check) {
-            let evidence = format!("{} ({}): {}", check.name(), check.unit().show(found), finding.evidence);
-            add_miss(&mut cluster, check.name(), &evidence);
+        for part in result.subjects.iter().filter(|part| part.is_missed) {
+            add_miss(cell_of(cells, &part.subject), name, result.reason.clone());
         }
-    }
-    if cluster.harm().is_some() {
-        cells.push(cluster);
     }
 }
 
-fn add_miss(cell: &mut Cell, name: &str, evidence: &str) {
+/// Files missed limits on checks, and violations of Kafka's guarantees, under the cluster.
+fn add_findings(limits: &[Limit], outcome: &Outcome, cells: &mut Vec<Cell>) {
+    let mut named = BTreeSet::new();
+    for Finding {
+        check,
+        ruling,
+        evidence,
+        ..
+    } in outcome.findings.kept()
+    {
+        let is_missed = |limit: &Limit| limit.on == Limited::Check(*check) && limit.is_missed_in(outcome);
+        if (*ruling == Ruling::Violation || limits.iter().any(is_missed)) && named.insert(check) {
+            let found = check.unit().show(outcome.findings.found(*check));
+            let evidence = format!("{} ({found}): {evidence}", check.name());
+            add_miss(cell_of(cells, &Subject::Cluster), check.name(), evidence);
+        }
+    }
+}
+
+fn add_miss(cell: &mut Cell, name: &str, evidence: String) {
     cell.harms.insert(Harm::MissedBound);
     cell.missed.push(Miss {
         name: name.to_owned(),
-        evidence: evidence.to_owned(),
+        evidence,
     });
+}
+
+fn cell_of<'a>(cells: &'a mut Vec<Cell>, subject: &Subject) -> &'a mut Cell {
+    let index = cells
+        .iter()
+        .position(|cell| cell.subject == *subject)
+        .unwrap_or(cells.len());
+    if index == cells.len() {
+        cells.push(Cell::new(subject.clone()));
+    }
+    &mut cells[index]
 }
 
 fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
@@ -206,3 +214,6 @@ fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
     }
     None
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use reports::requirements::{self, Requirement, Requirements};
+use sim_engine::runner::outcome::Limit;
 use sim_scenario::scenario::{Hardware, Scenario};
 
 use crate::case;
@@ -86,7 +87,7 @@ pub(crate) fn plan<'a>(
     failures.sort_by_key(|failure| failure.kind);
     let mut leave_out = |kind: &str, reason: &str| {
         if options.selects(kind) {
-            unchecked.set(Requirement::new(requirements::Kind::Failure, kind).idle(reason));
+            unchecked.set(Requirement::open(requirements::Kind::Failure, kind).idle(reason));
         }
     };
     for kind in &options.only {
@@ -147,8 +148,6 @@ pub(crate) fn plan<'a>(
 
 /// Whether a result can depend on the sum of all topics, which representatives do not have.
 fn topics_interact(scenario: &Scenario, load: Load) -> bool {
-    let has_bounds =
-        !scenario.measures.is_empty() || !scenario.at_most.is_empty() || !scenario.counts_at_most.is_empty();
     let producers = scenario.producers.iter();
     let bytes: f64 = producers
         .map(|group| group.rate * f64::from(group.count) * f64::from(group.record_size))
@@ -158,5 +157,5 @@ fn topics_interact(scenario: &Scenario, load: Load) -> bool {
         || bytes > hardware.nic_bytes_per_sec as f64 * HEAVY
         || !scenario.quotas.is_empty()
         || !scenario.services.is_empty();
-    has_bounds || (load == Load::Full && shares_limits)
+    !Limit::all(scenario).is_empty() || (load == Load::Full && shares_limits)
 }

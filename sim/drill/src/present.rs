@@ -195,7 +195,7 @@ pub(crate) fn row(scenario: &Scenario) -> Row {
             let mut cell = Cell::new(Subject::Topic(topic.to_owned()));
             cell.harms.insert(Harm::Outage);
             cell.inferred_from = Some("its described state".to_owned());
-            cell.suspects = crate::baseline::suspects(&cures);
+            cell.set_weaknesses(&cures);
             cell.causes = cures.into_iter().map(|cure| cure.cause).collect();
             row.cells.push(cell);
         }
@@ -210,7 +210,7 @@ pub(crate) fn row(scenario: &Scenario) -> Row {
     }
     if !cures.is_empty() {
         cluster.harms.insert(Harm::Outage);
-        cluster.suspects = crate::baseline::suspects(&cures);
+        cluster.set_weaknesses(&cures);
         cluster.causes = cures.into_iter().map(|cure| cure.cause).collect();
     }
     if row.cells.is_empty() || cluster.harm().is_some() {

@@ -14,12 +14,13 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use sim_engine::diagnose::{Trials, explicit, forked};
+use sim_engine::runner::outcome::Limit;
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::pool::in_order_until;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 
-use crate::causes::Inquiry;
+use crate::causes::CauseSearch;
 use crate::cure::{Cure, applied};
 use crate::layout;
 use crate::results::{Cause, Load, Row};
@@ -87,7 +88,7 @@ pub fn find(trials: Trials<'_>, scenario: &Scenario, outcome: &Outcome, reruns: 
     if trials.executor.runs_programs() || scenario.is_judged_from_wire() {
         return Remedies::default();
     }
-    let Some(symptom) = Symptom::of(scenario, outcome) else {
+    let Some(symptom) = Limit::exceeded_by(scenario, outcome).map(Symptom) else {
         return Remedies::default();
     };
     let mut search = Search {
@@ -161,7 +162,7 @@ impl Search<'_> {
             }
             // A cure for another cause may do harm, which the next step removes together with that cure.
             if let Some(attempt) = &latest
-                && !self.symptom.is_shown_by(&attempt.outcome)
+                && self.symptom.0.is_kept_in(&attempt.outcome)
                 && let Some(remedy) = self.minimal(all, attempt)
             {
                 return self.remedies.cures.push(remedy);
@@ -194,13 +195,13 @@ impl Search<'_> {
             let mut row = Row::new(failure.kind, String::new(), Load::Full, String::new());
             row.cells.clone_from(&cells);
             for cell in &row.cells {
-                let inquiry = Inquiry {
+                let causes = CauseSearch {
                     scenario: &placed,
                     failure: &failure,
                     row: &row,
                     cell,
                 };
-                for cure in inquiry.causes() {
+                for cure in causes.find() {
                     if cure.cause.advice.is_some() && !self.remedies.incurable.contains(&cure.cause) {
                         self.remedies.incurable.push(cure.cause.clone());
                     }
@@ -264,7 +265,7 @@ impl Search<'_> {
             objection: symptom::objection(self.outcome, &outcome),
             remaining_failure: None,
         };
-        let mut is_cure = remedy.objection.is_none() && !self.symptom.is_shown_by(&outcome);
+        let mut is_cure = remedy.objection.is_none() && self.symptom.0.is_kept_in(&outcome);
         if is_cure {
             let judgement = &outcome.judgement;
             remedy.remaining_failure = judgement.failure().map(|failure| failure.readable());
@@ -285,10 +286,10 @@ impl Search<'_> {
     }
 
     fn first_failing_rerun(&self, scenario: &Scenario) -> Option<u32> {
-        let (executor, symptom, seed) = (self.trials.executor, &self.symptom, self.outcome.seed);
+        let (executor, limit, seed) = (self.trials.executor, &self.symptom.0, self.outcome.seed);
         let fails = |turn: &u32| {
             let rerun = forked(scenario, Duration::ZERO, *turn);
-            symptom.is_shown_by(&executor.outcome(&rerun, seed, Wanted::default()))
+            !limit.is_kept_in(&executor.outcome(&rerun, seed, Wanted::default()))
         };
         let mut first = None;
         let is_last = |has_failed: &bool| *has_failed;

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Amount;
+use reports::account::{self, Amount, Causes, Count};
+pub use reports::requirements::Subject;
 use reports::requirements::{self, Listing, Requirement, Requirements};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,10 @@ pub struct Results {
     /// The kinds of failure that were tried wherever they applied. Older files lack it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
+    /// The names of its producers, consumers and workers, by which a baseline tells a renamed client from another one.
+    /// Files from before 0.12.0 lack them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub clients: BTreeSet<String>,
     /// What the scenario supposes about the real cluster.
     pub assumed: Vec<String>,
     /// The clients among those assumptions.
@@ -185,7 +190,13 @@ pub struct Cell {
     /// Whether cures were tried, and did not work.
     #[serde(default, rename = "uncured", skip_serializing_if = "std::ops::Not::not")]
     pub is_uncured: bool,
-    /// The settings that the first trial points to, each with how bad its value is. A baseline compares these.
+    /// The causes of its counts, from which the search for settings starts.
+    #[serde(default, skip_serializing_if = "Causes::is_empty")]
+    pub counted_causes: Causes,
+    /// The settings that the first trial points to. A baseline compares these. Files from before 0.12.0 lack them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub weaknesses: BTreeSet<Suspect>,
+    /// The same without their owners, each with its worst grade.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub suspects: BTreeMap<String, u64>,
     /// Whether its harm rests on a client or a load that was made up.
@@ -202,14 +213,16 @@ pub struct Cell {
     pub saturated: Option<String>,
 }
 
+/// A setting that a trial points to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Subject {
-    Topic(String),
-    Group(String),
-    /// It has the violations and bounds that belong to no single topic or group.
-    Cluster,
+pub struct Suspect {
+    /// The clients that have it, unless the cell's subject or the cluster does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    pub setting: String,
+    /// How bad its value is. More is worse.
+    pub grade: u64,
 }
 
 /// For a group, the counts are of skipped, repeated and out-of-order records. Times are in seconds.
@@ -307,12 +320,14 @@ impl Results {
     pub(crate) fn judge_failures(&mut self) {
         let mut failures = Requirements::default();
         for row in self.rows.iter().filter(|row| !row.kind.is_severe()) {
-            let failure = Requirement::new(requirements::Kind::Failure, row.title());
+            let failure = Requirement::open(requirements::Kind::Failure, row.title());
             let failing = row.cells.iter().find(|cell| self.is_failing(row, cell));
+            let is_red = row.cells.iter().any(|cell| cell.is_red(row.kind));
             failures.add(match (failing, &row.inconclusive) {
                 (Some(cell), _) => failure.missed(format!("{} did not survive it", cell.subject.name())),
                 (None, Some(reason)) if !row.is_beyond_baseline => failure.unknown(reason),
-                (None, _) => failure,
+                (None, _) if row.is_beyond_baseline && is_red => failure.unknown("the baseline did not try it"),
+                (None, _) => failure.met(),
             });
         }
         for failure in failures.iter() {
@@ -397,6 +412,8 @@ impl Cell {
             cured: None,
             cured_folder: None,
             is_uncured: false,
+            counted_causes: Causes::default(),
+            weaknesses: BTreeSet::new(),
             suspects: BTreeMap::new(),
             is_assumed: false,
             is_known: false,
@@ -414,19 +431,22 @@ impl Cell {
         self.harms.contains(&harm)
     }
 
+    /// Whether it missed a bound or a check that may be about time. A count of harmed records is not.
+    pub(crate) fn has_missed_time(&self) -> bool {
+        let is_of_harm = |miss: &Miss| Count::from_name(&miss.name).is_some_and(|count| count != Count::Remaining);
+        self.has(Harm::MissedBound) && (self.missed.is_empty() || !self.missed.iter().all(is_of_harm))
+    }
+
+    /// Whether the counts leave it open that one of these is a cause.
+    pub(crate) fn may_blame(&self, count: Count, suspected: &[account::Cause]) -> bool {
+        let mut found = self.counted_causes.of(count).peekable();
+        found.peek().is_none() || found.any(|(cause, _)| suspected.contains(&cause))
+    }
+
     /// Whether the subject did not survive. While nothing fails, any harm counts but disorder: not every key needs order.
     pub(crate) fn is_red(&self, kind: Kind) -> bool {
         let is_red = |harm: &Harm| *harm >= Harm::MissedBound || (kind == Kind::NoFailure && *harm != Harm::Disorder);
         self.harms.iter().any(is_red) || (kind == Kind::SurvivorLoad && self.saturated.is_some())
-    }
-}
-
-impl Subject {
-    pub(crate) fn name(&self) -> &str {
-        match self {
-            Subject::Topic(name) | Subject::Group(name) => name,
-            Subject::Cluster => "the cluster",
-        }
     }
 }
 

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::requirements::{self, Requirement, Requirements};
-use sim_engine::runner::outcome::idle_limits;
+use reports::requirements::{self, Requirement, Requirements, Status};
+use sim_engine::runner::outcome::Limit;
 use sim_engine::sweep::identity;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::toml_file::error::ScenarioError;
@@ -76,13 +76,13 @@ impl Drill {
             sample,
         };
         for (number, omission) in (1..).zip(&scenario.described.not_checked) {
-            let requirement = Requirement::new(requirements::Kind::Failure, format!("beyond the import ({number})"));
+            let requirement = Requirement::open(requirements::Kind::Failure, format!("beyond the import ({number})"));
             requirements.set(requirement.unknown(format!(
                 "{omission}; once you have checked it, remove it from `described.not_checked`"
             )));
         }
         let mut leave_out = |name: &str, reason: &str| {
-            requirements.set(Requirement::new(requirements::Kind::Failure, name).unknown(reason));
+            requirements.set(Requirement::open(requirements::Kind::Failure, name).unknown(reason));
         };
         if coordinators::has_weak_share_state(scenario) {
             let reason = "a partition of it has no replica to spare, and no share group tried that one; give it three \
@@ -118,12 +118,11 @@ impl Drill {
             attempts.push(Attempt::first(row.base, row, &row.name, trials)?);
         }
         let mut treatments = Vec::new();
-        let limits = idle_limits(&bases.sample, "no single failure was tried with it");
+        let limits = Limit::all(&bases.sample);
         for ((mut row, judged), planned) in judged(Purpose::Failures, &attempts, trials).into_iter().zip(&planned) {
-            // A case also has the drill's own criteria, which its row shows.
-            for requirement in judged.iter().filter(|one| limits.get(one.kind, &one.name).is_some()) {
-                if !row.kind.is_severe() {
-                    requirements.add(requirement.clone());
+            for result in limits.iter().filter_map(|limit| limit.result(&judged)) {
+                if !row.kind.is_severe() && (row.load == Load::Full || result.status == Status::Missed) {
+                    requirements.add(result.clone());
                 }
             }
             row.number = planned.number;
@@ -132,9 +131,9 @@ impl Drill {
             }
             treatments.push(Treatment::new(planned.base, &planned.failure, row));
         }
-        for limit in limits.iter() {
-            if requirements.get(limit.kind, &limit.name).is_none() {
-                requirements.set(limit.clone());
+        for limit in &limits {
+            if limit.result(&requirements).is_none() {
+                requirements.set(limit.open().idle("no single failure was tried with it"));
             }
         }
         if !options.no_cures {
@@ -160,6 +159,7 @@ impl Drill {
             planned_rows,
             shard,
             kinds: known_kinds.map(str::to_owned).collect(),
+            clients: classes::clients(&bases.whole),
             assumed: bases.sample.assumed.clone(),
             assumed_clients: assumed::clients(&bases.whole),
             risks: risks::of(scenario),

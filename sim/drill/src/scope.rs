@@ -64,7 +64,7 @@ impl<'a> Flows<'a> {
         match subject {
             Subject::Topic(topic) => self.add_topic(topic, &mut found),
             Subject::Group(group) => self.add_group(group, &mut found),
-            Subject::Cluster => {
+            _ => {
                 for topic in self.producers.keys() {
                     self.add_topic(topic, &mut found);
                 }

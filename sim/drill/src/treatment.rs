@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim_scenario::scenario::Scenario;
 
-use crate::baseline;
-use crate::causes::Inquiry;
+use crate::causes::CauseSearch;
 use crate::cure::{Cure, applied};
 use crate::failure::Failure;
 use crate::kind::Kind;
@@ -71,20 +70,20 @@ impl<'a> Treatment<'a> {
         for cell in &row.cells {
             let mut search = Search::default();
             if cell.harm().is_some() {
-                let inquiry = Inquiry {
+                let causes = CauseSearch {
                     scenario: base,
                     failure,
                     row: &row,
                     cell,
                 };
-                let cures = inquiry.causes().into_iter().map(|cure| prerequisites.complete(cure));
+                let cures = causes.find().into_iter().map(|cure| prerequisites.complete(cure));
                 search.add(cures.collect(), failure.kind, cell);
             }
             searches.push(search);
         }
         for (cell, search) in row.cells.iter_mut().zip(&searches) {
             cell.causes = Vec::from_iter(by_setting(&search.cures).into_iter().map(|(cure, _)| cure.cause));
-            cell.suspects = baseline::suspects(&search.cures);
+            cell.set_weaknesses(&search.cures);
         }
         Treatment {
             base,
@@ -169,19 +168,14 @@ impl<'a> Treatment<'a> {
         self.reruns.push(rerun.folder.clone());
         let kind = self.failure.kind;
         let after = BTreeMap::from_iter(rerun.cells.iter().map(|cell| (&cell.subject, cell)));
-        let inquire = |cell| {
-            let inquiry = Inquiry {
+        let cures_for = |cell| {
+            let causes = CauseSearch {
                 scenario: &batch.cured,
                 failure: &self.failure,
                 row: rerun,
                 cell,
             };
-            Vec::from_iter(
-                inquiry
-                    .causes()
-                    .into_iter()
-                    .map(|cure| self.prerequisites.complete(cure)),
-            )
+            Vec::from_iter(causes.find().into_iter().map(|cure| self.prerequisites.complete(cure)))
         };
         let flows = Flows::of(self.base);
         let mut casualties = Vec::new();
@@ -231,10 +225,10 @@ impl<'a> Treatment<'a> {
                 });
             }
             if !is_cured {
-                search.add(inquire(cell), kind, cell);
+                search.add(cures_for(cell), kind, cell);
             }
             for casualty in harmed {
-                let mut cures = inquire(casualty);
+                let mut cures = cures_for(casualty);
                 cures.retain(Cure::has_edit);
                 for cure in &mut cures {
                     cure.cause.of = Some(casualty.subject.clone());

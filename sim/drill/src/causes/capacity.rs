@@ -1,10 +1,10 @@
 //! Causes in how much the brokers can do, and how fast.
 
-use super::Inquiry;
+use super::CauseSearch;
 use crate::cure::Cure;
 use crate::kind::Kind;
 
-impl Inquiry<'_> {
+impl CauseSearch<'_> {
     /// The causes in the brokers' speed, if they come before all others.
     pub(super) fn speed_causes(self) -> Option<Vec<Cure>> {
         if self.failure.kind == Kind::SlowBroker {
@@ -23,6 +23,9 @@ impl Inquiry<'_> {
         };
         let brokers = self.scenario.cluster.brokers;
         let wanted = brokers + brokers.div_ceil(2);
-        Some(vec![self.more_brokers(Cure::cause("brokers", text), wanted)])
+        Some(vec![self.more_brokers(
+            Cure::cause("brokers", text).graded_by_lack(brokers.into()),
+            wanted,
+        )])
     }
 }

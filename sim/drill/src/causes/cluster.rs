@@ -4,7 +4,7 @@ use broker_core::config::BrokerConfig;
 use reports::numbers::counted;
 use sim_scenario::scenario::Cluster;
 
-use super::{Inquiry, timeout_cause};
+use super::{CauseSearch, timeout_cause};
 use crate::cure::{Cure, Step};
 use crate::kind::Kind;
 use crate::layout::{Domain, Replicated, has_quorum};
@@ -14,7 +14,7 @@ use crate::results::Harm;
 
 const ZONE_TRAFFIC: &str = "traffic between zones";
 
-impl Inquiry<'_> {
+impl CauseSearch<'_> {
     /// Why the cluster did not fail over for a client of these partitions, or did so slowly.
     pub(super) fn failover_causes(self, needed: &[Replicated<'_>]) -> Vec<Cure> {
         let brokers = self.scenario.cluster.brokers;
@@ -70,11 +70,9 @@ impl Inquiry<'_> {
             return None;
         }
         if !has_quorum(cluster, 1) {
-            let voters = counted(
-                u64::from(cluster.dedicated_controllers + cluster.combined_controllers),
-                "voter",
-            );
-            let cause = Cure::cause("controllers", format!("the metadata quorum has only {voters}"));
+            let voters = u64::from(cluster.dedicated_controllers + cluster.combined_controllers);
+            let text = format!("the metadata quorum has only {}", counted(voters, "voter"));
+            let cause = Cure::cause("controllers", text).graded_by_lack(voters);
             return Some(cause.by("three controllers", |scenario| {
                 if scenario.cluster.dedicated_controllers > 0 {
                     scenario.cluster.dedicated_controllers = 3;
@@ -149,7 +147,11 @@ impl Inquiry<'_> {
         let brokers = self.scenario.cluster.brokers;
         if brokers < 3 {
             let cause = Cure::cause("brokers", format!("only {}", counted(brokers.into(), "broker")));
-            cures.push(cause.with(brokers_text(3), [add_brokers(3)]));
+            cures.push(
+                cause
+                    .graded_by_lack(brokers.into())
+                    .with(brokers_text(3), [add_brokers(3)]),
+            );
         }
         cures
     }

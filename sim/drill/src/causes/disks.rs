@@ -3,7 +3,7 @@
 use reports::numbers::{size, time};
 use sim_scenario::scenario::Scenario;
 
-use super::Inquiry;
+use super::CauseSearch;
 use crate::cure::Cure;
 use crate::disks::{Disk, Forecast, Logs, NEARLY_FULL};
 use crate::kind::Kind;
@@ -11,7 +11,7 @@ use crate::layout::{is_ephemeral, is_only_on_ephemeral};
 use crate::prerequisites::{PERSISTENT, PERSISTENT_PRICE, persistent_volumes, volumes_for};
 use crate::results::{Harm, Subject};
 
-impl Inquiry<'_> {
+impl CauseSearch<'_> {
     /// The causes in disks, if they come before all others. Other cures assume that a disk survives, and has room.
     pub(super) fn disk_causes(self) -> Option<Vec<Cure>> {
         let scenario = self.scenario;

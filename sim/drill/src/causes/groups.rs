@@ -1,10 +1,11 @@
 //! Causes in a group's members, their programs and their topics.
 
 use broker_core::config::{AutoOffsetReset, Limit, TopicConfig};
+use reports::account::{Cause, Count};
 use reports::numbers::counted;
 use sim_scenario::scenario::{CommitMode, KeyStrategy, Keys, Topic, WorkerGroup, WorkerProgram};
 
-use super::Inquiry;
+use super::CauseSearch;
 use crate::clients::{Reconfiguration, keyed_producers, stated};
 use crate::cure::{Cure, Step};
 use crate::kind::Kind;
@@ -14,7 +15,12 @@ use crate::operation::Operation;
 use crate::results::{Cell, Harm, Load, Subject};
 use crate::timing::has_short_retention;
 
-impl Inquiry<'_> {
+/// A missed limit on a count only repeats a harm.
+fn has_harm_besides(cell: &Cell, known: Harm) -> bool {
+    cell.has_missed_time() || cell.harms.iter().any(|harm| ![known, Harm::MissedBound].contains(harm))
+}
+
+impl CauseSearch<'_> {
     pub(super) fn group_causes(self, name: &str) -> Vec<Cure> {
         let scenario = self.scenario;
         let members = Vec::from_iter(scenario.workers.iter().filter(|workers| workers.group == name));
@@ -40,10 +46,11 @@ impl Inquiry<'_> {
         );
 
         let mut cures = self.failover_causes(&needed);
-        // Disorder in a topic neither stalls a group nor makes it skip.
+        // Disorder in a topic neither stalls a group nor makes it skip, but can make it miss a limit on a count.
+        let has_missed_count = self.cell.has(Harm::MissedBound) && !self.cell.has_missed_time();
         let is_input = |cell: &Cell| {
             matches!(&cell.subject, Subject::Topic(topic) if topics.contains(&topic.as_str()))
-                && cell.harms.iter().any(|harm| *harm != Harm::Disorder)
+                && (has_missed_count || has_harm_besides(cell, Harm::Disorder))
         };
         if cures.is_empty() || self.cell.has(Harm::Loss) {
             cures.extend(self.causes_of(is_input));
@@ -65,7 +72,7 @@ impl Inquiry<'_> {
             if self.cell.has(Harm::Loss) || workers.commit == CommitMode::None {
                 cures.extend(self.skip_cause(workers));
             }
-            if self.cell.harms.iter().any(|harm| *harm != Harm::Loss) {
+            if has_harm_besides(self.cell, Harm::Loss) {
                 cures.extend(
                     self.member_timeout_cause(workers)
                         .or_else(|| self.capacity_cause(workers)),
@@ -105,7 +112,10 @@ impl Inquiry<'_> {
 
     fn skip_cause(self, workers: &WorkerGroup) -> Option<Cure> {
         let name = &workers.name;
-        if let Some(cure) = self.commit_cause(workers) {
+        let may_blame = |causes: &[Cause]| self.cell.may_blame(Count::Skipped, causes);
+        if (workers.commit == CommitMode::None || may_blame(&[Cause::EarlyCommit, Cause::BackgroundCommit]))
+            && let Some(cure) = self.commit_cause(workers)
+        {
             return Some(cure);
         }
         let gives_up = matches!(
@@ -116,7 +126,7 @@ impl Inquiry<'_> {
                     ..
                 }
         );
-        if gives_up && workers.failure + workers.poison > 0.0 {
+        if gives_up && workers.failure + workers.poison > 0.0 && may_blame(&[Cause::GaveUp]) {
             return Some(Cure::cause("dead_letter_topic", "records that fail are dropped"));
         }
         for topic in self
@@ -125,8 +135,10 @@ impl Inquiry<'_> {
             .iter()
             .filter(|topic| workers.topics.contains(&topic.name))
         {
-            if has_short_retention(topic) {
+            if has_short_retention(topic) && may_blame(&[Cause::Retention]) {
+                let kept = topic.config.retention_bytes.get().or(topic.config.retention_ms.get());
                 let cause = Cure::cause("retention", "retention deletes records before they are read");
+                let cause = cause.graded_by_lack(kept.unwrap_or(u64::MAX));
                 let kafka = |limit: Limit| limit.get().map_or("-1".to_owned(), |limit| limit.to_string());
                 let default = TopicConfig::default().retention_ms;
                 let mut values = Vec::new();
@@ -171,7 +183,12 @@ impl Inquiry<'_> {
                 setting,
                 format!("each record waits for its output, which lingers for {text}"),
             );
-            return Some(cause.by_producers(&name, change).price("smaller batches"));
+            return Some(
+                cause
+                    .graded(workers.producer.linger_ms)
+                    .by_producers(&name, change)
+                    .price("smaller batches"),
+            );
         }
         if rate * workers.processing.as_secs_f64() <= BUSY && workers.service.is_none() {
             return self.quota_cause();
@@ -187,7 +204,7 @@ impl Inquiry<'_> {
             && let Some(change) = Reconfiguration::of(config, move |config| config.max_poll_records = records)
         {
             let cause = Cure::cause(setting, format!("a full poll takes longer than {interval}"));
-            return Some(cause.by_consumers(&name, change));
+            return Some(cause.graded(config.max_poll_records.into()).by_consumers(&name, change));
         }
         let partitions = most_partitions(self.scenario, &workers.topics);
         if self.failure.kind == Kind::HotKey
@@ -207,7 +224,8 @@ impl Inquiry<'_> {
         let cause = Cure::cause(
             "members",
             format!("too little headroom with {}", counted(workers.count.into(), "member")),
-        );
+        )
+        .graded_by_lack(workers.count.into());
         let topics = self.topics_named(&workers.topics);
         let is_compacted = topics.iter().any(|topic| topic.config.cleanup_policy.compacts());
         if is_compacted && workers.count >= partitions {

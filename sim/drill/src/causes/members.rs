@@ -4,7 +4,7 @@ use broker_core::config::{Behaviour, BrokerConfig, ConsumerConfig, GroupProtocol
 use sim_scenario::scenario::{CommitMode, WorkerGroup};
 use sim_scenario::toml_file::libraries::title;
 
-use super::{Inquiry, timeout_cause};
+use super::{CauseSearch, timeout_cause};
 use crate::clients::{Reconfiguration, commits_record_in_progress, never_leaves, stated};
 use crate::cure::{Cure, Step};
 use crate::kind::Kind;
@@ -13,7 +13,7 @@ use crate::results::Harm;
 
 const REPEATS: &str = "a crash repeats records";
 
-impl Inquiry<'_> {
+impl CauseSearch<'_> {
     pub(super) fn commit_cause(self, workers: &WorkerGroup) -> Option<Cure> {
         let has_failed =
             matches!(self.failure.kind, Kind::ConsumerCrash | Kind::ConsumerHang) || self.failure.domain.has(workers);

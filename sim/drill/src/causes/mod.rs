@@ -1,4 +1,5 @@
-//! The settings that explain a cell's harms. They are hypotheses: only a rerun shows whether a cure works.
+//! The settings that explain a cell's harms, starting from the causes that its counts have found. They are hypotheses:
+//! only a rerun shows whether a cure works.
 
 mod capacity;
 mod cluster;
@@ -17,23 +18,23 @@ use crate::results::{Cell, Harm, Row, Subject};
 
 /// A harmed cell, in the scenario and the trial that gave it.
 #[derive(Clone, Copy)]
-pub(crate) struct Inquiry<'a> {
+pub(crate) struct CauseSearch<'a> {
     pub scenario: &'a Scenario,
     pub failure: &'a Failure,
     pub row: &'a Row,
     pub cell: &'a Cell,
 }
 
-impl Inquiry<'_> {
-    pub fn causes(self) -> Vec<Cure> {
+impl CauseSearch<'_> {
+    pub fn find(self) -> Vec<Cure> {
         if let Some(cures) = self.disk_causes().or_else(|| self.speed_causes()) {
             return cures;
         }
         match &self.cell.subject {
             Subject::Topic(name) => self.topic_causes(name),
             Subject::Group(name) => self.group_causes(name),
-            // A forbidden anomaly has the causes of the cells that show it.
-            Subject::Cluster => self.causes_of(|cell| cell.subject != Subject::Cluster),
+            // A forbidden check has the causes of the cells that show its harm.
+            _ => self.causes_of(|cell| cell.subject != Subject::Cluster),
         }
     }
 
@@ -44,22 +45,16 @@ impl Inquiry<'_> {
             .cells
             .iter()
             .filter(|cell| cell.harm().is_some() && is_meant(cell));
-        cells.flat_map(|cell| Inquiry { cell, ..self }.causes()).collect()
+        cells.flat_map(|cell| CauseSearch { cell, ..self }.find()).collect()
     }
 
     fn has_waited(self) -> bool {
-        [Harm::Outage, Harm::SlowFailover, Harm::MissedBound]
-            .into_iter()
-            .any(|harm| self.cell.has(harm))
+        self.cell.has(Harm::Outage) || self.cell.has(Harm::SlowFailover) || self.cell.has_missed_time()
     }
 
     /// A shorter value for a timeout: its default if it is longer, or else `short` if a bound of the file asks for it.
     fn shorter(self, value: u64, default: u64, short: u64) -> Option<u64> {
-        let shorter = if self.cell.has(Harm::MissedBound) {
-            short
-        } else {
-            default
-        };
+        let shorter = if self.cell.has_missed_time() { short } else { default };
         (value > shorter && self.has_waited()).then_some(shorter)
     }
 

@@ -1,9 +1,10 @@
 //! Causes in the settings of a topic's producers.
 
 use broker_core::config::{AcksSetting, Behaviour, Library, Limit, Partitioner, ProducerConfig};
+use reports::account::{Cause, Count};
 use sim_scenario::toml_file::libraries::title;
 
-use super::Inquiry;
+use super::CauseSearch;
 use crate::clients::{self, Reconfiguration, has_idempotence, stated};
 use crate::cure::Cure;
 use crate::kind::Kind;
@@ -20,7 +21,7 @@ pub(super) struct Writer<'a> {
     pub config: &'a ProducerConfig,
 }
 
-impl Inquiry<'_> {
+impl CauseSearch<'_> {
     /// Why the records of one key reach several partitions.
     pub(super) fn key_causes(self, topic: &str) -> Vec<Cure> {
         if self.failure.kind != Kind::NoFailure || !self.cell.has(Harm::Disorder) {
@@ -51,7 +52,9 @@ impl Inquiry<'_> {
         let Writer { name, config } = writer;
         // Without a failure nothing is retried.
         let has_disorder = self.cell.has(Harm::Disorder) && self.failure.kind != Kind::NoFailure;
-        if config.acks != AcksSetting::All && (self.cell.has(Harm::Loss) || has_disorder) {
+        let is_lost_by_acks =
+            self.cell.has(Harm::Loss) && self.cell.may_blame(Count::Lost, &[Cause::AcksZero, Cause::AcksOne]);
+        if config.acks != AcksSetting::All && (is_lost_by_acks || has_disorder) {
             let (setting, text) = stated(config, "acks")?;
             let acks_alone = || Reconfiguration::of(config, |config| config.acks = AcksSetting::All);
             let mut change = idempotence(config).or_else(acks_alone)?;
@@ -134,7 +137,9 @@ impl Inquiry<'_> {
     /// A queue that cannot hold what is sent during a failover, of a client that does not wait for room.
     fn full_queue_cause(self, Writer { name, config }: Writer<'_>) -> Option<Cure> {
         let failover = Timeouts::of(self.scenario).failover(self.failure.kind);
-        if u128::from(config.max_block_ms) >= failover.as_millis() {
+        if u128::from(config.max_block_ms) >= failover.as_millis()
+            || !self.cell.may_blame(Count::Failed, &[Cause::QueueFull])
+        {
             return None;
         }
         let producers = self.scenario.producers.iter().find(|producers| producers.name == name);
@@ -149,6 +154,7 @@ impl Inquiry<'_> {
         let cause = Cure::cause(setting, format!("sends fail once the queue is full, at {text}"));
         Some(
             cause
+                .graded_by_lack(config.trial_queue_records.get()?)
                 .by_producers(name, change)
                 .price("memory, and more records that a crash of the producer loses"),
         )
@@ -209,6 +215,7 @@ impl Writer<'_> {
             setting,
             format!("a timeout refreshes no metadata, so sends stay with a silent leader for {text}"),
         );
+        let cause = cause.graded(self.config.metadata_max_age_ms);
         Some(cause.by_producers(self.name, change).price("more Metadata requests"))
     }
 
@@ -224,7 +231,8 @@ impl Writer<'_> {
         }
         let (setting, text) = stated(config, "retries")?;
         let change = Reconfiguration::of(config, move |config| config.retries = config.retries.max(retries))?;
-        let cause = Cure::cause(setting, format!("{text} is used up before the failover ends"));
+        let cause = Cure::cause(setting, format!("{text} is used up before the failover ends"))
+            .graded_by_lack(config.retries.into());
         Some(cause.by_producers(self.name, change).price(LATER_ERRORS))
     }
 
@@ -279,7 +287,8 @@ impl Writer<'_> {
                     && let Some((setting, text)) = stated(self.config, key)
                     && let Some(change) = Reconfiguration::of(self.config, move |config| set(config, default))
                 {
-                    let cause = Cure::cause(setting, format!("{text} gives up before the failover"));
+                    let cause = Cure::cause(setting, format!("{text} gives up before the failover"))
+                        .graded_by_lack(get(self.config));
                     return Some(cause.by_producers(self.name, change).price(LATER_ERRORS));
                 }
             }

@@ -3,7 +3,7 @@
 use broker_core::config::Difference;
 use sim_scenario::scenario::Topic;
 
-use super::Inquiry;
+use super::CauseSearch;
 use super::producers::Writer;
 use crate::cure::{Cure, Step};
 use crate::kind::Kind;
@@ -14,7 +14,7 @@ use crate::results::Harm;
 const COMPACTED_KEYS_MOVE: &str =
     "keys move to other partitions, and compaction and tombstones no longer reach their old values";
 
-impl Inquiry<'_> {
+impl CauseSearch<'_> {
     pub(super) fn topic_causes(self, name: &str) -> Vec<Cure> {
         let scenario = self.scenario;
         let Some(topic) = scenario.topics.iter().find(|topic| topic.name == name) else {
@@ -41,8 +41,11 @@ impl Inquiry<'_> {
             cures.extend(self.durability_causes(topic));
         }
         for writer in &writers {
-            cures.extend(self.delivery_cause(*writer));
-            cures.extend(self.timeout_causes(*writer));
+            let own = self
+                .delivery_cause(*writer)
+                .into_iter()
+                .chain(self.timeout_causes(*writer));
+            cures.extend(own.map(|cure| cure.owned_by(writer.name)));
         }
         for mut cure in self.key_causes(name) {
             if topic.config.cleanup_policy.compacts() {
@@ -146,8 +149,11 @@ impl Inquiry<'_> {
                 scenario.quotas[index] = raised.clone()
             }));
         }
+        let cause = Cure::cause("quotas", "the quotas leave no headroom").graded_by_lack(highest?);
         let highest = reports::numbers::size(highest?);
-        let change = format!("raise all quotas in proportion, the highest to {highest}/s");
-        Some(Cure::cause("quotas", "the quotas leave no headroom").with(change, steps))
+        Some(cause.with(
+            format!("raise all quotas in proportion, the highest to {highest}/s"),
+            steps,
+        ))
     }
 }

@@ -17,8 +17,8 @@ use crate::results::Results;
 use crate::{runbook, stored};
 
 pub use ci::{annotations, junit};
-pub use text::{markdown, terminal};
-pub use words::caveats;
+pub use text::{markdown, replay, terminal};
+pub use words::{caveats, statement};
 
 /// Writes `drill.json`, `drill.md`, `index.html` and the runbook.
 pub fn save(results: &Results, folder: &Path) -> io::Result<()> {

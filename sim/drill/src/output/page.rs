@@ -175,7 +175,7 @@ fn noun(subject: &Subject) -> &'static str {
     match subject {
         Subject::Topic(_) => "topic",
         Subject::Group(_) => "group",
-        Subject::Cluster => "",
+        _ => "",
     }
 }
 

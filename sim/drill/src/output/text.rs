@@ -12,8 +12,8 @@ const COLUMNS: usize = 120;
 /// The most lines of single failures, and the most weaknesses, that a terminal gets by default.
 const SHOWN: usize = 16;
 
-/// `folder` has the drill's trials.
-pub fn terminal(results: &Results, folder: Option<&Path>, is_verbose: bool) -> String {
+/// All but the last line.
+pub fn terminal(results: &Results, is_verbose: bool) -> String {
     let shown = if is_verbose { usize::MAX } else { SHOWN };
     let all = weaknesses(results);
     // One table aligns both parts.
@@ -44,18 +44,15 @@ pub fn terminal(results: &Results, folder: Option<&Path>, is_verbose: bool) -> S
     for (label, remark) in words::remarks(results) {
         lines.extend(wrapped(&format!("{label}: {remark}")));
     }
-    lines.push(String::new());
-    lines.push(escape::terminal(&words::headline(results)));
-    if let (true, Some(folder), Some((row, _))) = (
-        results.has_failed(),
-        folder,
-        ranked(results)
-            .iter()
-            .find(|(row, cell)| row.has_trial() && results.is_failing(row, cell)),
-    ) {
-        lines.push(escape::terminal(&words::replay(results, row, folder)));
-    }
     lines.join("\n")
+}
+
+/// The command that replays the worst failure, whose trial is in `folder`.
+#[must_use]
+pub fn replay(results: &Results, folder: &Path) -> Option<String> {
+    let mut ranked = ranked(results).into_iter();
+    let (row, _) = ranked.find(|(row, cell)| row.has_trial() && results.is_failing(row, cell))?;
+    Some(escape::terminal(&words::replay(results, row, folder)))
 }
 
 fn wrapped(text: &str) -> Vec<String> {

@@ -15,6 +15,13 @@ pub(super) const SEVERE: &str = "Double failures and worse, which do not fail a 
 
 /// `failed: audit, payments did not survive every single failure`
 pub(super) fn headline(results: &Results) -> String {
+    let [risks, assumes] = [risks(results), assumes(results)].map(|text| text.map(|text| format!("; {text}")));
+    statement(results) + &results.listing().caveat() + &risks.unwrap_or_default() + &assumes.unwrap_or_default()
+}
+
+/// What the drill showed: `passed: no loss and no lasting outage in 5 single failures`
+#[must_use]
+pub fn statement(results: &Results) -> String {
     let mut failing = BTreeSet::new();
     let mut harmed = BTreeSet::new();
     for (row, cell) in results.cells().filter(|(row, _)| !row.kind.is_severe()) {
@@ -37,7 +44,7 @@ pub(super) fn headline(results: &Results) -> String {
         .filter(|(row, cell)| row.kind == Kind::PresentState && results.is_failing(row, cell));
     let mut stopped = Vec::from_iter(state.map(|(_, cell)| &cell.subject));
     stopped.retain(|subject| **subject != Subject::Cluster);
-    let verdict = match (results.has_baseline, failing.is_empty()) {
+    match (results.has_baseline, failing.is_empty()) {
         _ if !stopped.is_empty() => format!("failed: the cluster is failing already, in {}", names(stopped, 50)),
         (true, false) => format!("failed: worse than the baseline for {}", names(failing, 60)),
         (false, false) => format!("failed: {} did not survive every single failure", names(failing, 50)),
@@ -45,9 +52,7 @@ pub(super) fn headline(results: &Results) -> String {
         (true, true) => format!("passed: no worse than the baseline in {single}"),
         (false, true) if harmed.is_empty() => format!("passed: no loss and no lasting outage in {single}"),
         (false, true) => format!("passed in {single}, with lesser weaknesses in {}", names(harmed, 50)),
-    };
-    let [risks, assumes] = [risks(results), assumes(results)].map(|text| text.map(|text| format!("; {text}")));
-    verdict + &results.listing().caveat() + &risks.unwrap_or_default() + &assumes.unwrap_or_default()
+    }
 }
 
 fn risks(results: &Results) -> Option<String> {
@@ -101,7 +106,12 @@ pub(super) fn assumed_clients(results: &Results) -> Option<String> {
 /// The requirements that were not checked, and that no row shows as inconclusive.
 pub(super) fn without_row(results: &Results) -> impl Iterator<Item = &Requirement> {
     let not_checked = results.requirements.not_checked();
-    not_checked.filter(|one| results.rows.iter().all(|row| row.title() != one.name))
+    not_checked.filter(|one| {
+        results
+            .rows
+            .iter()
+            .all(|row| row.title() != one.name || row.inconclusive.is_none())
+    })
 }
 
 /// What the reader must know to trust the result, each with its label.

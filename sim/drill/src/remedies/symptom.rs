@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reports::account::Count;
 use reports::record::Measured;
 use reports::requirements::{Kind, Requirement, Status};
-use sim_engine::runner::outcome::Signature;
+use sim_engine::runner::outcome::{Limit, Limited};
 use sim_engine::runner::{Outcome, Verdict};
 use sim_history::verdict::Check;
 use sim_scenario::scenario::measures::{Quantity, Whose};
@@ -21,42 +21,11 @@ const NOTABLE_GROWTH: f64 = 1.25;
 /// Nor is an outage that grows by fewer seconds than this.
 const NOTABLE_OUTAGE: f64 = 3.0;
 
-/// A signature names only the first failure of a trial, so a rerun with another signature may still have this one.
-pub(super) enum Symptom {
-    /// The check found more than this.
-    Check(Check, u64),
-    /// More records than this were counted.
-    Count(Count, u64),
-    /// The scenario's measure of this index was missed.
-    Measure(usize),
-}
+/// The limit that a trial exceeded. A signature names only the first failure of a trial, so a rerun with another
+/// signature may still exceed this one.
+pub(super) struct Symptom(pub Limit);
 
 impl Symptom {
-    /// `None` if the trial had no verdict, or too little of something.
-    pub fn of(scenario: &Scenario, outcome: &Outcome) -> Option<Symptom> {
-        Some(match outcome.judgement.cause.as_ref()? {
-            Signature::Finding(check, _) => Symptom::Check(*check, 0),
-            Signature::AtMost(check) => Symptom::Check(*check, *scenario.at_most.get(check)?),
-            Signature::Count(Kind::Forbid | Kind::Expect, count) => Symptom::Count(*count, 0),
-            Signature::Count(Kind::AtMost, count) => Symptom::Count(*count, *scenario.counts_at_most.get(count)?),
-            Signature::Measure(what) => {
-                let is_missed = |measured: &Measured| measured.what == *what && measured.is_met == Some(false);
-                Symptom::Measure(outcome.measures.iter().position(is_missed)?)
-            }
-            _ => return None,
-        })
-    }
-
-    /// A trial without a verdict does not show that it is gone.
-    pub fn is_shown_by(&self, outcome: &Outcome) -> bool {
-        let is_present = match *self {
-            Symptom::Check(check, most) => outcome.findings.found(check) > most,
-            Symptom::Count(count, most) => outcome.details.account.sum(count).records > most,
-            Symptom::Measure(index) => outcome.measures.get(index).and_then(|measured| measured.is_met) != Some(true),
-        };
-        is_present || matches!(outcome.verdict, Verdict::Inconclusive { .. })
-    }
-
     /// The topics and groups that have the symptom, and those whose harms may have led to it.
     pub fn cells(&self, scenario: &Scenario, outcome: &Outcome) -> Vec<Cell> {
         let mut harms: BTreeMap<Subject, BTreeSet<Harm>> = BTreeMap::new();
@@ -76,8 +45,8 @@ impl Symptom {
                 }
             }
         }
-        match *self {
-            Symptom::Measure(index) => {
+        match self.0.on {
+            Limited::Measure(index) => {
                 let measure = &scenario.measures[index];
                 let harm = match measure.quantity {
                     Quantity::Failed | Quantity::Unknown | Quantity::ProduceErrors => Harm::FailedSends,
@@ -87,13 +56,11 @@ impl Symptom {
                     add(subject, &[harm, Harm::MissedBound]);
                 }
             }
-            Symptom::Check(Check::KeyMoved, _) => {
-                topics(scenario, None).for_each(|topic| add(topic, &[Harm::Disorder]))
-            }
-            Symptom::Check(Check::Overload | Check::SlowPoll, _) => {
+            Limited::Check(Check::KeyMoved) => topics(scenario, None).for_each(|topic| add(topic, &[Harm::Disorder])),
+            Limited::Check(Check::Overload | Check::SlowPoll) => {
                 groups(scenario, None).for_each(|group| add(group, &[Harm::FallsBehind]));
             }
-            Symptom::Check(Check::UnavailablePartition | Check::IdleGroup | Check::FailedSends, _) => {
+            Limited::Check(Check::UnavailablePartition | Check::IdleGroup | Check::FailedSends) => {
                 for subject in topics(scenario, None).chain(groups(scenario, None)) {
                     add(subject, &[Harm::Outage]);
                 }
@@ -115,6 +82,7 @@ impl Symptom {
             cells.push(Cell {
                 saturated: saturated.filter(|_| has_waited).map(str::to_owned),
                 harms,
+                counted_causes: outcome.details.account.causes_of(&subject),
                 ..Cell::new(subject)
             });
         }
@@ -123,12 +91,12 @@ impl Symptom {
 
     /// The counts that show it or lead to it.
     fn counts(&self) -> &'static [Count] {
-        let count = match self {
-            Symptom::Count(count, _) => Some(count),
-            Symptom::Check(check, _) => Count::ANOMALIES
+        let count = match &self.0.on {
+            Limited::Count(count) => Some(count),
+            Limited::Check(check) => Count::ANOMALIES
                 .iter()
                 .find(|count| count.checks().contains(&check.id())),
-            Symptom::Measure(_) => None,
+            _ => None,
         };
         match count {
             Some(Count::Lost) => &[Count::Lost],
@@ -155,16 +123,17 @@ impl Symptom {
             let total = |outcome: &Outcome| Some(outcome.details.account.total(count)? as f64);
             figure(count.name(), "records", &total)
         };
-        let mut figures = vec![match *self {
-            Symptom::Check(check, _) => {
+        let mut figures = vec![match self.0.on {
+            Limited::Check(check) => {
                 let found = |outcome: &Outcome| Some(outcome.findings.found(check) as f64);
                 figure(check.name(), check.unit().name(), &found)
             }
-            Symptom::Count(count, _) => of_count(count),
-            Symptom::Measure(index) => {
+            Limited::Count(count) => of_count(count),
+            Limited::Measure(index) => {
                 let Measured { what, unit, .. } = &before.measures[index];
                 figure(what, unit, &|outcome| outcome.measures.get(index)?.value)
             }
+            _ => return Vec::new(),
         }];
         let has_grown = |figure: &Figure, least: f64| {
             let (before, after) = (figure.before.unwrap_or(0.0), figure.after.unwrap_or(0.0));
@@ -172,7 +141,7 @@ impl Symptom {
         };
         for count in Count::ANOMALIES
             .iter()
-            .filter(|count| !matches!(self, Symptom::Count(own, _) if own == *count))
+            .filter(|count| self.0.on != Limited::Count(**count))
         {
             figures.extend(Some(of_count(*count)).filter(|figure| has_grown(figure, 1.0)));
         }

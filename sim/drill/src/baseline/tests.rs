@@ -1,0 +1,197 @@
+use super::*;
+use crate::testing::row;
+
+fn drill(kind: Kind, harms: &[Harm], cures: &[Cure]) -> Results {
+    let mut row = row(kind, &[("orders", harms)]);
+    row.cells[0].causes = cures.iter().map(|cure| cure.cause.clone()).collect();
+    row.cells[0].set_weaknesses(cures);
+    Results {
+        rows: vec![row],
+        ..Results::default()
+    }
+}
+
+fn crash(harms: &[Harm], cures: &[Cure]) -> Results {
+    drill(Kind::BrokerCrash, harms, cures)
+}
+
+fn timeout(value: u64) -> Cure {
+    let text = format!("the failover waits for session.timeout.ms={value}");
+    Cure::cause("session.timeout.ms", text).graded(value)
+}
+
+fn is_worse(mut results: Results, baseline: &Results) -> bool {
+    results.compare(baseline);
+    results.has_failed()
+}
+
+#[test]
+fn a_shorter_timeout_passes_and_a_longer_one_fails_also_against_a_released_file() {
+    let mut baseline = crash(&[Harm::SlowFailover], &[timeout(240)]);
+    for _ in 0..2 {
+        assert!(!is_worse(crash(&[Harm::SlowFailover], &[timeout(120)]), &baseline));
+        assert!(is_worse(crash(&[Harm::SlowFailover], &[timeout(241)]), &baseline));
+        baseline.rows[0].cells[0].suspects.clear();
+        baseline.rows[0].cells[0].weaknesses.clear();
+    }
+}
+
+#[test]
+fn names_and_wording_are_no_part_of_a_weakness() {
+    let baseline = crash(&[Harm::Loss], &[Cure::cause("shop: acks", "acks=1")]);
+    assert!(!is_worse(
+        crash(&[Harm::Loss], &[Cure::cause("web: acks", "weak acks")]),
+        &baseline
+    ));
+    assert!(is_worse(
+        crash(&[Harm::Loss], &[Cure::cause("shop: retries", "acks=1")]),
+        &baseline
+    ));
+}
+
+#[test]
+fn an_internal_topic_is_a_weakness_of_its_own() {
+    let of = |topic: &str| {
+        crash(
+            &[Harm::Outage],
+            &[Cure::cause(&format!("{topic}: replication.factor"), "")],
+        )
+    };
+    assert!(is_worse(of("__consumer_offsets"), &of("orders")));
+}
+
+#[test]
+fn a_lesser_harm_may_replace_a_worse_one_but_not_join_it() {
+    let baseline = crash(&[Harm::Outage], &[timeout(900)]);
+    assert!(!is_worse(crash(&[Harm::SlowFailover], &[timeout(200)]), &baseline));
+    assert!(is_worse(
+        crash(&[Harm::FailedSends, Harm::Outage], &[timeout(900)]),
+        &baseline
+    ));
+    assert!(is_worse(crash(&[Harm::Loss], &[timeout(900)]), &baseline));
+}
+
+#[test]
+fn a_kind_that_the_baseline_did_not_know_fails_nothing() {
+    let mut baseline = crash(&[], &[]);
+    assert!(!is_worse(drill(Kind::DiskFills, &[Harm::Outage], &[]), &baseline));
+    baseline.kinds.push(Kind::DiskFills.name().into());
+    assert!(is_worse(drill(Kind::DiskFills, &[Harm::Outage], &[]), &baseline));
+}
+
+/// A crash that loses records of a topic with these producers, each with the grade of its `acks`: 0 is `all`.
+fn with_producers(producers: &[(&str, u64)]) -> Results {
+    let weak = producers.iter().filter(|(_, grade)| *grade > 0);
+    let cures = weak.map(|(name, grade)| Cure::cause("acks", "").graded(*grade).owned_by(name));
+    let mut results = crash(&[Harm::Loss], &Vec::from_iter(cures));
+    results
+        .clients
+        .extend(producers.iter().map(|(name, _)| (*name).to_owned()));
+    results
+}
+
+/// `pass`, `not checked` or `worse`.
+fn compared(mut results: Results, baseline: &Results) -> &'static str {
+    results.compare(baseline);
+    match (results.has_failed(), results.requirements.not_checked().count()) {
+        (true, _) => "worse",
+        (false, 0) => "pass",
+        (false, _) => "not checked",
+    }
+}
+
+/// As a release before 0.12.0 stored it.
+fn released(mut results: Results) -> Results {
+    results.clients.clear();
+    for cell in &mut results.rows[0].cells {
+        cell.weaknesses.clear();
+    }
+    results
+}
+
+#[test]
+fn a_known_weakness_covers_only_its_own_client() {
+    let baseline = with_producers(&[("backfill", 1), ("checkout", 0)]);
+    for (change, producers, expected) in [
+        ("none", &[("backfill", 1), ("checkout", 0)][..], "pass"),
+        ("a rename", &[("import", 1), ("checkout", 0)], "pass"),
+        ("a second weak one", &[("backfill", 1), ("checkout", 1)], "worse"),
+        (
+            "a new weak one",
+            &[("backfill", 1), ("checkout", 0), ("web", 1)],
+            "worse",
+        ),
+        ("a swap", &[("backfill", 0), ("checkout", 1)], "worse"),
+        ("the weak one is replaced by the other", &[("checkout", 1)], "worse"),
+        (
+            "one name for two",
+            &[("import", 1), ("checkout", 0), ("web", 1)],
+            "worse",
+        ),
+        ("a rename and a worse value", &[("import", 2), ("checkout", 0)], "worse"),
+    ] {
+        assert_eq!(compared(with_producers(producers), &baseline), expected, "{change}");
+    }
+    let baseline = released(baseline);
+    assert_eq!(compared(with_producers(&[("import", 1)]), &baseline), "pass");
+    assert_eq!(
+        compared(with_producers(&[("backfill", 1), ("checkout", 1)]), &baseline),
+        "not checked"
+    );
+}
+
+#[test]
+fn a_setting_that_got_worse_fails_under_any_kind_of_failure() {
+    for kind in [Kind::BrokerCrash, Kind::DoubleLoad] {
+        let with = |value| {
+            let mut results = drill(
+                kind,
+                &[Harm::FailedSends],
+                &[Cure::cause("limit", "").graded_by_lack(value)],
+            );
+            results.clients.insert("shop".to_owned());
+            results
+        };
+        for (value, expected) in [(7_000, "pass"), (9_000, "pass"), (600, "worse")] {
+            assert_eq!(compared(with(value), &with(7_000)), expected, "{kind:?}, {value}");
+        }
+        let ungraded = released(drill(kind, &[Harm::FailedSends], &[Cure::cause("limit", "")]));
+        assert_eq!(compared(with(600), &ungraded), "not checked");
+    }
+}
+
+#[test]
+fn a_known_miss_covers_only_its_own_subject() {
+    let with = |subjects: &[&str]| {
+        let cells = Vec::from_iter(subjects.iter().map(|name| (*name, &[Harm::MissedBound][..])));
+        let mut results = with_producers(&[("shop", 0)]);
+        results.rows = vec![row(Kind::ConsumerCrash, &cells)];
+        for cell in &mut results.rows[0].cells {
+            let (name, evidence) = ("repeated".to_owned(), String::new());
+            cell.missed.push(crate::results::Miss { name, evidence });
+        }
+        results
+    };
+    let baseline = with(&["group billing"]);
+    assert_eq!(compared(with(&["group billing"]), &baseline), "pass");
+    assert_eq!(compared(with(&["group billing", "group audit"]), &baseline), "worse");
+    assert_eq!(compared(with(&["billing"]), &baseline), "worse");
+
+    let mut baseline = released(baseline);
+    baseline.rows[0].cells[0].subject = Subject::Cluster;
+    assert_eq!(compared(with(&["group billing"]), &baseline), "not checked");
+}
+
+#[test]
+fn a_limit_that_has_gone_is_not_checked() {
+    let with = |kind: Option<requirements::Kind>| {
+        let mut results = crash(&[], &[]);
+        if let Some(kind) = kind {
+            results.requirements.set(Requirement::open(kind, "failed").met());
+        }
+        results
+    };
+    let baseline = with(Some(requirements::Kind::Forbid));
+    assert_eq!(compared(with(Some(requirements::Kind::AtMost)), &baseline), "pass");
+    assert_eq!(compared(with(None), &baseline), "not checked");
+}
