@@ -2,7 +2,8 @@
 """baselines.py BINARY FOLDER [FIRST_SEED]: how many worse changes fail their baseline, and how many harmless ones.
 
 FOLDER keeps the runs. Those that it already has are only compared again, which is enough after a change of the
-comparison. Exits with 1 if more than one worse change passes, or more than two harmless ones fail.
+comparison. Exits with 1 if more than one worse change passes, if a hidden one does, or if more than two harmless ones
+fail.
 """
 
 import json
@@ -88,6 +89,43 @@ SCENARIOS = {
 }
 
 
+# Its service is down for longer than any later fault lasts, and its group `archive` is always far behind.
+OVERSHADOWED = """duration = "150s"
+warm_start = true
+services = [{ name = "db", latency = "2ms" }]
+topics = [{ name = "orders", partitions = 2 }, { name = "logs" }]
+producers = [
+  { name = "shop", topic = "orders", rate = 8, keys = { distribution = "uniform", count = 100 } },
+  { name = "agent", topic = "logs", rate = 1, config = { "linger.ms" = 2000 } },
+]
+faults = [
+  { at = "15s", for = "45s", service_down = "db" },
+  { at = "85s", kill = "client billing/1" },
+  { at = "110s", for = "4s", pause = "client search/1" },
+  { at = "110s", for = "30s", pause = "client archive/1" },
+  { at = "50s", for = "3s", pause = "client shop/1" },
+  { at = "125s", for = "3s", stop = "leader of orders/0" },
+]
+[cluster.config]
+"offsets.topic.num.partitions" = 1
+[[workers]]
+name = "billing"
+count = 2
+topics = ["orders"]
+service = "db"
+program = "blocking-retry"
+attempts = 0
+consumer = { "session.timeout.ms" = 6000, "heartbeat.interval.ms" = 1000 }
+[[workers]]
+name = "search"
+topics = ["orders"]
+[[workers]]
+name = "archive"
+topics = ["logs"]
+processing = "600ms"
+"""
+
+
 @dataclass(frozen=True)
 class Change:
     """An edit of a scenario, which is run with `seeds` seeds and compared with the original."""
@@ -154,6 +192,20 @@ WORSE = [
     ),
 ]
 
+SEARCH_FETCHES = 'workers.search.consumer={ "fetch.min.bytes" = 100000, "fetch.max.wait.ms" = 900 }'
+HIDDEN = [
+    Change("overshadowed", 5, "a longer session", f"{LONGER_SESSION}=20000"),
+    Change("overshadowed", 3, "a longer session, other seeds", f"{LONGER_SESSION}=18000", has_other_seeds=True),
+    Change("overshadowed", 5, "a longer pause of a group", replace=('for = "4s"', 'for = "12s"')),
+    Change("overshadowed", 5, "a longer pause of a producer", replace=('"50s", for = "3s"', '"50s", for = "9s"')),
+    Change("overshadowed", 5, "a longer stop", replace=('for = "3s", stop = "leader of orders/0"', 'for = "12s", stop = "all"')),
+    Change("overshadowed", 5, "a slower group", "workers.search.processing=60ms"),
+    Change("overshadowed", 5, "a slower service", "services.db.latency=80ms"),
+    Change("overshadowed", 3, "a longer linger", "producers.shop.config.linger.ms=300"),
+    Change("overshadowed", 3, "larger fetches", SEARCH_FETCHES),
+    Change("overshadowed", 5, "a slower network", "cluster.network.latency_mean=10ms"),
+]
+
 IMPROVEMENTS = [
     Change("crash", 3, "a controlled shutdown", replace=("kill =", "stop =")),
     Change("crash", 10, "faster workers", "workers.billing.processing=2ms"),
@@ -202,7 +254,7 @@ class Bench:
         out = folder / "out"
         if (out / "summary.json").exists():
             return out
-        text = SCENARIOS[change.scenario]
+        text = OVERSHADOWED if change.scenario == "overshadowed" else SCENARIOS[change.scenario]
         if change.replace:
             old, new = change.replace
             if old not in text:
@@ -248,9 +300,11 @@ def main() -> None:
     first_seed = int(sys.argv[3]) if len(sys.argv) == 4 else 0
     bench = Bench(sys.argv[1], Path(sys.argv[2], str(first_seed)), first_seed)
     noticed = bench.count_failures("worse", WORSE)
+    uncovered = bench.count_failures("hidden", HIDDEN)
     false_alarms = bench.count_failures("harmless", harmless())
     print(f"{noticed} of {len(WORSE)} worse changes failed, and {false_alarms} of {len(harmless())} harmless ones")
-    if noticed < len(WORSE) - 1 or false_alarms > 2:
+    print(f"{uncovered} of {len(HIDDEN)} changes behind a larger fault or group failed")
+    if noticed < len(WORSE) - 1 or uncovered < len(HIDDEN) or false_alarms > 2:
         sys.exit(1)
 
 

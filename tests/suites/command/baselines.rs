@@ -57,7 +57,7 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
     dead_worker(place, "a", 6_000);
     place.real("run scenarios --seeds 0..6 --out main").ended(0);
     let unchanged = place.real("run scenarios --seeds 6..12 --baseline main --out same --no-plots");
-    unchanged.ended(0).prints("0 of 6 figures worse");
+    unchanged.ended(0).prints("0 of 8 figures worse");
 
     dead_worker(place, "a", 12_000);
     let worse = place

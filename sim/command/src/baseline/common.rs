@@ -27,35 +27,40 @@ struct Rows<'a> {
     is_same_format: bool,
 }
 
-/// Whether a figure is left out because a run is from an older release, or because this one lacks a count or a whole
-/// topic or group.
-pub(super) fn is_partial(baseline: &SummaryRow, run: &SummaryRow) -> bool {
-    let has_counts = !baseline.details.account.is_empty() || !run.details.account.is_empty();
-    has_counts && Format::of(baseline).min(Format::of(run)) < Format::V0_12
-        || !Rows::new(baseline, run).vanished().is_empty()
-        || Quantity::all(baseline, run)
-            .iter()
-            .any(|quantity| quantity.has_become_unknown(baseline, run))
+/// What two runs of a scenario can be compared by.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub figures: Vec<Common>,
+    /// What is left out.
+    pub notes: Vec<String>,
+    /// Whether something that is left out may have got worse.
+    pub is_partial: bool,
 }
 
-/// Adds a note for each figure that is left out.
-pub(super) fn figures(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64, notes: &mut Vec<String>) -> Vec<Common> {
+pub(super) fn select(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64) -> Selection {
     let rows = Rows::new(baseline, run);
+    let mut notes = Vec::new();
     for (row, side) in rows.sides() {
         if row.details.figures.is_empty() {
             let side = side.name();
             notes.push(format!(
                 "not compared: {side} has no figures; run it again with this version"
             ));
-            return Vec::new();
+            return Selection {
+                notes,
+                ..Selection::default()
+            };
         }
     }
     let (oldest, old_side) = rows.oldest;
     let mut figures = Vec::new();
     let mut lacks_parts = false;
+    let has_counts = !baseline.details.account.is_empty() || !run.details.account.is_empty();
+    let mut is_partial = has_counts && oldest < Format::V0_12;
     for quantity in Quantity::all(baseline, run) {
         match quantity.kind {
             Kind::Records(_) => {}
+            Kind::FaultRecovery(_) | Kind::Delay(_) | Kind::Publish(_) if oldest < Format::V0_12 => continue,
             _ if quantity.part.is_some() && oldest < Format::V0_11 => {
                 lacks_parts = true;
                 continue;
@@ -68,15 +73,24 @@ pub(super) fn figures(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64, n
             Ok(common) => figures.push(common),
             Err(why) => notes.push(format!("{} is not compared: {why}", quantity.name())),
         }
+        is_partial |= quantity.has_become_unknown(baseline, run) || quantity.values(run, Side::Run).is_empty();
     }
-    notes.extend(rows.vanished());
+    let gone = run.details.requirements.gone_since(&baseline.details.requirements);
+    let gone = gone.map(|one| format!("only the baseline has {}", one.title()));
+    let vanished = Vec::from_iter(gone.chain(rows.vanished()));
+    is_partial |= !vanished.is_empty();
+    notes.extend(vanished);
     if lacks_parts {
         notes.push(format!(
             "outage, peak lag and recovery are not compared for each topic and group: {} is from before 0.11.0",
             old_side.name()
         ));
     }
-    figures
+    Selection {
+        figures,
+        notes,
+        is_partial,
+    }
 }
 
 impl<'a> Rows<'a> {

@@ -1,10 +1,12 @@
 //! Matches the scenarios of two runs by name, and judges each figure.
 
+use std::collections::BTreeSet;
+
 use reports::account::Amount;
 use reports::numbers::counted;
 use reports::run::{RunSummary, ScenarioSummary};
 
-use super::common::{self, Common};
+use super::common::{self, Common, Selection};
 use super::difference::Difference;
 use super::quantity::{Kind, Quantity};
 use super::samples::{Edit, MANY_SEEDS, Verdict};
@@ -15,6 +17,10 @@ pub struct Comparison {
     pub(super) rows: Vec<Row>,
     /// What was not compared, and what else the reader must know, with the scenario if it concerns only one.
     pub(super) notes: Vec<(Option<String>, String)>,
+    /// The scenarios of which something was left out.
+    pub(super) partial: BTreeSet<String>,
+    /// Those that only the baseline has.
+    pub(super) removed: Vec<String>,
     /// As a share of the baseline's mean.
     pub(super) tolerance: f64,
 }
@@ -30,9 +36,16 @@ pub(super) struct Row {
 
 impl Comparison {
     pub(super) fn of(baseline: &RunSummary, run: &RunSummary, tolerance: f64) -> Comparison {
+        let names = baseline.scenarios.iter().map(|scenario| scenario.row.scenario.clone());
+        let removed = Vec::from_iter(names.filter(|name| find(run, name).is_none()));
         let mut comparison = Comparison {
             rows: Vec::new(),
-            notes: run_notes(baseline, run).into_iter().map(|note| (None, note)).collect(),
+            partial: BTreeSet::new(),
+            notes: run_notes(baseline, run, &removed)
+                .into_iter()
+                .map(|note| (None, note))
+                .collect(),
+            removed,
             tolerance,
         };
         let mut matched = Vec::new();
@@ -45,8 +58,12 @@ impl Comparison {
                 );
                 continue;
             };
-            let mut notes = Vec::new();
-            let figures = common::figures(&stored.row, &scenario.row, tolerance, &mut notes);
+            let Selection {
+                figures,
+                mut notes,
+                is_partial,
+            } = common::select(&stored.row, &scenario.row, tolerance);
+            comparison.partial.extend(is_partial.then(|| name.clone()));
             if figures.is_empty() && notes.is_empty() {
                 notes.push("not compared: neither run has a figure, since no records were written".to_owned());
             }
@@ -106,7 +123,17 @@ impl Comparison {
                     "some seeds did not recover, so the recovery time is a lower bound",
                 );
             }
-            let (difference, verdict) = figure.samples.judge(edit, is_new, confidence);
+            let (difference, mut verdict) = figure.samples.judge(edit, is_new, confidence);
+            // However few the seeds, a harm that is gone is no worse.
+            if verdict == Verdict::TooFewSeeds && figure.totals.is_some_and(|(_, after)| after == Amount::exact(0)) {
+                verdict = Verdict::Better;
+            }
+            if verdict == Verdict::TooFewSeeds {
+                self.note(
+                    scenario,
+                    &format!("{name} has changed, but the seeds are too few to judge it"),
+                );
+            }
             if let Verdict::Unclear(seed) = verdict {
                 let advice = "which may be chance; run more seeds, and the same in both runs";
                 self.note(
@@ -126,6 +153,13 @@ impl Comparison {
 }
 
 impl Row {
+    /// Whether fewer records came to harm.
+    pub fn is_gain(&self) -> bool {
+        let is_gone = |(before, after): (Amount, Amount)| before.records > 0 && after == Amount::exact(0);
+        self.totals
+            .is_some_and(|totals| self.verdict == Verdict::Better || is_gone(totals))
+    }
+
     pub fn is_judged(&self) -> bool {
         !matches!(self.verdict, Verdict::TooFewSeeds | Verdict::Unclear(_))
     }
@@ -140,7 +174,7 @@ pub(super) fn find<'a>(summary: &'a RunSummary, name: &str) -> Option<&'a Scenar
 }
 
 /// What sets the two runs apart as a whole.
-fn run_notes(baseline: &RunSummary, run: &RunSummary) -> Vec<String> {
+fn run_notes(baseline: &RunSummary, run: &RunSummary, removed: &[String]) -> Vec<String> {
     let mut notes = Vec::new();
     if baseline.build != run.build {
         notes.push(format!(
@@ -149,8 +183,6 @@ fn run_notes(baseline: &RunSummary, run: &RunSummary) -> Vec<String> {
         ));
     }
     // A removed scenario has no row in this run, so the rows of the others carry the note.
-    let names = baseline.scenarios.iter().map(|scenario| scenario.row.scenario.as_str());
-    let removed = Vec::from_iter(names.filter(|name| find(run, name).is_none()));
     if !removed.is_empty() {
         notes.push(format!("{}: removed: only in the baseline", removed.join(", ")));
     }

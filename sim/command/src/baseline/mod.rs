@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use reports::escape::{relative_path, terminal};
+use reports::requirements::{Kind, Requirement};
 use reports::run::{self, RunSummary, ScenarioSummary};
 use reports::{plot, whole};
 
@@ -50,10 +51,13 @@ impl BaselineArgs {
     pub fn judge(&self, summary: &mut RunSummary) -> Option<Comparison> {
         let comparison = self.compare(summary)?;
         for ScenarioSummary { row, .. } in &mut summary.scenarios {
-            let mut verdict = comparison.verdict(|name| name == row.scenario);
-            let stored = comparison::find(&self.baseline.as_ref()?.summary, &row.scenario);
-            verdict.is_partial = stored.is_some_and(|stored| common::is_partial(&stored.row, row));
-            row.baseline = Some(verdict);
+            row.baseline = Some(comparison.verdict(|name| name == row.scenario));
+        }
+        summary.not_run.retain(|one| one.kind != Kind::Baseline);
+        for name in &comparison.removed {
+            summary
+                .not_run
+                .set(Requirement::open(Kind::Baseline, name).unknown("only the baseline has this scenario"));
         }
         Some(comparison)
     }
@@ -129,3 +133,6 @@ fn percentage(text: &str) -> Result<f64, &'static str> {
         _ => Err("give a percentage of zero or more, such as `10%`"),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::{Amount, Count};
-use reports::figures::{Figure, Figures};
+use reports::figures::{Figure, Figures, Percentiles, Recovery};
 use reports::latency::Span;
 use reports::numbers::{decimal, time};
 use reports::summary::SummaryRow;
@@ -26,16 +26,37 @@ pub(super) enum Kind {
     /// The records committed per second in all topics, which was the throughput before 0.10.0.
     Writes,
     Figure(Figure),
+    /// The recovery from one entry of `[[faults]]`, which a longer one would hide.
+    FaultRecovery(String),
     /// The longest time without writes.
     Outage,
     /// The share of seeds that never recovered. Their recovery times end with the trial, and so can look harmless.
     NotRecovered,
     /// The 99th percentile.
     Latency(Span),
+    /// Of a group.
+    Delay(Percentile),
+    /// Of a topic.
+    Publish(Percentile),
     Measure {
         name: String,
         is_time: bool,
     },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Percentile {
+    P50,
+    P99,
+}
+
+impl Percentile {
+    fn of(self, percentiles: Percentiles) -> f64 {
+        match self {
+            Percentile::P50 => percentiles.p50_ms,
+            Percentile::P99 => percentiles.p99_ms,
+        }
+    }
 }
 
 impl Quantity {
@@ -43,8 +64,10 @@ impl Quantity {
     pub fn all(baseline: &SummaryRow, run: &SummaryRow) -> BTreeSet<Quantity> {
         let mut kinds = BTreeSet::from(Figure::ALL.map(Kind::Figure));
         kinds.extend([Kind::Writes, Kind::Outage, Kind::NotRecovered]);
+        let mut entries = BTreeSet::new();
         for row in [baseline, run] {
             for trial in row.details.figures.trials() {
+                entries.extend(trial.recoveries.iter().map(|recovery| &recovery.entry));
                 kinds.extend(trial.p99_ms.keys().copied().map(Kind::Latency));
             }
             kinds.extend(row.measures.iter().map(|(name, range)| Kind::Measure {
@@ -52,6 +75,10 @@ impl Quantity {
                 is_time: range.is_time,
             }));
         }
+        // The recovery from a single fault is that of the scenario.
+        let faults = entries.iter().copied().flatten().filter(|_| entries.len() > 1);
+        let faults = Vec::from_iter(faults.cloned().map(Kind::FaultRecovery));
+        kinds.extend(faults.clone());
         let mut all = BTreeSet::from_iter(kinds.into_iter().map(|kind| Quantity { kind, part: None }));
 
         let topics = Part::all(&baseline.details.account.topics, &run.details.account.topics);
@@ -69,7 +96,14 @@ impl Quantity {
             all.extend(of_each(Kind::Figure(Figure::Recovery), &groups));
             all.extend(of_each(Kind::NotRecovered, &groups));
             all.extend(of_each(Kind::Figure(Figure::Throughput), &groups));
+            all.extend(of_each(Kind::Delay(Percentile::P99), &groups));
+            all.extend(of_each(Kind::Publish(Percentile::P99), &topics));
         }
+        for fault in faults.into_iter().filter(|_| groups.len() > 1) {
+            all.extend(of_each(fault, &groups));
+        }
+        all.extend(of_each(Kind::Delay(Percentile::P50), &groups));
+        all.extend(of_each(Kind::Publish(Percentile::P50), &topics));
         for &count in Count::ANOMALIES.iter().chain(Count::UNPROCESSED) {
             let parts = if records::is_of_topics(count) { &topics } else { &groups };
             all.extend(of_each(Kind::Records(count), parts));
@@ -100,7 +134,7 @@ impl Quantity {
         let highest = || self.values(row, side).into_values().reduce(f64::max);
         match (&self.kind, &self.part) {
             (Kind::Records(count), Some(part)) => records::total(row, *count, part.names(side)).records > 0,
-            (Kind::Outage | Kind::NotRecovered, _) => highest() >= Some(1.0),
+            (Kind::Outage | Kind::NotRecovered, _) | (Kind::FaultRecovery(_), Some(_)) => highest() >= Some(1.0),
             (Kind::Writes | Kind::Figure(Figure::Throughput), _) => {
                 let trials = row.details.figures.trials();
                 trials.iter().any(|trial| trial.throughput.is_some())
@@ -114,6 +148,11 @@ impl Quantity {
             Kind::Figure(figure) => figure.name(),
             Kind::Records(count) => count.name(),
             Kind::Writes => "throughput (all writes)",
+            Kind::FaultRecovery(fault) => &format!("recovery from {fault}"),
+            Kind::Delay(Percentile::P50) => "delay p50",
+            Kind::Delay(Percentile::P99) => "delay p99",
+            Kind::Publish(Percentile::P50) => "publish p50",
+            Kind::Publish(Percentile::P99) => "publish p99",
             Kind::Outage => "longest outage",
             Kind::NotRecovered => "not recovered",
             Kind::Latency(span) => &format!("{} p99", span.name()),
@@ -149,6 +188,15 @@ impl Quantity {
     }
 }
 
+/// An entry with `every` has several.
+fn longest_recovery(trial: &Figures, entry: &str, seconds: impl Fn(&Recovery) -> f64) -> Option<f64> {
+    let own = trial
+        .recoveries
+        .iter()
+        .filter(|recovery| recovery.entry.as_deref() == Some(entry));
+    own.map(seconds).reduce(f64::max)
+}
+
 impl Kind {
     fn of_trial(&self, trial: &Figures) -> Option<f64> {
         match self {
@@ -160,7 +208,8 @@ impl Kind {
             Kind::NotRecovered => Some(f64::from(!trial.is_recovered())),
             Kind::Latency(span) => trial.p99_ms.get(span).copied(),
             Kind::Measure { name, .. } => trial.measures.get(name).map(|measure| measure.value),
-            Kind::Records(_) => None,
+            Kind::FaultRecovery(entry) => longest_recovery(trial, entry, |recovery| recovery.seconds),
+            Kind::Records(_) | Kind::Delay(_) | Kind::Publish(_) => None,
         }
     }
 
@@ -175,6 +224,13 @@ impl Kind {
             Kind::Figure(Figure::PeakLag) => trial.groups.get(name)?.peak_lag.map(|records| records as f64),
             Kind::Figure(Figure::Throughput) => trial.groups.get(name)?.throughput,
             Kind::Figure(Figure::Recovery) => trial.groups.get(name)?.recovery,
+            Kind::FaultRecovery(entry) => longest_recovery(trial, entry, |recovery| match trial.groups.len() {
+                1 if trial.groups.contains_key(name) => recovery.seconds,
+                _ => recovery.groups.get(name).copied().unwrap_or(0.0),
+            })
+            .filter(|_| trial.groups.contains_key(name)),
+            Kind::Delay(percentile) => Some(percentile.of(trial.groups.get(name)?.delay?)),
+            Kind::Publish(percentile) => Some(percentile.of(trial.topics.get(name)?.publish?)),
             Kind::NotRecovered => Some(f64::from(!trial.groups.get(name)?.is_recovered)),
             _ => None,
         }
@@ -198,9 +254,11 @@ impl Kind {
             }
             Kind::Records(_) => (1e-6, 5.0, Outlier::Fails),
             Kind::Figure(Figure::PeakLag) => (1.0, 10.0, Outlier::IfPaired),
-            Kind::Figure(Figure::Recovery) => (0.25, 2.0, Outlier::IfPaired),
+            Kind::Figure(Figure::Recovery) | Kind::FaultRecovery(_) => (0.25, 2.0, Outlier::IfPaired),
             Kind::Outage => (0.25, 1.0, Outlier::IfPaired),
-            Kind::Latency(_) | Kind::Measure { is_time: true, .. } => (1.0, 5.0, Outlier::Ignored),
+            Kind::Latency(_) | Kind::Delay(_) | Kind::Publish(_) | Kind::Measure { is_time: true, .. } => {
+                (1.0, 5.0, Outlier::Ignored)
+            }
             Kind::Measure { .. } => (1e-6, 5.0, Outlier::Ignored),
             Kind::NotRecovered | Kind::Writes | Kind::Figure(_) => (1e-6, 0.5, Outlier::Ignored),
         };
@@ -221,10 +279,10 @@ impl Kind {
         match self {
             Kind::Figure(figure) => figure.show(value),
             Kind::Writes => Figure::Throughput.show(value),
-            Kind::Outage => Figure::Recovery.show(value),
+            Kind::Outage | Kind::FaultRecovery(_) => Figure::Recovery.show(value),
             Kind::Records(_) => Figure::PeakLag.show(value),
             Kind::NotRecovered => format!("{:.0} %", value * 100.0),
-            Kind::Latency(_) | Kind::Measure { is_time: true, .. } => time(value),
+            Kind::Latency(_) | Kind::Delay(_) | Kind::Publish(_) | Kind::Measure { is_time: true, .. } => time(value),
             Kind::Measure { .. } => decimal(value),
         }
     }

@@ -1,6 +1,7 @@
 //! What a stored run says of its records, which depends on the version that stored it.
 
 use reports::account::{Amount, Count, Topic};
+use reports::figures::Figures;
 use reports::summary::SummaryRow;
 
 /// What a run has stored for each seed, by the first version that did so.
@@ -12,7 +13,8 @@ pub(super) enum Format {
     V0_10,
     /// Also the other counts, and the figures of each topic and group.
     V0_11,
-    /// The same, with recovery and throughput taken from each record's delay and fate.
+    /// The same, with recovery and throughput taken from each record's delay and fate. Also the recovery from each
+    /// fault, and the latencies of each topic and group.
     V0_12,
 }
 
@@ -33,7 +35,7 @@ impl Format {
             Format::V0_9
         } else if trials.iter().all(|one| one.topics.is_empty() && one.groups.is_empty()) {
             Format::V0_10
-        } else if trials.iter().any(|one| one.definitions == 0) {
+        } else if trials.iter().any(|one| one.definitions < Figures::DEFINITIONS) {
             Format::V0_11
         } else {
             Format::V0_12

@@ -48,8 +48,11 @@ impl Comparison {
     /// The verdict on the scenarios that `is_meant` selects by name.
     pub(super) fn verdict(&self, is_meant: impl Fn(&str) -> bool) -> BaselineVerdict {
         let mut verdict = BaselineVerdict::default();
+        verdict.is_partial = self.partial.iter().any(|name| is_meant(name));
         for row in self.rows.iter().filter(|row| is_meant(&row.scenario)) {
             verdict.judged += u64::from(row.is_judged());
+            verdict.is_partial |= !row.is_judged();
+            verdict.gained.extend(row.is_gain().then(|| row.sentence()));
             verdict.worse.extend(row.verdict.is_worse().then(|| row.sentence()));
             verdict.changes.push(row.change());
         }
