@@ -25,8 +25,6 @@ pub struct Suspect {
     pub cold: Finished,
     /// The trial that failed first, if that was a warm one or had too little time.
     pub warm: Option<Finished>,
-    /// How many cold trials have run the same scenario as `warm`, if any have.
-    pub seeds: Option<u64>,
 }
 
 /// How failures are run again.
@@ -98,7 +96,6 @@ impl<'a> Suspects<'a> {
                 cold: self.reruns.run(&scenario, finished.outcome.seed)?,
                 scenario,
                 warm: Some(finished),
-                seeds: None,
             },
             None if self.reruns.is_search_warm => self.reruns.confirm(scenario, finished, &|cold| {
                 self.first_new(place, scenario, cold).is_some()
@@ -107,7 +104,6 @@ impl<'a> Suspects<'a> {
                 scenario: scenario.clone(),
                 cold: finished,
                 warm: None,
-                seeds: None,
             },
         };
         let counted = Finished::new(suspect.cold.outcome.clone(), suspect.cold.wall);
@@ -153,7 +149,6 @@ impl Reruns<'_> {
             scenario,
             cold,
             warm: Some(warm),
-            seeds: Some(seeds),
         })
     }
 

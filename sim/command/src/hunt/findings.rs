@@ -9,7 +9,7 @@ use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::whole;
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::Outcome;
-use sim_engine::runner::outcome::{Signature, identified, idle_limits};
+use sim_engine::runner::outcome::{Limit, Signature, identified};
 use sim_engine::sweep::accepting::Known;
 use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::identity;
@@ -19,6 +19,7 @@ use sim_history::verdict::{Word, readable};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{Scenario, Time};
 
+use super::unconfirmed;
 use crate::plan;
 use crate::search::corpus::{Finding, Hunted};
 use crate::search::{Corpus, keys};
@@ -42,7 +43,6 @@ pub struct Findings<'a> {
     pub differences: BTreeMap<Key, String>,
     /// The keys whose files are written, each with its scenario.
     written: BTreeSet<(String, String)>,
-    unconfirmed: BTreeSet<Key>,
     warnings: BTreeMap<String, Notes>,
 }
 
@@ -63,7 +63,6 @@ impl<'a> Findings<'a> {
             trials: BTreeMap::new(),
             differences: BTreeMap::new(),
             written: BTreeSet::new(),
-            unconfirmed: BTreeSet::new(),
             warnings: BTreeMap::new(),
         }
     }
@@ -75,13 +74,8 @@ impl<'a> Findings<'a> {
 
     /// Whether a trial failed in a way that its scenario has no finding for.
     pub fn is_new(&self, scenario: &str, outcome: &Outcome) -> bool {
-        self.first_new(scenario, outcome).is_some()
-    }
-
-    fn first_new(&self, scenario: &str, outcome: &Outcome) -> Option<String> {
-        keys(outcome)
-            .into_iter()
-            .find(|key| !self.written.contains(&(key.clone(), scenario.to_owned())))
+        let mut keys = keys(outcome).into_iter();
+        keys.any(|key| !self.written.contains(&(key, scenario.to_owned())))
     }
 
     pub fn warn(&mut self, scenario: &str, warning: String) {
@@ -166,21 +160,6 @@ impl<'a> Findings<'a> {
         Ok(())
     }
 
-    /// Warns of a warm failure that no cold trial had, once for each key.
-    pub fn keep_unconfirmed(&mut self, scenario: &Scenario, warm: &Finished, seeds: u64) -> Result<(), KeepError> {
-        let headline = readable(&self.first_new(&scenario.name, &warm.outcome).unwrap_or_default());
-        if self.unconfirmed.insert((scenario.name.clone(), headline.clone())) {
-            let folder = self.store.keep_finished(scenario, warm, false)?;
-            let warning = format!(
-                "a trial that started from snapshots failed ({headline}), but {seeds} cold ones with its faults \
-                 did not fail so; its recording is in {}, and `--no-snapshots` hunts without them",
-                folder.display()
-            );
-            self.warn(&scenario.name, warning);
-        }
-        Ok(())
-    }
-
     /// The folder of a finding's trial, if it has one.
     pub fn kept(&self, scenario: &str, key: &str, seed: u64) -> Option<PathBuf> {
         self.folders(scenario, key, seed)
@@ -200,7 +179,8 @@ impl<'a> Findings<'a> {
             let name = &scenario.name;
             let notes = self.warnings.get(name).cloned().unwrap_or_default();
             let hunted = &corpus.scenarios[name];
-            if hunted.tally.trials == 0 && notes.important.is_empty() && hunted.derived.is_none() {
+            let has_result = hunted.tally.trials > 0 || !hunted.unconfirmed.is_empty() || hunted.derived.is_some();
+            if !has_result && notes.important.is_empty() {
                 return None;
             }
             let mut summary = ScenarioSummary {
@@ -212,11 +192,10 @@ impl<'a> Findings<'a> {
             summary.row.details.figures = Default::default();
             if scenario.cases.is_none() {
                 // Drawn bounds have another name in each trial.
-                let limits = idle_limits(scenario, "no trial of the hunt had it; `trial run` checks it");
-                for limit in limits.iter() {
+                for limit in Limit::all(scenario) {
                     let known = &mut summary.row.details.requirements;
-                    if known.get(limit.kind, &limit.name).is_none() {
-                        known.set(limit.clone());
+                    if limit.result(known).is_none() {
+                        known.set(limit.open().idle("no trial of the hunt had it; `trial run` checks it"));
                     }
                 }
             }
@@ -235,6 +214,7 @@ impl<'a> Findings<'a> {
                     };
                 }
             }
+            unconfirmed::report(hunted, &mut summary);
             conclude(&mut summary);
             Some(summary)
         };

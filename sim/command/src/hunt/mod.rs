@@ -11,6 +11,7 @@ mod regressions;
 mod report;
 mod search;
 mod shrink;
+mod unconfirmed;
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -28,8 +29,10 @@ use sim_programs::virtual_time::VirtualTime;
 use sim_programs::{programs, virtual_time};
 use sim_scenario::scenario::Time;
 
+use super::Host;
 use super::args::hunt::HuntArgs;
 use super::backend::{Backend, Clients};
+use super::conclusion::{Conclusion, say_not_checked};
 use super::exit::Exit;
 use super::folder::mark_unfinished;
 use super::lint::warn_of_limits;
@@ -38,10 +41,8 @@ use super::publish::{Publish, PublishError};
 use super::run::report_error;
 use super::shard::Shard;
 use super::signals::interruption;
-use super::strict::{last_line, say_not_checked};
 use super::voice::Voice;
 use super::wall::{self};
-use super::{Host, summary};
 use crate::search::corpus::{CorpusError, FILE, Hunted};
 use crate::search::{Corpus, Hunt, Options};
 use budget::Budget;
@@ -154,7 +155,10 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         stop: interruption(),
     };
     let mut corpus = open(args, out, &scenarios, voice)?;
-    store.prepare().map_err(PlanError::from)?;
+    store
+        .prepare()
+        .and_then(|()| host.destinations.claim_chosen())
+        .map_err(PlanError::from)?;
     let folder = store.folder()?;
     voice.remark(format!(
         "trial {}: hunting in {}, seed {}{}",
@@ -232,7 +236,6 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     for difference in &whole.not_deterministic {
         voice.report(format!("error: {difference}"));
     }
-    exit = exit.or_worse(summary::exit(&whole));
     for regression in regressions {
         exit = exit.or_worse(regression.exit);
         whole.scenarios.push(regression.summary);
@@ -247,13 +250,14 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     // `trial merge` takes a shard with a summary for a finished one.
     let has_summary = !is_unfinished || args.shard.is_none();
     let publish = Publish::new(&args.publish, has_summary.then_some(&*folder), args.profile, host);
-    let replay = failures.first().map(|(_, first)| terminal(&first.replay));
-    let requirements = whole.requirements();
-    exit = args.strict.exit(exit, &requirements);
-    let ending = [publish.index_line(), last_line(exit, &requirements), replay];
-    let ending = Vec::from_iter(ending.into_iter().flatten());
-    voice.say(format!("\n{}", ending.join("\n")));
+    voice.say(format!("\n{}", publish.index_line().unwrap_or_default()));
     publish.write(&whole, voice)?;
+    let mut conclusion = Conclusion::of_run(&whole);
+    conclusion.worsen(exit);
+    let exit = conclusion.finish(args.strict, voice);
+    if let Some((_, first)) = failures.first() {
+        voice.say(terminal(&first.replay));
+    }
     Ok(exit)
 }
 

@@ -18,6 +18,7 @@ use super::Error;
 use super::budget::Budget;
 use super::confirm::{Reruns, Suspect, Suspects};
 use super::findings::Findings;
+use super::unconfirmed::Pending;
 use crate::args::hunt::HuntArgs;
 use crate::backend::Backend;
 use crate::line::TrialLine;
@@ -137,6 +138,7 @@ impl Search<'_> {
             has_time: &|| self.has_time(),
         };
         let suspects = Suspects::new(reruns, collector.findings.known());
+        let pending = Pending::new(collector.findings.folder);
         let first = collector.trials;
         let is_virtual_time = backend.runs_programs() && !backend.is_real_time();
         // A cold trial of real programs is not run again for its files.
@@ -163,11 +165,16 @@ impl Search<'_> {
             let is_cut_off = watched.gauge.reason().is_some();
             drop(watched);
             // A new violation is worth a whole cold trial. A warm one gets it in `examine`.
-            let is_suspect = backend.runs_programs()
-                && finished.outcome.judgement.word == Word::Violation
-                && suspects
-                    .first_new(job.scenario, cases[job.scenario], &finished)
-                    .is_some();
+            let word = finished.outcome.judgement.word;
+            let new = suspects.first_new(job.scenario, cases[job.scenario], &finished);
+            let is_suspect = backend.runs_programs() && word == Word::Violation && new.is_some();
+            if let Some((_, key)) = new.filter(|_| matches!(word, Word::Violation | Word::Missed))
+                && (backend.runs_programs() || self.backend.is_stopped())
+            {
+                pending
+                    .add(job.scenario, cases[job.scenario], key, &finished)
+                    .map_err(io::Error::other)?;
+            }
             let is_abandoned = is_cut_off && !is_suspect;
             if is_cut_off && is_suspect && !backend.is_warm() && !backend.is_stopped() && !self.backend.is_stopped() {
                 finished = execute(wanted)?;
@@ -175,7 +182,12 @@ impl Search<'_> {
             let mut finished = if backend.runs_programs() && !backend.is_stopped() && !is_abandoned {
                 let derived = round[job.scenario].derived().filter(|_| is_virtual_time);
                 let prolonged = derived.and_then(|derived| derived.prolonged(&finished.outcome));
-                suspects.examine(job.scenario, cases[job.scenario], prolonged, finished)?
+                let needed_time = prolonged.is_some();
+                let counted = suspects.examine(job.scenario, cases[job.scenario], prolonged, finished)?;
+                if needed_time && !backend.is_stopped() {
+                    pending.remove(job.scenario);
+                }
+                counted
             } else {
                 finished
             };
@@ -222,12 +234,18 @@ impl Search<'_> {
                 return;
             }
             collector.has_ended = is_last(job, &finished.outcome);
+            if collector.findings.is_new(&cases[place].name, &finished.outcome)
+                && finished.outcome.judgement.word > Word::Inconclusive
+            {
+                pending.remove(place);
+            }
             collected = collector.take(&round[place], cases[place], finished, suspect, backend);
             if collected.is_err() {
                 collector.has_ended = true;
                 executor.cancel();
             }
         });
+        pending.finish(&mut collector.hunt.corpus, collector.has_ended);
         collector.has_ended |= has_gap;
         collected.map(|()| swept.error.filter(|_| !self.backend.is_stopped()))
     }
@@ -279,20 +297,10 @@ impl Collector<'_, '_, '_> {
             self.budget.note_finding();
             progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.voice))?;
         }
-        match suspect {
-            Some(Suspect {
-                scenario, cold, warm, ..
-            }) if is_new => {
-                let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);
-                self.findings
-                    .keep_confirmed(&scenario, cold, has_repeated, &self.hunt.corpus)?;
-            }
-            Some(Suspect {
-                warm: Some(warm),
-                seeds: Some(seeds),
-                ..
-            }) => self.findings.keep_unconfirmed(case, &warm, seeds)?,
-            _ => {}
+        if let Some(Suspect { scenario, cold, warm }) = suspect.filter(|_| is_new) {
+            let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);
+            self.findings
+                .keep_confirmed(&scenario, cold, has_repeated, &self.hunt.corpus)?;
         }
         Ok(())
     }

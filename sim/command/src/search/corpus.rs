@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::{fs, io};
 
 use reports::findings::{FindingRow, Identified, Status};
+use reports::requirements::Requirements;
 use reports::whole;
 use serde::{Deserialize, Serialize};
 use sim_scenario::scenario::Scenario;
@@ -50,6 +51,9 @@ pub struct Hunted {
     pub tally: Tally,
     /// The first failure of each [key](super::keys).
     pub findings: BTreeMap<String, Finding>,
+    /// The failures that no rerun has confirmed, by their keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unconfirmed: BTreeMap<String, Unconfirmed>,
     /// With real programs, how often each finding was seen, accepted or not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<FindingRow>,
@@ -75,6 +79,16 @@ pub struct Earlier {
     /// Whether it has been run again without failing, with nearby seeds too.
     #[serde(default)]
     pub is_dormant: bool,
+}
+
+/// A trial whose failure was seen only once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Unconfirmed {
+    pub seed: u64,
+    pub evidence: String,
+    pub folder: PathBuf,
+    pub replay: String,
+    pub missed: Requirements,
 }
 
 /// A failed trial.
@@ -138,7 +152,7 @@ impl Corpus {
             format: u32,
         }
         let path = folder.join(FILE);
-        let bytes = fs::read(&path).map_err(|cause| CorpusError::Io(path.clone(), cause))?;
+        let bytes = whole::read(&path).map_err(|cause| CorpusError::Io(path.clone(), cause))?;
         let damaged = |cause| CorpusError::Format(path.clone(), cause);
         match serde_json::from_slice(&bytes).map_err(damaged)? {
             Header { format } if format > FORMAT => Err(CorpusError::Newer(path, format)),
@@ -261,6 +275,7 @@ impl Hunted {
     pub fn retire_results(&mut self) {
         self.tally = Tally::default();
         self.seen.clear();
+        self.unconfirmed.clear();
         self.retire_findings();
         if let Some(searched) = &mut self.derived {
             searched.schedule = None;
@@ -294,6 +309,7 @@ impl Hunted {
         if self.key != other.key {
             other.retire_results();
         }
+        self.unconfirmed.append(&mut other.unconfirmed);
         if self.source == other.source {
             self.cases.extend(other.cases);
             if let Some(searched) = other.derived {

@@ -24,6 +24,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_trial_that_outlasts_the_budget_does_not_count,
     a_violation_counts_although_its_trial_outlasts_the_budget,
     a_hunt_reports_a_finding_that_does_not_repeat,
+    a_failure_that_no_cold_trial_has_is_unconfirmed,
+    a_failure_whose_confirmation_is_interrupted_is_unconfirmed,
     #[ignore = "long"]
     an_interrupted_hunt_reports_what_it_has_tried,
     a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file,
@@ -193,6 +195,34 @@ fn a_hunt_reports_a_finding_that_does_not_repeat(place: &Place) {
     said.prints("is not deterministic");
     assert!(!said.last_line().contains("--exec"), "{}", said.out);
     replay(place, &said).ended(1);
+}
+
+fn a_failure_that_no_cold_trial_has_is_unconfirmed(place: &Place) {
+    job(place, "sleep 5; ! mkdir first");
+    // The second hunt resumes the first, and all its own trials pass.
+    for _ in 0..2 {
+        let said = place.real(&format!("{HUNT} --trials 1 --out out")).ended(2);
+        said.prints("unconfirmed failure (command-failed");
+        place.real(said.last_line().strip_prefix("trial ").unwrap()).ended(1);
+        place.real("report out --strict").ended(2);
+    }
+    place.real(&format!("{HUNT} --trials 1 --out other")).ended(0);
+    assert!(!place.0.join("other/unconfirmed").exists());
+}
+
+fn a_failure_whose_confirmation_is_interrupted_is_unconfirmed(place: &Place) {
+    job(
+        place,
+        "sleep 5; mkdir first && exit 1; while true; do touch waiting; sleep 0.001; done",
+    );
+    let child = spawn(place, "--trials 1 --out out");
+    eventually("the second run began", || {
+        place.0.join("waiting").exists().then_some(())
+    });
+    let said = signal(child, Signal::INT).ended(2);
+    said.prints("unconfirmed failure (command-failed");
+    assert!(!said.out.contains("nothing found"), "{}", said.out);
+    place.real(said.last_line().strip_prefix("trial ").unwrap()).ended(1);
 }
 
 fn an_interrupted_hunt_reports_what_it_has_tried(place: &Place) {
