@@ -223,6 +223,9 @@ impl PlanError {
             PlanError::Recording(_) => "give the trial's folder as `serve` or `run --exec` wrote it".to_owned(),
             PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
             PlanError::NoneSelected { hint, .. } => hint.clone(),
+            PlanError::Place(KeepError::Io { cause, .. }) if cause.kind() == std::io::ErrorKind::ResourceBusy => {
+                "wait until it has ended, or give this one its own `--out DIR`".to_owned()
+            }
             PlanError::Place(_) => "choose another place with `--out DIR`".to_owned(),
         };
         format!("error: {self}\n  hint: {hint}\n")
@@ -445,7 +448,7 @@ pub const NEEDS_EXEC: &str = "it has programs or pipelines, which run only with 
 pub fn not_run<'a>(scenarios: impl IntoIterator<Item = &'a Loaded>, reason: &str) -> Requirements {
     let mut not_run = Requirements::default();
     for loaded in scenarios {
-        not_run.set(Requirement::new(Kind::Scenario, &loaded.scenario.name).idle(reason));
+        not_run.set(Requirement::open(Kind::Scenario, &loaded.scenario.name).idle(reason));
     }
     not_run
 }

@@ -30,7 +30,7 @@ use super::baseline::BaselineArgs;
 use super::exit::Exit;
 use super::line::TrialLine;
 use super::lint::warn_of_limits;
-use super::plan::{Mode, PlanError, RunPlan, needs_exec, plan};
+use super::plan::{Mode, PlanError, RunPlan, plan};
 use super::progress::Progress;
 use super::publish::Publish;
 use super::resume::SweepFile;
@@ -70,21 +70,25 @@ pub fn open(plan: &RunPlan, is_resumable: bool, host: &Host) -> Result<(Store, O
         (Some(out), _) => (Store::at(out), is_resumable.then(|| out.clone())),
         (None, true) => {
             let folder = Store::sweep_folder(&identity::hash(keys(plan).iter().map(String::as_str)));
-            host.destinations.clear_folder(&folder)?;
-            (Store::of_sweep(folder.clone()), Some(folder))
+            let store = Store::of_sweep(folder.clone());
+            store.mark();
+            match host.destinations.claim(&folder) {
+                // Nobody chose this folder, so a second sweep of the same scenarios gets another.
+                Err(KeepError::Io { cause, .. }) if cause.kind() == io::ErrorKind::ResourceBusy => {
+                    (Store::by_time(wall::now), None)
+                }
+                claimed => {
+                    claimed.and_then(|()| host.destinations.clear_folder(&folder))?;
+                    (store, Some(folder))
+                }
+            }
         }
         (None, false) => (Store::by_time(wall::now), None),
     };
-    let sweep_file = match progress_folder {
-        Some(path) => {
-            // A simulated sweep that passes leaves nothing behind.
-            if plan.scenarios.iter().any(|(loaded, _)| needs_exec(&loaded.scenario)) {
-                store.mark();
-            }
-            Some(SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause })?)
-        }
-        None => store.prepare().map(|()| None)?,
-    };
+    store.prepare()?;
+    host.destinations.claim_chosen()?;
+    let sweep_file = progress_folder.map(|path| SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause }));
+    let sweep_file = sweep_file.transpose()?;
     if let Some(out) = &plan.out {
         for ((loaded, seeds), key) in plan.scenarios.iter().zip(keys(plan)) {
             let trials = out.join(relative_path(&loaded.scenario.name));
@@ -189,8 +193,9 @@ impl<'a> Run<'a> {
             ..Collected::default()
         };
         let mut swept = self.sweep(&mut collected, &args.baseline, voice);
-        // Grids, curves and comparisons are stored even if no trial was kept.
-        if (!plan.cells.is_empty() || !collected.curves.is_empty() || args.baseline.is_given())
+        // Even `--no-keep` stores grids, curves and comparisons.
+        let has_summary = !plan.no_keep && swept.tallies.iter().any(|tally| tally.trials > 0);
+        if (has_summary || !plan.cells.is_empty() || !collected.curves.is_empty() || args.baseline.is_given())
             && let Err(error) = self.store.folder()
         {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));

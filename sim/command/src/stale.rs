@@ -6,17 +6,19 @@
 //! wrote it.
 
 use core::ops::Range;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use clap::{Arg, CommandFactory as _, value_parser};
 use reports::{record, run};
 use reports_html::index;
 use reports_html::trial::REPORT;
 use sim_drill::{runbook, stored};
-use sim_engine::sweep::keep::KeepError;
+use sim_engine::sweep::keep::{KeepError, LATEST};
 
 use crate::args::CommandLine;
 use crate::bands;
@@ -42,6 +44,38 @@ pub struct Destinations {
     baseline: Option<PathBuf>,
     /// The folders that `merge` combines.
     shards: Vec<PathBuf>,
+    /// Whether the command gets a new folder, for which `trial-runs/latest` is to stand.
+    takes_latest: bool,
+    /// The folders that this command has locked. The system releases them when it ends, however it ends.
+    locks: Mutex<BTreeMap<PathBuf, File>>,
+}
+
+/// Replaces `trial-runs/latest` in the paths of a command line with its target, since the command may remove that link.
+pub fn resolve_latest(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    if !arguments
+        .get(1)
+        .is_some_and(|verb| VERBS.iter().any(|known| verb == known))
+    {
+        return arguments;
+    }
+    for argument in arguments.iter_mut().take_while(|argument| *argument != "--") {
+        let Some((before, after)) = argument.to_str().and_then(|text| text.split_once(LATEST)) else {
+            continue;
+        };
+        let (flag, parent) = before.split_at(
+            before
+                .find('=')
+                .filter(|_| before.starts_with("--"))
+                .map_or(0, |at| at + 1),
+        );
+        let link = PathBuf::from(format!("{parent}{LATEST}"));
+        if let Ok(target) = fs::read_link(&link)
+            && (after.is_empty() || after.starts_with('/'))
+        {
+            *argument = format!("{flag}{}{after}", link.with_file_name("").join(target).display()).into();
+        }
+    }
+    arguments
 }
 
 impl Destinations {
@@ -61,7 +95,13 @@ impl Destinations {
             .try_get_matches_from_mut(arguments)
             .or_else(|_| command.try_get_matches_from_mut(without_command));
         let Some((verb, matches)) = matches.as_ref().ok().and_then(|matches| matches.subcommand()) else {
-            return Destinations::default();
+            let has_verb = arguments
+                .get(1)
+                .is_some_and(|verb| VERBS.iter().any(|known| verb == known));
+            return Destinations {
+                takes_latest: has_verb && matches.is_err_and(|error| error.use_stderr()),
+                ..Destinations::default()
+            };
         };
         if !VERBS.contains(&verb) {
             return Destinations::default();
@@ -71,17 +111,23 @@ impl Destinations {
             given.into_iter().flatten().map(PathBuf::from)
         };
         let ci_folder = values("profile").next().map(|_| PathBuf::from(CI_FOLDER));
+        let folder = values("out").next().or(ci_folder);
         Destinations {
-            folder: values("out").next().or(ci_folder),
+            takes_latest: folder.is_none() && verb != "merge",
+            folder,
             junit: values("junit").next(),
             markdown: values("markdown").next(),
             baseline: values("baseline").next(),
             shards: values("folders").collect(),
+            locks: Mutex::default(),
         }
     }
 
     /// Removes the earlier results from all of them.
     pub fn clear(&self) -> Result<(), KeepError> {
+        if self.takes_latest && fs::symlink_metadata(LATEST).is_ok_and(|link| !link.is_dir()) {
+            remove(Path::new(LATEST))?;
+        }
         if let Some(junit) = &self.junit {
             remove_junit(junit)?;
         }
@@ -94,8 +140,34 @@ impl Destinations {
         Ok(())
     }
 
+    /// Makes a folder, and keeps other commands out of it until this one ends.
+    pub fn claim(&self, folder: &Path) -> Result<(), KeepError> {
+        let path = fs::create_dir_all(folder)
+            .and_then(|()| fs::canonicalize(folder))
+            .map_err(at(folder))?;
+        let mut locks = self.locks.lock().expect("no thread panics while it holds the locks");
+        // Not every system can lock a folder.
+        let Some(lock) = File::open(&path).ok().filter(|_| !locks.contains_key(&path)) else {
+            return Ok(());
+        };
+        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+            let why = "another trial command is using this folder";
+            return Err(at(folder)(io::Error::new(io::ErrorKind::ResourceBusy, why)));
+        }
+        locks.insert(path, lock);
+        Ok(())
+    }
+
+    /// Claims the folder that the user chose, which may not have existed when the command started.
+    pub fn claim_chosen(&self) -> Result<(), KeepError> {
+        self.folder.as_deref().map_or(Ok(()), |folder| self.claim(folder))
+    }
+
     /// Removes the earlier results from a folder. If they are the baseline, they move to a subfolder.
     pub fn clear_folder(&self, folder: &Path) -> Result<(), KeepError> {
+        if folder.is_dir() {
+            self.claim(folder)?;
+        }
         // A shard's folder can take the merged run, which needs the shard's results first.
         if !folder.is_dir() || self.shards.iter().any(|shard| is_same_file(shard, folder)) {
             return Ok(());

@@ -17,7 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_killed_sweep_resumes,
     #[ignore = "long"]
     a_killed_sweep_has_printed_every_trial_that_it_does_not_run_again,
-    two_sweeps_in_one_folder_both_end,
+    a_folder_in_use_is_refused_unless_trial_chose_it,
     #[ignore = "long"]
     another_scenario_or_quirk_does_not_resume,
     a_sweep_compares_a_sample_with_a_second_process,
@@ -32,7 +32,14 @@ fn a_sweep_leaves_files_of_failures_alone(place: &Place) {
     place.scenario("good", "nothing", "");
     place.scenario("bad", "loses/2 endless/9", "");
     place.trial("run scenarios/good.toml --seeds 0..50").ended(0);
-    assert_eq!(place.files(), Vec::<String>::new());
+    let names = Vec::from_iter(
+        place
+            .files()
+            .iter()
+            .map(|file| file.rsplit('/').next().unwrap().to_owned()),
+    );
+    assert_eq!(names, ["latest ->", "index.html", "summary.json", "summary.md"]);
+    fs::remove_dir_all(place.0.join("trial-runs")).expect("it was written");
     let said = place.trial("run scenarios --seeds 0..50 --out found").ended(1);
     let kept: Vec<_> = place
         .files()
@@ -137,23 +144,29 @@ fn a_killed_sweep_has_printed_every_trial_that_it_does_not_run_again(place: &Pla
     assert_eq!(missing, [0; 0]);
 }
 
-fn two_sweeps_in_one_folder_both_end(place: &Place) {
+fn a_folder_in_use_is_refused_unless_trial_chose_it(place: &Place) {
     place.scenario("slow", "slow loses/100", "");
-    let sweep = "run scenarios --seeds 0..150 --out sweep --jobs 1 --quiet";
-    let start = || {
-        let mut command = place.command(sweep);
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        command.spawn().expect("starts")
-    };
-    let both = [start(), start()];
-    for child in both {
-        let said = Said::of(child.wait_with_output().expect("ends")).ended(1);
-        assert_eq!(said.err, "");
+    for (out, exit) in [(" --out sweep", 64), ("", 1)] {
+        let mut command = place.command(&format!("run scenarios --seeds 0..1000000 --jobs 1 --json{out}"));
+        let mut first = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("starts");
+        crate::live::line(first.stdout.as_mut().expect("it is piped"));
+        let second = format!("run scenarios --seeds 0..3{out}");
+        let said = place.trial(&second);
+        first.kill().and_then(|()| first.wait()).expect("is killed");
+        let said = said.ended(exit);
+        assert_eq!(
+            said.err.contains("another trial command is using"),
+            exit == 64,
+            "{}",
+            said.err
+        );
+        assert!(!said.out.contains("trial-runs/sweeps"), "{}", said.out);
+        place.trial(&second).ended(1);
     }
-    for seed in [0, 100] {
-        assert!(place.0.join(format!("sweep/slow/{seed}/record.json")).is_file());
-    }
-    assert!(!place.0.join("sweep/sweep.jsonl").exists());
 }
 
 fn another_scenario_or_quirk_does_not_resume(place: &Place) {

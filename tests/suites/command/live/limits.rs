@@ -116,6 +116,6 @@ fn a_host_that_falls_behind_is_named(place: &Place) {
 fn a_port_that_is_taken_is_a_usage_error(place: &Place) {
     let server = Server::start(place, None);
     let (_, port) = server.brokers[0].split_once(':').unwrap();
-    let said = place.real(&format!("serve --port {port} --out out")).ended(64);
+    let said = place.real(&format!("serve --port {port} --out second")).ended(64);
     assert!(said.err.contains(port) && said.err.contains("--port"), "{}", said.err);
 }

@@ -74,7 +74,7 @@ fn real(place: &Place, arguments: &str) -> Command {
 }
 
 /// Reads one line and nothing beyond it.
-fn line(pipe: impl Read) -> String {
+pub fn line(pipe: impl Read) -> String {
     let mut line = String::new();
     BufReader::with_capacity(1, pipe).read_line(&mut line).unwrap();
     line.trim_end().to_owned()
