@@ -6,7 +6,6 @@ use std::sync::{Mutex, PoisonError};
 
 use reports::escape::{terminal, terminal_lines};
 use reports::numbers::counted;
-use reports::requirements::Status;
 use reports::whole;
 use sim_drill::results::Results;
 use sim_drill::{Drill, DrillError, Options, Purpose, output, runbook};
@@ -20,13 +19,13 @@ use sim_scenario::scenario::Scenario;
 
 use crate::args::drill::DrillArgs;
 use crate::args::{MergeArgs, Profile};
+use crate::conclusion::{Conclusion, StrictArgs};
 use crate::exit::Exit;
 use crate::folder::is_drill;
 use crate::plan::{CI_FOLDER, PlanError, load_simulated, threads, variable_seed};
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
-use crate::strict::{StrictArgs, last_line, say_not_checked, verdict_word};
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
 use crate::{Host, stale, wall};
@@ -63,6 +62,7 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     };
     let store = store.indexed().with_plots(false);
     store.prepare()?;
+    host.destinations.claim_chosen()?;
     // The cures of an earlier drill may be the very scenario of this one, which is known only once that is loaded.
     if let Some(cured) = store.used_folder().map(|folder| folder.join(CURED_FILE))
         && !sources.paths().any(|path| stale::is_same_file(Path::new(path), &cured))
@@ -88,7 +88,7 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     }
     let folder = store.folder()?;
     let publish = Publish::new(&args.publish, Some(&folder), args.profile, host);
-    let mut exit = conclude(&results, &publish, args.verbose, voice);
+    let mut conclusion = publish_drill(&results, &publish, args.verbose, voice);
     if let Some(text) = cured {
         let path = folder.join(CURED_FILE);
         match whole::write(&path, text.as_bytes()) {
@@ -100,9 +100,9 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     }
     for trouble in trials.troubles {
         voice.report(terminal(&format!("error: {trouble}")));
-        exit = exit.or_worse(Exit::Internal);
+        conclusion.worsen(Exit::Internal);
     }
-    Ok(strictly(exit, &results, args.strict, voice))
+    Ok(finish(conclusion, &results, &publish, args.strict, voice))
 }
 
 /// Gives the drill's scenarios to the sweep engine.
@@ -187,8 +187,8 @@ impl Trials<'_> {
 pub fn merge(args: &MergeArgs, host: &Host, mut voice: Voice) -> Exit {
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
     let result = merged(args).map(|whole| {
-        let exit = conclude(&whole, &publish, args.verbose, &mut voice);
-        strictly(exit, &whole, args.strict, &mut voice)
+        let conclusion = publish_drill(&whole, &publish, args.verbose, &mut voice);
+        finish(conclusion, &whole, &publish, args.strict, &mut voice)
     });
     end(result, voice)
 }
@@ -225,56 +225,36 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
 }
 
 /// Draws the page of a stored drill again.
-pub fn redraw(folder: &Path, strict: StrictArgs, voice: &mut Voice) -> Exit {
-    let results = Results::load(folder).map_err(refusal);
-    match results.and_then(|results| output::save(&results, folder).map(|()| results).map_err(refusal)) {
-        Ok(results) if strict.strict && output::caveats(&results).is_some() => {
-            say_not_checked(&results.listing(), voice);
-            strictly(verdict(&results), &results, strict, voice)
-        }
-        Ok(results) => strict.report(Exit::AsExpected, verdict(&results), &results.listing(), voice),
-        Err(error) => report(&error, voice),
-    }
+pub fn redraw(folder: &Path, voice: &mut Voice) -> Result<Conclusion, Exit> {
+    let results = Results::load(folder).map_err(|error| report(&refusal(error), voice))?;
+    output::save(&results, folder).map_err(|error| report(&refusal(error), voice))?;
+    Ok(Conclusion::of_drill(&results))
 }
 
-fn conclude(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut Voice) -> Exit {
+fn publish_drill(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut Voice) -> Conclusion {
+    let mut conclusion = Conclusion::of_drill(results);
     voice.json(results);
-    voice.say(output::terminal(results, publish.folder.as_deref(), is_verbose));
+    voice.say(output::terminal(results, is_verbose));
     if let Err(error) = publish.write_drill(results, voice) {
         voice.report(format!("error: {error}"));
-        return Exit::Internal;
+        conclusion.worsen(Exit::Internal);
+        return conclusion;
     }
-    if let Some(line) = publish.index_line() {
-        voice.say(line);
-    }
+    voice.say(format!("\n{}", publish.index_line().unwrap_or_default()));
     if let Some(folder) = publish.folder.as_ref().filter(|_| !results.procedures.is_empty()) {
         voice.say(terminal(&format!("runbook: {}", folder.join(runbook::FILE).display())));
     }
-    verdict(results)
+    conclusion
 }
 
-fn verdict(results: &Results) -> Exit {
-    match (results.has_failed(), results.is_inconclusive()) {
-        (true, _) => Exit::Violation,
-        (false, true) => Exit::Inconclusive,
-        (false, false) => Exit::AsExpected,
-    }
-}
-
-/// Applies `--strict`. The last line names what was not checked, the risks and the assumed clients.
-fn strictly(exit: Exit, results: &Results, strict: StrictArgs, voice: &mut Voice) -> Exit {
-    let requirements = results.listing();
-    let exit = strict.exit(exit, &requirements);
-    let unchecked = last_line(exit, &requirements).filter(|_| requirements.count(Status::NotChecked) > 0);
-    let line = match output::caveats(results) {
-        Some(caveats) => Some(format!(
-            "{}; {caveats}",
-            unchecked.as_deref().unwrap_or(verdict_word(exit, &requirements))
-        )),
-        None => unchecked,
-    };
-    if let Some(line) = line {
-        voice.say(terminal(&line));
+fn finish(conclusion: Conclusion, results: &Results, publish: &Publish, strict: StrictArgs, voice: &mut Voice) -> Exit {
+    let exit = conclusion.finish(strict, voice);
+    if let Some(replay) = publish
+        .folder
+        .as_ref()
+        .and_then(|folder| output::replay(results, folder))
+    {
+        voice.say(replay);
     }
     exit
 }

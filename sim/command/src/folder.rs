@@ -53,7 +53,7 @@ pub fn is_finished(folder: &Path) -> bool {
     (is_run(folder) || is_drill(folder)) && !is_marked_unfinished(folder)
 }
 
-pub fn is_worse_than_its_baseline(summary: &RunSummary) -> bool {
+fn is_worse_than_its_baseline(summary: &RunSummary) -> bool {
     let mut verdicts = summary
         .scenarios
         .iter()

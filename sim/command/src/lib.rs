@@ -12,6 +12,7 @@ mod baseline;
 mod capacity;
 mod catalogue;
 mod columns;
+mod conclusion;
 mod confirm;
 mod diagnose;
 mod doctor;
@@ -47,7 +48,6 @@ pub mod search;
 mod shard;
 mod signals;
 mod stale;
-mod strict;
 mod summary;
 mod trial;
 mod vary;
@@ -100,7 +100,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
     if let Some(exit) = sim_programs::builtin::run_if_host() {
         return exit;
     }
-    let arguments = Vec::from_iter(std::env::args_os());
+    let arguments = stale::resolve_latest(std::env::args_os().collect());
     // Parsing loads the baseline, which may be among the results that are cleared next.
     let parsed = CommandLine::parse_with_command(&arguments);
     let destinations = Destinations::of(&arguments);

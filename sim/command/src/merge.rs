@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory as _;
 use reports::escape::terminal;
+use reports::requirements::Kind;
 use reports::run::ScenarioSummary;
 use reports::run::grid::Grid;
 use reports::summary::BaselineVerdict;
@@ -17,9 +18,10 @@ use sim_programs::RECORDING;
 
 use super::args::{CommandLine, MergeArgs};
 use super::bands::{Bands, BandsError};
+use super::conclusion::Conclusion;
 use super::exit::Exit;
+use super::plan::PlanError;
 use super::publish::Publish;
-use super::strict::last_line;
 use super::voice::Voice;
 use super::{Host, drill, folder, hunt, summary};
 use parts::Parts;
@@ -30,6 +32,11 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     if let Err(error) = folder::check_shards(&args.folders, args.shards.is_some()) {
         voice.report(error.render());
         return voice.end(Exit::Usage);
+    }
+    if let Err(error) = host.destinations.claim_chosen() {
+        let error = PlanError::from(error);
+        voice.report(error.render(voice.terminal));
+        return voice.end(error.exit());
     }
     if args.folders.iter().any(|folder| folder::is_drill(folder)) {
         return drill::merge(args, host, voice);
@@ -50,14 +57,14 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
             verdict.notes.push(note.to_owned());
         }
     }
-    let whole = &parts.whole;
-    let mut exit = summary::exit(whole).or_worse(args.strict.exit_of_stored(whole, &mut voice));
-    if args.shards.is_some() && !whole.missing_shards.is_empty() {
-        exit = exit.or_worse(Exit::Inconclusive);
+    parts.whole.not_run.retain(|one| one.kind != Kind::Baseline);
+    let mut conclusion = Conclusion::of_run(&parts.whole);
+    if args.shards.is_some() && !parts.whole.missing_shards.is_empty() {
+        conclusion.worsen(Exit::Inconclusive);
     }
     let kept = gather(&parts, args.out.as_deref()).unwrap_or_else(|error| {
         voice.report(format!("error: failed to {error}"));
-        exit = exit.or_worse(Exit::Internal);
+        conclusion.worsen(Exit::Internal);
         BTreeMap::new()
     });
     // A recording is replayed from its folder, which may have moved since its shard ran.
@@ -74,7 +81,12 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         voice.report(format!("error: {message}"));
     }
     voice.say(summary::results(whole, args.verbose, &voice));
-    let of_hunts = hunt::merge(&parts.folders, &mut parts.whole, args.out.as_deref(), &mut voice);
+    conclusion.worsen(hunt::merge(
+        &parts.folders,
+        &mut parts.whole,
+        args.out.as_deref(),
+        &mut voice,
+    ));
     let whole = &parts.whole;
     let failures = Failures::of(&whole.scenarios);
     let text = failures.text_with(|scenario, failure| {
@@ -92,29 +104,26 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         && let Err(error) = reports::plot::grids(whole, out)
     {
         voice.report(format!("error: failed to {error}"));
-        exit = exit.or_worse(Exit::Internal);
+        conclusion.worsen(Exit::Internal);
     }
     if let Some(out) = &args.out
         && let Err(error) = merge_bands(&parts, out)
     {
         voice.report(format!("error: failed to {error}"));
-        exit = exit.or_worse(error.exit());
+        conclusion.worsen(error.exit());
     }
     for missing in whole.missing_shards_text() {
         voice.say(format!("\nincomplete: {missing}"));
     }
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
-    let replay = failures.first().map(|(_, first)| terminal(&first.replay));
-    let requirements = whole.requirements();
-    exit = args.strict.exit(exit.or_worse(of_hunts), &requirements);
-    let ending = [publish.index_line(), last_line(exit, &requirements), replay];
-    let ending = Vec::from_iter(ending.into_iter().flatten());
-    if !ending.is_empty() {
-        voice.say(format!("\n{}", ending.join("\n")));
-    }
+    voice.say(format!("\n{}", publish.index_line().unwrap_or_default()));
     if let Err(error) = publish.write(whole, &mut voice) {
         voice.report(format!("error: {error}"));
-        exit = exit.or_worse(Exit::Internal);
+        conclusion.worsen(Exit::Internal);
+    }
+    let exit = conclusion.finish(args.strict, &mut voice);
+    if let Some((_, first)) = failures.first() {
+        voice.say(terminal(&first.replay));
     }
     voice.end(exit)
 }

@@ -18,6 +18,7 @@ use sim_engine::sweep::keep::{meaning, report_line};
 
 use super::args::ReportArgs;
 use super::bands::Bands;
+use super::conclusion::{Conclusion, say_not_checked};
 use super::exit::Exit;
 use super::voice::Voice;
 use super::{drill, folder};
@@ -122,7 +123,10 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         ));
     }
     if folder::is_drill(folder) && !has_summary {
-        return Ok(exit.or_worse(drill::redraw(folder, args.strict, voice)));
+        return Ok(match drill::redraw(folder, voice) {
+            Ok(stored) => conclude(stored, exit, args, voice),
+            Err(failed) => exit.or_worse(failed),
+        });
     }
     match &mut summary {
         Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),
@@ -135,17 +139,11 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         }
         None => {}
     }
-    let (stored, requirements) = match &summary {
-        Some(summary) => {
-            let mut stored = super::summary::exit(summary).or_worse(args.strict.exit_of_stored(summary, voice));
-            if folder::is_worse_than_its_baseline(summary) {
-                stored = stored.or_worse(Exit::Violation);
-            }
-            (stored, summary.requirements())
-        }
+    let stored = match &summary {
+        Some(summary) => Conclusion::of_run(summary),
         // The trials that a run has kept say nothing about its others.
-        None if !kept.scenarios.is_empty() => (stored.or_worse(Exit::Inconclusive), of_trials),
-        None => (stored, of_trials),
+        None if !kept.scenarios.is_empty() => Conclusion::new(stored.or_worse(Exit::Inconclusive), of_trials),
+        None => Conclusion::new(stored, of_trials),
     };
     let last = match summary.is_some() || !kept.scenarios.is_empty() {
         true => {
@@ -165,7 +163,17 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             .filter(|_| drawn > 0),
     };
     last.into_iter().for_each(|line| voice.remark(line));
-    Ok(args.strict.report(exit, stored, &requirements, voice))
+    Ok(conclude(stored, exit, args, voice))
+}
+
+/// Only `--strict` repeats the stored verdict. `exit` is that of drawing and comparing.
+fn conclude(mut stored: Conclusion, exit: Exit, args: &ReportArgs, voice: &mut Voice) -> Exit {
+    if !args.strict.strict {
+        return exit;
+    }
+    say_not_checked(&stored.requirements, voice);
+    stored.worsen(exit);
+    stored.finish(args.strict, voice)
 }
 
 fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {

@@ -5,9 +5,7 @@ use std::path::Path;
 use reports::escape::{shell_word, terminal};
 use reports::run::RunSummary;
 use reports::summary::{SummaryRow, brief_table, standard_table, table};
-use sim_history::verdict::Word;
 
-use super::exit::Exit;
 use super::voice::Voice;
 
 /// Columns of the table in a log or a file.
@@ -29,16 +27,6 @@ pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String 
         text += &(terminal(&requirement.to_string()) + "\n");
     }
     text
-}
-
-/// The exit code that the trials ask for.
-#[must_use]
-pub fn exit(summary: &RunSummary) -> Exit {
-    match summary.word() {
-        Word::Error => Exit::Internal,
-        _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
-        word => Exit::of(word),
-    }
 }
 
 /// A command that a shell reads back as meant: `trial VERB FILE FLAGS ARGUMENTS…`.

@@ -71,9 +71,10 @@ fn the_last_line_of_a_drill_names_the_assumed_clients(place: &Place) {
     let measured = format!("defaults lose {lost} records, and with kafka-go");
     assert!(
         lost > 1
+            && said.last_line().starts_with("passed")
             && said
                 .last_line()
-                .starts_with("passed; 3 risks; assumes Java producers, and Java consumers in consumer; ")
+                .contains("; 3 risks; assumes Java producers, and Java consumers in consumer; ")
     );
     let markdown = place.text("out/drill.md").replace('\\', "");
     for text in [
@@ -91,10 +92,9 @@ fn the_last_line_of_a_drill_names_the_assumed_clients(place: &Place) {
         .real("init known.toml --from topics.txt --client franz-go")
         .ended(0);
     let said = place.real(&format!("drill known.toml {flags}")).ended(0);
-    assert_eq!(
-        said.last_line(),
-        "passed; 3 risks; assumes producers with franz-go's defaults"
-    );
+    let (verdict, caveats) = said.last_line().split_once("; ").unwrap();
+    assert!(verdict.starts_with("passed"), "{verdict}");
+    assert_eq!(caveats, "3 risks; assumes producers with franz-go's defaults");
 }
 
 fn weaker_defaults_are_tried_where_they_can_lose(place: &Place) {

@@ -61,6 +61,7 @@ mod stand_in;
 mod sweeps;
 mod traces;
 mod usage;
+mod verdicts;
 mod warm_start;
 
 use std::process::ExitCode;
@@ -119,6 +120,7 @@ fn main() -> ExitCode {
         earlier::TESTS,
         judging::TESTS,
         requirements::TESTS,
+        verdicts::TESTS,
         released::TESTS,
         releases::TESTS,
         #[cfg(virtual_time)]

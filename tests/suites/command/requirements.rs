@@ -46,9 +46,11 @@ fn stored(place: &Place, path: &str) -> Value {
 fn every_output_says_what_was_not_checked(place: &Place) {
     place.write("a.toml", &format!("forbid = ['lost', 'skipped']\n{UNREAD}"));
     let reason = "the scenario has no consumer or worker";
-    let expected = |trials: u64| {
+    let expected = |trials: u64, stored: &Value| {
+        let judged = &stored["record_counts"]["topics"]["orders"]["acknowledged"];
+        let subjects = json!([{ "subject": { "topic": "orders" }, "judged": judged, "amount": 0 }]);
         json!([
-            { "kind": "forbid", "name": "lost", "status": "met", "trials": trials },
+            { "kind": "forbid", "name": "lost", "status": "met", "trials": trials, "subjects": subjects },
             { "kind": "forbid", "name": "skipped", "status": "not_checked", "reason": reason, "idle": true, "trials": trials },
         ])
     };
@@ -56,8 +58,9 @@ fn every_output_says_what_was_not_checked(place: &Place) {
     said.prints(&format!("not checked: a: forbid skipped: {reason}"));
     assert_eq!(said.last_line(), "passed; 1 requirement not checked");
     let summary = stored(place, "out/summary.json");
-    assert_eq!(summary["scenarios"][0]["row"]["requirements"], expected(3));
-    assert_eq!(stored(place, "out/a/0/record.json")["requirements"], expected(1));
+    let (row, record) = (&summary["scenarios"][0]["row"], stored(place, "out/a/0/record.json"));
+    assert_eq!(row["requirements"], expected(3, row));
+    assert_eq!(record["requirements"], expected(1, &record));
     let junit = place.text("junit.xml");
     assert!(
         junit.contains(&format!("<skipped message=\"not checked: {reason}\"")),
@@ -80,7 +83,7 @@ fn every_output_says_what_was_not_checked(place: &Place) {
         assert!(place.text(file).contains(reason), "{file}");
     }
     let said = place.real("run a.toml --seed 0 --json --strict").ended(2);
-    assert_eq!(said.json()[0]["requirements"], expected(1));
+    assert_eq!(said.json()[0]["requirements"], expected(1, &said.json()[0]));
     assert_eq!(said.err.lines().last(), Some("inconclusive; 1 requirement not checked"));
 
     place
@@ -327,7 +330,10 @@ fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
         .ended(0);
     said.prints("not checked: failure zone-crash: it does not apply")
         .prints("not checked: forbid skipped: the scenario has no consumer");
-    assert_eq!(said.last_line(), "passed; 2 requirements not checked");
+    assert_eq!(
+        said.last_line(),
+        "passed: no loss and no lasting outage in 0 single failures; 2 requirements not checked"
+    );
     assert_eq!(place.text("junit.xml").matches("<skipped").count(), 2);
     assert!(place.text("out/drill.md").contains("2 requirements not checked"));
     for command in [&format!("{drill},zone-crash"), "merge out", "report out"] {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::{Seed, SeedRange, time};
+use crate::conclusion::StrictArgs;
 use crate::overrides::Overrides;
-use crate::strict::StrictArgs;
 
 /// The failed trial.
 #[derive(Args, Debug)]

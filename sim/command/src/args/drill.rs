@@ -9,10 +9,10 @@ use sim_drill::Kind;
 use sim_drill::results::Results;
 
 use super::{Profile, PublishArgs, Seed, time};
+use crate::conclusion::StrictArgs;
 use crate::folder::stored_baseline;
 use crate::overrides::Overrides;
 use crate::shard::Shard;
-use crate::strict::StrictArgs;
 
 #[derive(Args, Debug)]
 pub struct DrillArgs {

@@ -9,11 +9,11 @@ use clap::{ArgGroup, Args};
 use wildmatch::WildMatch;
 
 use super::{Profile, PublishArgs, Seed, time};
+use crate::conclusion::StrictArgs;
 use crate::filter::Filter;
 use crate::overrides::Overrides;
 use crate::search::derived::{Odd, kind_names};
 use crate::shard::Shard;
-use crate::strict::StrictArgs;
 
 /// `trial hunt`
 #[derive(Args, Debug)]

@@ -18,10 +18,10 @@ use sim_engine::follow::Moment;
 use sim_engine::load::shipped;
 
 use super::baseline::BaselineArgs;
+use super::conclusion::StrictArgs;
 use super::filter::Filter;
 use super::grid::Axis;
 use super::shard::Shard;
-use super::strict::StrictArgs;
 use super::vary::Vary;
 use crate::overrides::Overrides;
 pub use sim_engine::sweep::seed::{Seed, SeedError, SeedRange};

@@ -30,12 +30,12 @@ use sim_scenario::scenario::Scenario;
 
 use crate::args::SCENARIO_FILE;
 use crate::args::diagnose::ConfirmArgs;
+use crate::conclusion::{Conclusion, say_not_checked};
 use crate::exit::Exit;
 use crate::line::TrialLine;
 use crate::plan;
 use crate::plan::{PlanError, load_simulated, needs_exec, threads};
 use crate::progress::Progress;
-use crate::strict::say_not_checked;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
 use crate::{Host, bands, signals, wall};
@@ -153,6 +153,7 @@ impl<'a> Confirmation<'a> {
         }
         let store = args.out.as_deref().map_or_else(|| Store::by_time(wall::now), Store::at);
         store.prepare()?;
+        host.destinations.claim_chosen()?;
         let mut time = VirtualTime::new()?;
         time.interrupted = signals::interruption();
         let executor = OnKafka { kafka, time };
@@ -352,17 +353,18 @@ impl<'a> Confirmation<'a> {
         }
         let requirements = Listing::of(tally.details.requirements.clone());
         say_not_checked(&requirements, voice);
-        voice.say(self.conclusion(results) + &requirements.caveat());
+        // A failure that cannot be seen must not look like a pass.
+        let hidden = if self.sought.is_hidden {
+            Exit::Inconclusive
+        } else {
+            Exit::AsExpected
+        };
+        let conclusion = Conclusion::new(exit.or_worse(hidden), requirements).stated(self.conclusion(results));
+        let concluded = conclusion.finish(self.args.strict, voice);
         if exit != Exit::AsExpected {
             voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
         }
-        let exit = self.args.strict.exit(exit, &requirements);
-        // A failure that cannot be seen must not look like a pass.
-        if self.sought.is_hidden {
-            exit.or_worse(Exit::Inconclusive)
-        } else {
-            exit
-        }
+        concluded
     }
 
     fn conclusion(&self, results: &Results) -> String {
@@ -420,7 +422,7 @@ fn unjudged_in(scenario: &Scenario, seeds: &[u64], sought: &Sought) -> Requireme
     let mut all = Requirements::default();
     for check in &sought.unchecked {
         let reason = format!("{}, which {NEEDS_MODEL}", check.name());
-        all.set(Requirement::new(Kind::Expect, check.title()).unknown(reason));
+        all.set(Requirement::open(Kind::Expect, check.title()).unknown(reason));
     }
     for seed in seeds {
         for requirement in unjudged(&scenario.case(drawing_seed(scenario, *seed))) {

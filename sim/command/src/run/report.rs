@@ -19,12 +19,12 @@ use sim_engine::sweep::tally::Group;
 
 use super::{Collected, Run};
 use crate::args::SweepArgs;
+use crate::conclusion::{Conclusion, say_not_checked};
 use crate::exit::Exit;
 use crate::plan::{Mode, not_run};
 use crate::publish::Publish;
 use crate::shard::Shard;
-use crate::strict::{last_line, say_not_checked};
-use crate::summary::{command, exit, results};
+use crate::summary::{command, results};
 use crate::verdict::{Occasion, verdict_text};
 use crate::voice::Voice;
 
@@ -52,41 +52,51 @@ impl Run<'_> {
         {
             swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
         }
-        let mut exit = exit(&summary);
         publish.comparison = baseline.judge(&mut summary);
+        let mut conclusion = Conclusion::of_run(&summary);
         if let Some(comparison) = &publish.comparison {
-            exit = exit.or_worse(comparison.exit());
+            conclusion.worsen(comparison.exit());
         }
         for trouble in &swept.troubles {
             voice.report(format!("error: {trouble}"));
             if let Trouble::Internal(_) = trouble {
-                exit = exit.or_worse(Exit::Internal);
+                conclusion.worsen(Exit::Internal);
             }
         }
         if let Some(error) = &swept.error {
-            exit = exit.or_worse(report_error(error, voice));
+            let exit = report_error(error, voice);
             if summary.scenarios.is_empty() {
                 return exit;
             }
+            conclusion.worsen(exit);
         }
-        let requirements = summary.requirements();
-        exit = args.strict.exit(exit, &requirements);
-        let last_line = last_line(exit, &requirements);
+        let failures = Failures::of(&summary.scenarios);
+        let mut commands = Vec::new();
         match &collected.single {
             Some(outcome) => {
                 self.print_trial(outcome, &summary.scenarios[0], &swept, &publish, voice);
                 say_not_checked(&Listing::of(summary.not_run.clone()), voice);
-                if let Some(line) = last_line {
-                    voice.say(line);
-                }
-                self.shrink(&Failures::of(&summary.scenarios), &swept, voice);
+                self.shrink(&failures, &swept, voice);
             }
-            None => self.print_table(&summary, &swept, collected, &publish, last_line, voice),
+            None => {
+                self.print_table(&summary, &swept, collected, &publish, voice);
+                commands.extend(
+                    failures
+                        .first()
+                        .and_then(|(name, first)| self.shrink_command(&swept, name, first.seed)),
+                );
+                commands.extend(match failures.first() {
+                    Some((_, first)) => Some(first.replay.clone()),
+                    None => self.repeat_missing(&summary),
+                });
+            }
         }
         if let Err(error) = publish.write(&summary, voice) {
             voice.report(format!("error: {error}"));
-            exit = exit.or_worse(Exit::Internal);
+            conclusion.worsen(Exit::Internal);
         }
+        let exit = conclusion.finish(args.strict, voice);
+        commands.iter().for_each(|command| voice.say(command));
         exit
     }
 
@@ -134,14 +144,12 @@ impl Run<'_> {
         }
     }
 
-    /// The last line is the command that replays a failure, or else `last_line`, or else the page to open.
     fn print_table(
         &self,
         summary: &RunSummary,
         swept: &Swept,
         collected: &Collected,
         publish: &Publish,
-        last_line: Option<String>,
         voice: &mut Voice,
     ) {
         voice.say(results(summary, self.is_verbose, voice));
@@ -174,19 +182,7 @@ impl Run<'_> {
         };
         let mut ending = Vec::from_iter(publish.index_line());
         ending.extend(failed.or(only).and_then(|folder| report_line(&folder)));
-        ending.extend(last_line);
-        ending.extend(
-            failures
-                .first()
-                .and_then(|(name, first)| self.shrink_command(swept, name, first.seed)),
-        );
-        ending.extend(match failures.first() {
-            Some((_, first)) => Some(first.replay.clone()),
-            None => self.repeat_missing(summary),
-        });
-        if !ending.is_empty() {
-            voice.say(format!("\n{}", ending.join("\n")));
-        }
+        voice.say(format!("\n{}", ending.join("\n")));
     }
 
     /// The command that runs a trial again: from its seed, or else from its recording.
@@ -277,7 +273,7 @@ impl Run<'_> {
         let begun = planned().filter(|(_, tally)| tally.trials > 0);
         for (((_, seeds), tally), ScenarioSummary { row, .. }) in begun.zip(&mut summary.scenarios) {
             if tally.trials < seeds.end - seeds.start && !matches!(self.plan.mode, Mode::For(_)) {
-                let requirement = Requirement::new(Kind::Scenario, "").unknown("the run ended before its last seed");
+                let requirement = Requirement::open(Kind::Scenario, "").unknown("the run ended before its last seed");
                 row.details.requirements.set(requirement);
             }
         }

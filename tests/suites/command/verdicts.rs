@@ -1,0 +1,173 @@
+//! A requirement is met only by evidence: faults must meet load, groups must finish, and `latest` must be the latest.
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_fault_is_tested_only_if_it_meets_load,
+    a_busy_topic_does_not_test_the_recovery_of_an_idle_one,
+    a_fault_that_no_seed_draws_keeps_its_number,
+    a_group_beyond_the_end_of_a_recreated_topic_has_not_caught_up,
+    a_grid_keeps_no_bound_that_it_did_not_check,
+    latest_stands_for_the_last_command_or_for_none,
+    a_command_can_read_through_latest,
+    a_baseline_may_have_a_byte_order_mark,
+    a_comparison_names_the_loss_that_was_fixed,
+    a_drill_tells_a_group_from_its_topic,
+    a_drill_notices_a_setting_that_got_worse,
+];
+
+const SHOP: &str = r#"
+duration = "50s"
+warm_start = true
+topics = [{ name = "orders", config = { "min.insync.replicas" = 2 } }]
+producers = [{ name = "shop", topic = "orders", rate = 10 }]
+workers = [{ name = "billing", topics = ["orders"] }]
+"#;
+
+const RUN: &str = "run shop.toml --seed 0 --strict";
+
+fn a_fault_is_tested_only_if_it_meets_load(place: &Place) {
+    let stops = "--set producers.shop.stop=20s";
+    for (at, flags, exit) in [
+        ("25s", "--no-keep", 0),
+        ("25s", stops, 2),
+        ("25s", &format!("{stops} --set workers.billing.processing=400ms"), 0),
+        ("49990ms", "--no-keep", 2),
+        ("48s", "--no-keep", 0),
+    ] {
+        place.write(
+            "shop.toml",
+            &format!("{SHOP}faults = [{{ at = '{at}', kill = 'leader of orders/0' }}]"),
+        );
+        let said = place.real(&format!("{RUN} {flags}")).ended(exit);
+        assert_eq!(
+            said.out.contains("fault 1 (kill): it met no load"),
+            exit == 2,
+            "{}",
+            said.out
+        );
+    }
+}
+
+fn a_busy_topic_does_not_test_the_recovery_of_an_idle_one(place: &Place) {
+    let scenario = SHOP.replace("topics = [{ name", "topics = [{ name = 'logs' }, { name");
+    let scenario = scenario.replace(
+        "rate = 10 }",
+        "rate = 10, stop = '20s' }, { name = 'agent', topic = 'logs', rate = 5 }",
+    );
+    let more = "faults = [{ at = '25s', for = '5s', stop = 'broker 1' }]
+                measures = [{ that = 'recovery(billing)', below = '5s' }]";
+    place.write("shop.toml", &(scenario + more));
+    let said = place.real(RUN).ended(2);
+    said.prints("no fault in its period met the group's load");
+    assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
+    place.real(&format!("{RUN} --set producers.shop.stop=45s")).ended(0);
+}
+
+fn a_fault_that_no_seed_draws_keeps_its_number(place: &Place) {
+    let faults = "faults = [{ at = '20s', for = '1s', pause = 'broker 1', sometimes = SHARE },
+                            { at = '30s', for = '1s', stop = 'broker 2' }]";
+    let with = |share: &str| {
+        place.write("shop.toml", &format!("{SHOP}{}", faults.replace("SHARE", share)));
+        place.real("run shop.toml --seeds 0..8 --strict --no-keep")
+    };
+    with("0.000001")
+        .ended(2)
+        .prints("not checked: shop: fault 1 (pause): no seed drew it");
+    assert_eq!(with("0.5").ended(0).last_line(), "passed; 2 requirements met");
+}
+
+fn a_group_beyond_the_end_of_a_recreated_topic_has_not_caught_up(place: &Place) {
+    // After a change of leader, the committed offset has an epoch that the new topic never reaches.
+    let failover = "{ at = '12s', for = '12s', kill = 'leader of orders/0' },";
+    for (failover, exit) in [(failover, 1), ("", 0)] {
+        let faults = format!("faults = [{failover} {{ at = '40s', for = '2s', delete_topic = 'orders' }}]");
+        place.write("shop.toml", &format!("{SHOP}{faults}"));
+        let said = place.real(RUN).ended(exit);
+        assert_eq!(said.out.contains("never-caught-up"), exit == 1, "{}", said.out);
+    }
+}
+
+fn a_grid_keeps_no_bound_that_it_did_not_check(place: &Place) {
+    let more = "faults = [{ at = '25s', for = '5s', stop = 'broker 1' }]
+                measures = [{ that = 'recovery(billing)', below = '9s' }]";
+    place.write("shop.toml", &format!("{SHOP}{more}"));
+    let said = place.real("run shop.toml --seed 0 --vary producers.shop.stop=15s,45s");
+    said.ended(0).prints("1 of 2 kept all bounds");
+}
+
+fn latest_stands_for_the_last_command_or_for_none(place: &Place) {
+    place.scenario("good", "nothing", "");
+    place.scenario("bad", "loses/2", "");
+    let report = || place.trial("report --strict");
+    for failing in [
+        "run scenarios/good.toml --set nonsense=1",
+        "hunt missing.toml",
+        "drill --nonsense",
+    ] {
+        place.trial("run scenarios/good.toml").ended(0);
+        report().ended(0);
+        place.trial(failing).ended(64);
+        report().ended(64);
+    }
+    place.trial("run scenarios/bad.toml --seeds 0..2").ended(1);
+    place.trial("run --help").ended(0);
+    report().ended(1);
+    place.trial("run scenarios/good.toml --seeds 0..2").ended(0);
+    report().ended(0);
+}
+
+fn a_command_can_read_through_latest(place: &Place) {
+    place.write("shop.toml", SHOP);
+    place.real(RUN).ended(0);
+    place.real(&format!("{RUN} --baseline=trial-runs/latest")).ended(0);
+    place
+        .real("run ./trial-runs/latest/shop/0/scenario.toml --seed 0")
+        .ended(0);
+}
+
+fn a_baseline_may_have_a_byte_order_mark(place: &Place) {
+    place.write("shop.toml", SHOP);
+    place.real(&format!("{RUN} --out main")).ended(0);
+    place.write(
+        "main/summary.json",
+        &format!("\u{feff}{}", place.text("main/summary.json")),
+    );
+    place.real(&format!("{RUN} --baseline main")).ended(0);
+}
+
+fn a_comparison_names_the_loss_that_was_fixed(place: &Place) {
+    let faults = "faults = [{ at = '15s', for = '20s', partition = [['leader of orders/0']] }]";
+    place.write("shop.toml", &format!("{SHOP}{faults}"));
+    let run = "run shop.toml --seeds 0..5";
+    place
+        .real(&format!("{run} --out main --set producers.shop.config.acks=1"))
+        .ended(0);
+    let said = place.real(&format!("{run} --baseline main")).ended(1);
+    let expected = "failed; 1 requirement missed; worse than the baseline, but lost in orders is 0, against";
+    assert!(said.last_line().starts_with(expected), "{}", said.out);
+}
+
+fn a_drill_tells_a_group_from_its_topic(place: &Place) {
+    let scenario = SHOP.replace(r#""billing","#, r#""orders", count = 2,"#);
+    place.write(
+        "shop.toml",
+        &format!("{scenario}measures = [{{ that = 'time_lag(orders)', below = '30s' }}]"),
+    );
+    let said = place.real("drill shop.toml --only consumer-crash").ended(1);
+    said.prints("Cure: session.timeout.ms=10000");
+}
+
+fn a_drill_notices_a_setting_that_got_worse(place: &Place) {
+    place.write("shop.toml", SHOP);
+    let drill = |timeout: u32, flags: &str| {
+        let config = format!(r#"{{"request.timeout.ms"=500,"delivery.timeout.ms"={timeout}}}"#);
+        place.real(&format!(
+            "drill shop.toml --only broker-crash --no-cures --set producers.shop.config={config} {flags}"
+        ))
+    };
+    drill(5_000, "--out known").ended(0);
+    drill(6_000, "--strict --baseline known").ended(0);
+    drill(600, "--strict --baseline known").ended(1);
+}
