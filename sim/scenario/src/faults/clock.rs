@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Draw, Drawn, Drift, Entry, Fault, FaultKind, Lasting, Node, Primitives, Target, Victims, below};
+use super::{Applied, Draw, Drawn, Drift, Entry, Fault, FaultKind, Primitives, Target, Victims, below, lasting};
 use super::{Objection, Surroundings, target};
 use crate::history::Effect;
 use crate::toml_file::keys::{Default::*, Key, Rule, Section, Type, key};
@@ -133,36 +133,15 @@ impl FaultKind for Clock {
             world.jump_wall_clock(*node, self.jump);
             world.drift_clocks(*node, self.drift);
         }
-        Applied::Lasting(Box::new(Wrong {
-            nodes,
-            jump: self.jump,
-            drift: self.drift,
-        }))
-    }
-}
-
-/// Nodes whose clocks are wrong.
-struct Wrong {
-    nodes: Vec<Node>,
-    jump: i64,
-    drift: Drift,
-}
-
-impl Lasting for Wrong {
-    fn has_effect(&self, world: &dyn Primitives) -> bool {
-        self.nodes.iter().any(|node| world.is_alive(*node))
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        let Drift { wall, monotonic } = self.drift;
-        let back = Drift {
-            wall: -wall,
-            monotonic: -monotonic,
-        };
-        for node in self.nodes {
-            world.jump_wall_clock(node, -self.jump);
+        let (jump, Drift { wall, monotonic }) = (self.jump, self.drift);
+        lasting::on_nodes(nodes, move |world, node| {
+            let back = Drift {
+                wall: -wall,
+                monotonic: -monotonic,
+            };
+            world.jump_wall_clock(node, -jump);
             world.drift_clocks(node, back);
-        }
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims};
+use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting};
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
@@ -59,19 +59,11 @@ impl FaultKind for DeleteTopic {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match world.delete_topic(&self.topic) {
-            true => Applied::Lasting(Box::new(Away(self.topic.clone()))),
+        let topic = self.topic.clone();
+        match world.delete_topic(&topic) {
+            true => lasting::until(move |world| world.make_topic_anew(&topic)),
             false => Applied::Nothing,
         }
-    }
-}
-
-/// A topic that was deleted.
-struct Away(String);
-
-impl Lasting for Away {
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        world.make_topic_anew(&self.0);
     }
 }
 

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use broker_core::disk;
 
-use super::failing_disk::FailingDisk;
+use super::failing_disk;
 use super::kind_keys::{kind, weight};
 use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
 use crate::toml_file::keys::Type;
@@ -53,10 +53,10 @@ impl FaultKind for DiskError {
     }
 
     fn keeps_down(&self) -> Option<&Target> {
-        FailingDisk::halts(&self.0)
+        failing_disk::halts(&self.0)
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        FailingDisk::apply(world, &self.0, disk::DiskError::Io)
+        failing_disk::apply(world, &self.0, disk::DiskError::Io)
     }
 }

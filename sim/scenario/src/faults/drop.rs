@@ -2,7 +2,7 @@
 
 use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
-use super::lasting::Filtering;
+use super::lasting::filtering;
 use super::messages::{API, Between};
 use super::{
     Applied, Drawn, Ends, Entry, Fate, Fault, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims,
@@ -116,7 +116,7 @@ impl FaultKind for Drop {
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let messages = self.0.between(world);
         world.filter(Box::new(messages));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }
 
@@ -154,6 +154,6 @@ impl FaultKind for DropFirst {
         let DropFirst(Drop(messages)) = self;
         let first = messages.between(world).first(Fate::Lost);
         world.filter(Box::new(first));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }

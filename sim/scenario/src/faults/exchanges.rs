@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use super::lasting::Filtering;
+use super::lasting::filtering;
 use super::surroundings::{Wrong, did_you_mean};
 use super::target::EXTERNAL;
 use super::{
@@ -147,7 +147,7 @@ impl FaultKind for ExchangeFault {
             fault: self.clone(),
             pairs,
         }));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
-use super::lasting::Filtering;
+use super::lasting::filtering;
 use super::messages::API;
 use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Messages, Primitives, Target, Victims};
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
@@ -91,6 +91,6 @@ impl FaultKind for Hold {
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let first = self.0.between(world).first(Fate::Held);
         world.filter(Box::new(first));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::exchanges::{ANY, between_programs, has_label, read_label};
 use super::kind_keys::kind;
-use super::lasting::Filtering;
+use super::lasting::filtering;
 use super::{
     Applied, Ends, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, PassingBytes, Primitives, Surroundings,
     Target,
@@ -100,7 +100,7 @@ impl FaultKind for HttpError {
             fault: self.clone(),
             pairs,
         }));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }
 

@@ -1,7 +1,7 @@
 //! `kill`: a process ends.
 
 use super::kind_keys::{kind, weight};
-use super::lasting::KeptDown;
+use super::lasting::keep_down;
 use super::{Applied, Drawn, Entry, FaultKind, Primitives, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
@@ -96,6 +96,6 @@ impl FaultKind for Kill {
         for node in &nodes {
             world.kill(*node);
         }
-        KeptDown::apply(world, nodes)
+        keep_down(world, nodes)
     }
 }

@@ -2,27 +2,56 @@
 
 use super::{Applied, Lasting, Node, Primitives};
 
-/// Processes that are kept from running: they start when it ends.
-pub(super) struct KeptDown(Vec<Node>);
-
-impl KeptDown {
-    /// Keeps these down; nothing came of it if there are none.
-    pub(super) fn apply(world: &mut dyn Primitives, nodes: Vec<Node>) -> Applied {
-        if nodes.is_empty() {
-            return Applied::Nothing;
-        }
-        for node in &nodes {
-            world.keep_down(*node);
-        }
-        Applied::Lasting(Box::new(KeptDown(nodes)))
-    }
+/// A fault that lasts until `undo` ends it.
+pub(super) fn until(undo: impl FnOnce(&mut dyn Primitives) + 'static) -> Applied {
+    with_effect(|_| true, undo)
 }
 
-impl Lasting for KeptDown {
+/// The same for a fault that changes something only while `has_effect` says so.
+pub(super) fn with_effect(
+    has_effect: impl Fn(&dyn Primitives) -> bool + 'static,
+    undo: impl FnOnce(&mut dyn Primitives) + 'static,
+) -> Applied {
+    Applied::Lasting(Box::new(Steps { has_effect, undo }))
+}
+
+/// A fault that has an effect while one of these nodes is alive. `undo` ends it for one of them.
+pub(super) fn on_nodes(nodes: Vec<Node>, undo: impl Fn(&mut dyn Primitives, Node) + 'static) -> Applied {
+    let affected = nodes.clone();
+    with_effect(
+        move |world| affected.iter().any(|node| world.is_alive(*node)),
+        move |world| nodes.into_iter().for_each(|node| undo(world, node)),
+    )
+}
+
+/// A filter that messages pass. Whether it has an effect is known from what becomes of them.
+pub(super) fn filtering() -> Applied {
+    with_effect(|_| false, |world| world.end_filters())
+}
+
+/// Keeps these processes from running until the fault ends; nothing came of it if there are none.
+pub(super) fn keep_down(world: &mut dyn Primitives, nodes: Vec<Node>) -> Applied {
+    if nodes.is_empty() {
+        return Applied::Nothing;
+    }
+    for node in &nodes {
+        world.keep_down(*node);
+    }
+    until(move |world| nodes.into_iter().for_each(|node| world.end_keep_down(node)))
+}
+
+struct Steps<E, U> {
+    has_effect: E,
+    undo: U,
+}
+
+impl<E: Fn(&dyn Primitives) -> bool, U: FnOnce(&mut dyn Primitives)> Lasting for Steps<E, U> {
+    fn has_effect(&self, world: &dyn Primitives) -> bool {
+        (self.has_effect)(world)
+    }
+
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        for node in self.0 {
-            world.end_keep_down(node);
-        }
+        (self.undo)(world);
     }
 }
 
@@ -80,18 +109,5 @@ impl Lasting for Cut {
         for (from, to) in self.0.pairs {
             world.mend(from, to);
         }
-    }
-}
-
-/// A filter that messages pass. Whether it has an effect is known from what becomes of them.
-pub(super) struct Filtering;
-
-impl Lasting for Filtering {
-    fn has_effect(&self, _: &dyn Primitives) -> bool {
-        false
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        world.end_filters();
     }
 }

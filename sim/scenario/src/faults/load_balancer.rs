@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below, lasting};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 use crate::units::show_duration;
@@ -92,19 +92,7 @@ impl FaultKind for LoadBalancer {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         world.add_load_balancer(world.resolve(&self.clients), self.idle_timeout);
-        Applied::Lasting(Box::new(Balancing))
-    }
-}
-
-/// It has an effect once it drops a message, which the world notes.
-struct Balancing;
-
-impl Lasting for Balancing {
-    fn has_effect(&self, _: &dyn Primitives) -> bool {
-        false
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        world.remove_load_balancer();
+        // It has an effect once it drops a message, which the world notes.
+        lasting::with_effect(|_| false, |world| world.remove_load_balancer())
     }
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::protocol::{ErrorCode, Response};
 
 use super::kind_keys::{kind, weight};
-use super::lasting::Filtering;
+use super::lasting::filtering;
 use super::{
     Applied, Drawn, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, Victims,
 };
@@ -80,7 +80,7 @@ impl FaultKind for OmitTopic {
             on: world.resolve(&self.on),
         };
         world.filter(Box::new(omission));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }
 

@@ -1,7 +1,7 @@
 //! `pause`: a process freezes.
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Lasting, Node, Primitives, Target, Victims, target};
+use super::{Applied, Drawn, Entry, FaultKind, Primitives, Target, Victims, lasting, target};
 use crate::toml_file::keys::Type;
 
 /// See [`Pause`].
@@ -70,18 +70,7 @@ impl FaultKind for Pause {
         if nodes.is_empty() {
             return Applied::Nothing;
         }
-        let runs = nodes.into_iter().map(|node| (node, world.pause(node)));
-        Applied::Lasting(Box::new(Paused(runs.collect())))
-    }
-}
-
-/// Paused processes, each with its run.
-struct Paused(Vec<(Node, u32)>);
-
-impl Lasting for Paused {
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        for (node, run) in self.0 {
-            world.resume(node, run);
-        }
+        let runs = Vec::from_iter(nodes.into_iter().map(|node| (node, world.pause(node))));
+        lasting::until(move |world| runs.into_iter().for_each(|(node, run)| world.resume(node, run)))
     }
 }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::lasting::KeptDown;
+use super::lasting::keep_down;
 use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
@@ -90,6 +90,6 @@ impl FaultKind for PowerLoss {
         for node in &nodes {
             world.cut_power(*node);
         }
-        KeptDown::apply(world, nodes)
+        keep_down(world, nodes)
     }
 }

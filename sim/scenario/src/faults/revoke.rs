@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target};
+use super::{Applied, Entry, FaultKind, Objection, Primitives, Surroundings, Target, lasting};
 use crate::toml_file::keys::Type;
 use crate::toml_file::writer::text;
 
@@ -46,23 +46,11 @@ impl FaultKind for Revoke {
         if !world.revoke(&self.0) {
             return Applied::Nothing;
         }
-        let (user, refused) = (self.0.clone(), world.refused_logins(&self.0));
-        Applied::Lasting(Box::new(Revoked { user, refused }))
-    }
-}
-
-/// A user whose credentials are revoked, with the number of logins that had been refused before.
-struct Revoked {
-    user: String,
-    refused: u64,
-}
-
-impl Lasting for Revoked {
-    fn has_effect(&self, world: &dyn Primitives) -> bool {
-        world.refused_logins(&self.user) > self.refused
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        world.end_revoke(&self.user);
+        let refused_before = world.refused_logins(&self.0);
+        let (user, revoked) = (self.0.clone(), self.0.clone());
+        lasting::with_effect(
+            move |world| world.refused_logins(&user) > refused_before,
+            move |world| world.end_revoke(&revoked),
+        )
     }
 }

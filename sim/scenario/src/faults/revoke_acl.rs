@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::acl_keys::{ACL, AclEntry};
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Draw, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims,
+    Applied, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting,
 };
 use crate::history::Effect;
 use crate::toml_file::keys::{Section, Type};
@@ -73,25 +73,12 @@ impl FaultKind for RevokeAcl {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         world.set_acls_revoked(self.0.acls(), true);
-        Applied::Lasting(Box::new(Revoked {
-            entry: self.0.clone(),
-            refused_before: world.refused_requests(&self.0.user),
-        }))
-    }
-}
-
-struct Revoked {
-    entry: AclEntry,
-    refused_before: u64,
-}
-
-impl Lasting for Revoked {
-    fn has_effect(&self, world: &dyn Primitives) -> bool {
-        !self.entry.deny.is_empty() || world.refused_requests(&self.entry.user) > self.refused_before
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        world.set_acls_revoked(self.entry.acls(), false);
+        let refused_before = world.refused_requests(&self.0.user);
+        let (entry, acls) = (self.0.clone(), self.0.acls());
+        lasting::with_effect(
+            move |world| !entry.deny.is_empty() || world.refused_requests(&entry.user) > refused_before,
+            move |world| world.set_acls_revoked(acls, false),
+        )
     }
 }
 

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting};
 use crate::toml_file::keys::Type;
 use crate::toml_file::writer::text;
 
@@ -47,26 +47,13 @@ impl FaultKind for ServiceDown {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        let Some(refused) = world.close_service(&self.0) else {
+        let Some(refused_before) = world.close_service(&self.0) else {
             return Applied::Nothing;
         };
-        let service = self.0.clone();
-        Applied::Lasting(Box::new(Closed { service, refused }))
-    }
-}
-
-/// A service that is closed, with the number of calls that it had refused before.
-struct Closed {
-    service: String,
-    refused: u64,
-}
-
-impl Lasting for Closed {
-    fn has_effect(&self, world: &dyn Primitives) -> bool {
-        world.refused(&self.service) > self.refused
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        world.open_service(&self.service);
+        let (service, closed) = (self.0.clone(), self.0.clone());
+        lasting::with_effect(
+            move |world| world.refused(&service) > refused_before,
+            move |world| world.open_service(&closed),
+        )
     }
 }

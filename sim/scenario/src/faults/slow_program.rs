@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, slowed};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, slowed};
 use crate::toml_file::keys::{Section, Type};
 
 /// See [`SlowProgram`].
@@ -73,8 +73,7 @@ impl FaultKind for SlowProgram {
         for node in &nodes {
             world.slow_program(*node, self.1);
         }
-        slowed::lasting(nodes, self.1, |world, node, factor| {
-            world.end_slow_program(node, factor)
-        })
+        let factor = self.1;
+        lasting::on_nodes(nodes, move |world, node| world.end_slow_program(node, factor))
     }
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::exchanges::is_program;
 use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target};
+use super::{Applied, Entry, FaultKind, Objection, Primitives, Surroundings, Target, lasting};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
@@ -91,23 +91,6 @@ impl FaultKind for Stall {
             world.set_stalls(*node, self.longest, true);
         }
         let longest = self.longest;
-        Applied::Lasting(Box::new(Stalling { nodes, longest }))
-    }
-}
-
-struct Stalling {
-    nodes: Vec<Node>,
-    longest: Duration,
-}
-
-impl Lasting for Stalling {
-    fn has_effect(&self, world: &dyn Primitives) -> bool {
-        self.nodes.iter().any(|node| world.is_alive(*node))
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        for node in self.nodes {
-            world.set_stalls(node, self.longest, false);
-        }
+        lasting::on_nodes(nodes, move |world, node| world.set_stalls(node, longest, false))
     }
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::protocol::ApiKey;
 
 use super::kind_keys::kind;
-use super::lasting::Filtering;
+use super::lasting::filtering;
 use super::{
     Applied, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, target,
 };
@@ -69,7 +69,7 @@ impl FaultKind for StallFetches {
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let clients = world.resolve(&self.0);
         world.filter(Box::new(Stalling { clients }));
-        Applied::Lasting(Box::new(Filtering))
+        filtering()
     }
 }
 

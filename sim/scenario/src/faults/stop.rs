@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::lasting::KeptDown;
+use super::lasting::keep_down;
 use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
@@ -79,7 +79,7 @@ impl FaultKind for Stop {
 pub(super) fn stop(world: &mut dyn Primitives, target: &Target) -> Applied {
     let nodes = world.alive(target);
     let asked = nodes.clone();
-    let applied = KeptDown::apply(world, nodes);
+    let applied = keep_down(world, nodes);
     for node in asked {
         world.ask_to_stop(node);
     }

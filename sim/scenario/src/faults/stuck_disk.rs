@@ -3,9 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Drawn, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target, Victims, target,
-};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, target};
 use crate::toml_file::keys::Type;
 
 /// See [`StuckDisk`].
@@ -60,21 +58,6 @@ impl FaultKind for StuckDisk {
         for node in &nodes {
             world.block_disk(*node);
         }
-        Applied::Lasting(Box::new(Blocked(nodes)))
-    }
-}
-
-/// Disks that do not answer.
-struct Blocked(Vec<Node>);
-
-impl Lasting for Blocked {
-    fn has_effect(&self, world: &dyn Primitives) -> bool {
-        self.0.iter().any(|node| world.is_alive(*node))
-    }
-
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        for node in self.0 {
-            world.end_block_disk(node);
-        }
+        lasting::on_nodes(nodes, |world, node| world.end_block_disk(node))
     }
 }

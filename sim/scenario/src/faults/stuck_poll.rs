@@ -3,9 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Drawn, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target, Victims, target,
-};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, target};
 use crate::history::Effect;
 use crate::toml_file::keys::Type;
 
@@ -64,18 +62,11 @@ impl FaultKind for StuckPoll {
         if nodes.is_empty() {
             return Applied::Nothing;
         }
-        let runs = nodes.into_iter().map(|node| (node, world.hold_program(node)));
-        Applied::Lasting(Box::new(Stuck(runs.collect())))
-    }
-}
-
-/// Processes whose programs are paused, each with its run.
-struct Stuck(Vec<(Node, u32)>);
-
-impl Lasting for Stuck {
-    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        for (node, run) in self.0 {
-            world.release_program(node, run);
-        }
+        let runs = Vec::from_iter(nodes.into_iter().map(|node| (node, world.hold_program(node))));
+        lasting::until(move |world| {
+            for (node, run) in runs {
+                world.release_program(node, run);
+            }
+        })
     }
 }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::lasting::KeptDown;
+use super::lasting::keep_down;
 use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
@@ -69,6 +69,6 @@ impl FaultKind for Wipe {
             }
             is_dispensable
         });
-        KeptDown::apply(world, nodes)
+        keep_down(world, nodes)
     }
 }
