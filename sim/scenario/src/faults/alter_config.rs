@@ -341,8 +341,7 @@ fn read_for_brokers(table: &Table<'_>) -> Option<Fault> {
         );
         return None;
     }
-    let keys = |value: Value<'_>| value.list()?.iter().map(|key| key.text().map(str::to_owned)).collect();
-    let deleted: Vec<String> = table.get("delete").and_then(keys).unwrap_or_default();
+    let deleted: Vec<String> = table.get("delete").and_then(|value| value.texts()).unwrap_or_default();
     let config = match table.get("broker_config") {
         None if !deleted.is_empty() => toml::Table::new(),
         _ => given::<BrokerConfig>(&table.required("broker_config")?, BrokerConfig::KEYS)?,

@@ -7,8 +7,7 @@ use broker_core::types::acl::{Acl, INTERNAL_USER};
 use super::Scenario;
 use crate::faults::acl_keys::{ACL, AclEntry};
 use crate::faults::target::EXTERNAL;
-use crate::toml_file::reader::Value;
-use crate::toml_file::section::{Field, section, tables, value};
+use crate::toml_file::section::{section, tables, value};
 use crate::toml_file::writer::texts;
 
 section! {
@@ -20,17 +19,13 @@ section! {
         rules: &[],
     }
 
-    super_users: Vec<String> => value(read_users, |users| Some(texts(users))),
+    super_users: Vec<String> => value(|value| value.texts(), |users| Some(texts(users))),
         key("super_users", List(&String), Value("[]"), "users who may do anything: Kafka's `super.users`, without `User:`");
     allow_everyone_if_no_acl_found: bool,
         key("allow_everyone_if_no_acl_found", Boolean, Value("false"),
             "whether anyone may use a resource for which no user has an ACL: Kafka's `allow.everyone.if.no.acl.found`");
     acls: Vec<AclEntry> => tables(|table| Some(AclEntry::read(table)), AclEntry::write),
         key("acls", Tables(&ACL), Value("[]"), "the ACLs, created before the topics; at most 1,000 entries");
-}
-
-fn read_users(value: &Value<'_>) -> Option<Vec<String>> {
-    value.list()?.iter().map(String::read).collect()
 }
 
 impl Authorization {

@@ -1,8 +1,8 @@
 //! `database` of a program: an installed server that Trial starts on fresh state.
 
 use crate::toml_file::reader::Value;
-use crate::toml_file::section::{Binding, plain, section, value};
-use crate::toml_file::writer::{text, texts};
+use crate::toml_file::section::{plain, section, strings, value};
+use crate::toml_file::writer::text;
 
 section! {
     /// A database server.
@@ -22,19 +22,6 @@ section! {
             "scripts that set up the fresh state, or folders of them, relative to the programs' folder");
     args: Vec<String> => strings(),
         key("args", List(&String), Value("[]"), "more arguments for the server");
-}
-
-fn strings<'a>() -> Binding<'a, Vec<String>> {
-    value(
-        |value| {
-            value
-                .list()?
-                .iter()
-                .map(|item| item.text().map(str::to_owned))
-                .collect()
-        },
-        |items: &Vec<String>| (!items.is_empty()).then(|| texts(items)),
-    )
 }
 
 impl Database {

@@ -10,13 +10,12 @@ mod tests;
 use std::collections::BTreeMap;
 
 use super::cluster::write_broker_ids;
-use super::filter::read_texts;
-use super::programs::{read_variables, write_variables};
+use super::programs::read_variables;
 use crate::faults::BROKER_ID;
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{Binding, optional, section, value};
-use crate::toml_file::writer::{Written, quoted, texts};
+use crate::toml_file::section::{Binding, optional, section, strings, value};
+use crate::toml_file::writer::{Written, named, quoted};
 
 const BROKERS_BY_PARTITION: Form = Form {
     words: "brokers of each partition, such as `1,2 2,3`, with `-` for none",
@@ -100,7 +99,7 @@ section! {
         key("name", String, Required, "its id");
     like: String,
         key("like", String, Required, "a simulated group that has such members");
-    topics: Vec<String> => names(),
+    topics: Vec<String> => strings(),
         key("topics", List(&String), Value("[]"), "the topics that it reads");
 }
 
@@ -146,7 +145,7 @@ section! {
         key("namespace", String, Words("none"), "its namespace");
     api_version: String,
         key("api_version", String, Required, "its `apiVersion`");
-    pools: Vec<String> => names(),
+    pools: Vec<String> => strings(),
         key("pools", List(&String), Value("[]"), "the `KafkaNodePool` resources that have the broker role");
     cruise_control: bool => flag(),
         key("cruise_control", Boolean, Value("false"), "whether Cruise Control is deployed");
@@ -154,7 +153,7 @@ section! {
         key("rack_aware", Boolean, Value("false"), "whether brokers take their racks from their Kubernetes nodes");
     topics: BTreeMap<String, String> => value(
         |value| read_variables(value).map(BTreeMap::from_iter),
-        |topics: &BTreeMap<String, String>| write_variables(&Vec::from_iter(topics.clone())),
+        |topics: &BTreeMap<String, String>| named(&Vec::from_iter(topics.clone())),
     ),
         key("topics", Strings, Value("{}"), "by topic, the name of its `KafkaTopic` resource");
 }
@@ -191,9 +190,10 @@ fn one_per_line(items: impl Iterator<Item = String>) -> Option<String> {
 }
 
 fn sentences() -> Binding<'static, Vec<String>> {
-    value(read_texts, |sentences: &Vec<String>| {
-        one_per_line(sentences.iter().map(|sentence| quoted(sentence)))
-    })
+    value(
+        |value| value.texts(),
+        |sentences: &Vec<String>| one_per_line(sentences.iter().map(|sentence| quoted(sentence))),
+    )
 }
 
 fn flag() -> Binding<'static, bool> {
@@ -201,12 +201,6 @@ fn flag() -> Binding<'static, bool> {
         |value| value.boolean(),
         |is_set: &bool| is_set.then(|| "true".to_owned()),
     )
-}
-
-fn names() -> Binding<'static, Vec<String>> {
-    value(read_texts, |names: &Vec<String>| {
-        (!names.is_empty()).then(|| texts(names))
-    })
 }
 
 fn brokers_by_partition() -> Binding<'static, Vec<Vec<u32>>> {

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use super::template::{self, Template};
 use crate::toml_file::reader::Value;
 use crate::toml_file::section::{section, value};
-use crate::toml_file::writer::list;
+use crate::toml_file::writer::{list, named};
 
 section! {
     /// What a record has besides its value.
@@ -19,7 +19,7 @@ section! {
 
     key: Option<Template>,
         key("key", String, Words("as `keys` draws it"), "its key, as a template like `value`");
-    headers: Vec<(String, Template)> => value(template::read_named, |named| template::write_named(named)),
+    headers: Vec<(String, Template)> => value(template::read_named, |templates| named(templates)),
         key("headers", Strings, Value("{}"), "its headers by name, each a template like `value`");
 }
 

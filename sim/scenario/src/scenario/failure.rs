@@ -1,7 +1,8 @@
 //! `[failure]`: the failure that a shrunk scenario reproduces.
 
-use super::programs::{read_variables, write_variables};
+use super::programs::read_variables;
 use crate::toml_file::section::{section, value};
+use crate::toml_file::writer::named;
 
 section! {
     /// How a trial of this scenario failed when the file was written.
@@ -28,6 +29,6 @@ section! {
         key("programs", String, Words("none"), "a digest of the files that its real programs executed and read");
     project: Option<String>,
         key("project", String, Words("none"), "a digest of those files without the system's, installed packages and caches");
-    images: Vec<(String, String)> => value(read_variables, |images| write_variables(images)),
+    images: Vec<(String, String)> => value(read_variables, |images| named(images)),
         key("images", Strings, Value("{}"), "by program, the digest of the container image that it ran from");
 }

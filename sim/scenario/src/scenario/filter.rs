@@ -2,9 +2,8 @@
 
 use super::matching::{MATCH, Match};
 use crate::toml_file::keys::Section;
-use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{Binding, section, value};
-use crate::toml_file::writer::texts;
+use crate::toml_file::reader::Table;
+use crate::toml_file::section::{Binding, section, strings, value};
 
 section! {
     /// Selects inputs by one part of them.
@@ -17,9 +16,9 @@ section! {
 
     by: Match => value(Match::read, |by| Some(by.write())),
         key("by", Form(&MATCH), Required, "the part that decides, written like `match`");
-    keep: Vec<String> => value(read_texts, |values| write_texts(values)),
+    keep: Vec<String> => strings(),
         key("keep", List(&String), Words("any"), "that part has one of these values");
-    drop: Vec<String> => value(read_texts, |values| write_texts(values)),
+    drop: Vec<String> => strings(),
         key("drop", List(&String), Words("none"), "that part has none of these values");
     at_least: Option<f64>,
         key("at_least", Number(-1e18, 1e18), Words("no bound"), "that part is a number, and not less than this");
@@ -73,12 +72,4 @@ impl Filter {
                 .below
                 .is_none_or(|bound| number.is_some_and(|number| number < bound))
     }
-}
-
-pub(super) fn read_texts(value: &Value<'_>) -> Option<Vec<String>> {
-    value.list()?.iter().map(|item| Some(item.text()?.to_owned())).collect()
-}
-
-fn write_texts(values: &[String]) -> Option<String> {
-    (!values.is_empty()).then(|| texts(values))
 }

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use super::aggregate::{AGGREGATE, Aggregate};
-use super::filter::{FILTER, Filter, ONLY_INPUTS, ONLY_OUTPUTS, read_texts, selection};
+use super::filter::{FILTER, Filter, ONLY_INPUTS, ONLY_OUTPUTS, selection};
 use super::listed::{Listed, SINK, SOURCE};
 use super::matching::{MATCH, Match};
 use crate::toml_file::keys::{Rule, Section};
@@ -76,7 +76,7 @@ section! {
         key("shared", Boolean, Words("false; always true with `contains`"),
             "`outputs` and `sink` also hold what belongs to no input, such as rows that were there before");
     declined: Option<Vec<String>> => value(
-        |value| read_texts(value).map(Some),
+        |value| value.texts().map(Some),
         |names: &Option<Vec<String>>| names.as_deref().map(texts),
     ),
         key("declined", List(&String), Words("assumed from names such as `orders-dlq` and `CANCELLED`"),

@@ -16,7 +16,7 @@ use super::transactions::{self, Transactions};
 use crate::toml_file::keys::Rule;
 use crate::toml_file::reader::Table;
 use crate::toml_file::section::{Field as _, derived, optional, section, settings, together, value as binding};
-use crate::toml_file::writer::{Written, float, list, quoted, text, texts};
+use crate::toml_file::writer::{Written, float, list, named, quoted, text, texts};
 
 section! {
     /// Equal producers.
@@ -75,7 +75,7 @@ section! {
             "the field of those values that is replaced with the record's unique number: `order.id`");
     id_template: Option<Template>,
         key("id_template", String, Words("`${id}`"), "the shape of that field where it is a string: `${uuid}`, `ORD-${id:6}`");
-    other_ids: Vec<(String, Template)> => binding(template::read_named, |named| template::write_named(named)),
+    other_ids: Vec<(String, Template)> => binding(template::read_named, |templates| named(templates)),
         key("other_ids", Strings, Value("{}"), "more fields like `id_field`, each with a template like `id_template`");
     envelopes: Option<Envelopes> => binding(|value| Some(Envelopes::read(value)), |all: &Option<Envelopes>| {
         all.as_ref().map(Envelopes::write)
@@ -102,7 +102,7 @@ section! {
     headers: u32,
         key("headers", Whole(0, 100), Value("0"),
             "how many headers each record has: `header-1`, `header-2`, …, with the record's number as their value");
-    header_values: Vec<(String, Template)> => binding(template::read_named, |named| template::write_named(named)),
+    header_values: Vec<(String, Template)> => binding(template::read_named, |templates| named(templates)),
         key("header_values", Strings, Value("{}"), "more headers by name, each a template like `value`");
     timestamps: Option<Timestamps> => optional(Timestamps::read, Timestamps::write),
         key("timestamps", Table(&TIMESTAMPS), Words("the time of the send"), "what the records' timestamps are");

@@ -10,8 +10,8 @@ use super::stub::{STUB, Stub, StubKind};
 use crate::faults::api;
 use crate::toml_file::keys::{self, Rule, Section, Type, key};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{derived, section, together, value};
-use crate::toml_file::writer::{inline, list, quoted, text, texts};
+use crate::toml_file::section::{derived, section, strings, together, value};
+use crate::toml_file::writer::{list, named, text, texts};
 
 section! {
     /// Identical long-running processes that use real Kafka clients.
@@ -52,7 +52,7 @@ section! {
     }),
         key("command", Either(&[String, NonEmpty(&String)]), Words("none"),
             "a command line for `sh -c`, or a list of the executable and its arguments. It replaces an image's `CMD`");
-    entrypoint: Option<Vec<String>> => value(|value| read_texts(value).map(Some), |words| words.as_deref().map(texts)),
+    entrypoint: Option<Vec<String>> => value(|value| value.texts().map(Some), |words| words.as_deref().map(texts)),
         key("entrypoint", List(&String), Words("the image's"), "replaces the image's `ENTRYPOINT`, and drops its `CMD`");
     user: Option<String>,
         key("user", String, Words("the image's"), "whom they run as in the image: `USER` or `USER:GROUP`, by name or id");
@@ -81,10 +81,10 @@ section! {
             "how Trial tells that an instance is ready: a command that then succeeds, or a table with an event to \
              wait for. Producers, faults, the scenario's `command` and its `duration` begin when all instances are \
              ready");
-    env: Vec<(String, String)> => value(read_variables, |variables| write_variables(variables)),
+    env: Vec<(String, String)> => value(read_variables, |variables| named(variables)),
         key("env", Strings, Value("{}"),
             "environment variables. `${NAME}` in a value stands for one of Trial's variables, or an inherited one");
-    depends_on: Vec<String> => value(read_texts, |names| (!names.is_empty()).then(|| texts(names))),
+    depends_on: Vec<String> => strings(),
         key("depends_on", List(&Form(&CLIENTS_NAME)), Value("[]"),
             "the programs that must be ready before these start, and that stop after them");
     aliases: Vec<String> => value(hosts::read_names, |names| (!names.is_empty()).then(|| texts(names))),
@@ -146,14 +146,6 @@ fn read_command(table: &Table<'_>) -> Option<Command> {
     None
 }
 
-fn read_texts(value: &Value<'_>) -> Option<Vec<String>> {
-    value
-        .list()?
-        .iter()
-        .map(|item| item.text().map(str::to_owned))
-        .collect()
-}
-
 pub(super) fn read_variables(value: &Value<'_>) -> Option<Vec<(String, String)>> {
     let mut variables = Vec::new();
     for variable in value.named("{ PORT = \"8080\" }")? {
@@ -174,13 +166,6 @@ pub(super) fn read_variables(value: &Value<'_>) -> Option<Vec<(String, String)>>
         variables.push((variable.name.to_owned(), text.to_owned()));
     }
     Some(variables)
-}
-
-pub(super) fn write_variables(variables: &[(String, String)]) -> Option<String> {
-    let entries = variables
-        .iter()
-        .map(|(name, value)| format!("{} = {}", quoted(name), quoted(value)));
-    (!variables.is_empty()).then(|| inline(entries))
 }
 
 const READY_KEYS: &[&str] = &["output", "request", "port", "exit"];

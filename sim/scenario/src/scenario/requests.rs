@@ -12,7 +12,7 @@ use super::request_text::{self, Piece, Url};
 use crate::toml_file::keys::Section;
 use crate::toml_file::reader::Value;
 use crate::toml_file::section::{Binding, section, tables, value};
-use crate::toml_file::writer::{inline, list, quoted};
+use crate::toml_file::writer::{list, named, quoted};
 
 const SCHEDULE: Section = Section {
     name: "requests.schedule",
@@ -41,9 +41,9 @@ section! {
     method: String => value(read_method, |method| Some(quoted(method)))
         .or(if body.is_some() { "POST" } else { "GET" }.to_owned()),
         key("method", String, Words("`POST` with a `body`, else `GET`"), "the HTTP method");
-    headers: Vec<(String, String)> => value(read_headers, |headers| write_named(headers)),
+    headers: Vec<(String, String)> => value(read_headers, |headers| named(headers)),
         key("headers", Strings, Value("{}"), "headers by name, each a template like `body`");
-    capture: Vec<(String, Capture)> => value(read_captures, |captures| write_named(captures)),
+    capture: Vec<(String, Capture)> => value(read_captures, |captures| named(captures)),
         key("capture", Strings, Value("{}"),
             "values to take from the response, by name: `json:FIELD.PATH`, `header:NAME`, `cookie:NAME`, the whole \
              `body`, or the last segment of its `location`");
@@ -237,11 +237,4 @@ fn read_captures(value: &Value<'_>) -> Option<Vec<(String, Capture)>> {
     }
     captures.sort_by(|(one, _), (other, _)| one.cmp(other));
     Some(captures)
-}
-
-fn write_named(entries: &[(String, impl ToString)]) -> Option<String> {
-    let written = entries
-        .iter()
-        .map(|(name, value)| format!("{} = {}", quoted(name), quoted(&value.to_string())));
-    (!entries.is_empty()).then(|| inline(written))
 }

@@ -3,9 +3,9 @@
 use sim_schemas::Format;
 
 use crate::toml_file::keys::Rule;
-use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{plain, section, together, value};
-use crate::toml_file::writer::{self, texts};
+use crate::toml_file::reader::Table;
+use crate::toml_file::section::{plain, section, strings, together, value};
+use crate::toml_file::writer::{self};
 
 /// The word for each format, and the extension of its files.
 const FORMATS: [(Format, &str, &str); 3] = [
@@ -40,7 +40,7 @@ section! {
             "its language: Avro, Protobuf or JSON Schema");
     message: Option<String>,
         key("message", String, Words("the first"), "the Protobuf message that producers write");
-    references: Vec<String> => value(read_names, |names| (!names.is_empty()).then(|| texts(names))),
+    references: Vec<String> => strings(),
         key("references", List(&String), Value("[]"),
             "the earlier schemas that it uses, each named like its Avro type, Protobuf import or `$ref`");
 }
@@ -63,8 +63,4 @@ fn read_format(table: &Table<'_>) -> Option<Format> {
         }
     };
     Some(found?.0)
-}
-
-fn read_names(value: &Value<'_>) -> Option<Vec<String>> {
-    value.list()?.iter().map(|item| Some(item.text()?.to_owned())).collect()
 }

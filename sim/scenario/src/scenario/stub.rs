@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::toml_file::reader::Value;
 use crate::toml_file::section::{section, value};
-use crate::toml_file::writer::{inline, list, quoted, text};
+use crate::toml_file::writer::{list, named, text};
 
 const SMTP_PORTS: [u16; 4] = [25, 587, 1025, 2525];
 
@@ -48,7 +48,7 @@ section! {
         key("path", String, Words("any"), "the request's path without its query; `*` stands for any text");
     status: u16,
         key("status", Whole(200, 599), Value("200"), "the response's status code");
-    headers: Vec<(String, String)> => value(read_headers, |headers| write_headers(headers)),
+    headers: Vec<(String, String)> => value(read_headers, |headers| named(headers)),
         key("headers", Strings, Value("{}"), "its headers; `Content-Type` is `application/json` unless it is given");
     body: String,
         key("body", String, Value("\"{}\""), "its body. Here and in a header, `${id}` is the number of the recorded request");
@@ -163,13 +163,6 @@ fn read_headers(value: &Value<'_>) -> Option<Vec<(String, String)>> {
         headers.push((header.name.to_owned(), text.to_owned()));
     }
     Some(headers)
-}
-
-fn write_headers(headers: &[(String, String)]) -> Option<String> {
-    let entries = headers
-        .iter()
-        .map(|(name, value)| format!("{} = {}", quoted(name), quoted(value)));
-    (!headers.is_empty()).then(|| inline(entries))
 }
 
 /// The protocol of a stub.

@@ -150,14 +150,6 @@ pub(super) fn read_named(value: &Value<'_>) -> Option<Vec<(String, Template)>> {
     Some(read.collect())
 }
 
-/// Writes such a table, unless it is empty.
-pub(super) fn write_named(templates: &[(String, Template)]) -> Option<String> {
-    let entries = templates
-        .iter()
-        .map(|(name, template)| format!("{} = {}", writer::quoted(name), writer::quoted(&template.to_string())));
-    (!templates.is_empty()).then(|| writer::inline(entries))
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

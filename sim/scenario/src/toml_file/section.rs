@@ -195,6 +195,14 @@ pub fn value<'a, T: Default + 'a>(
     )
 }
 
+/// A list of strings, which is left out if it is empty.
+pub(crate) fn strings<'a>() -> Binding<'a, Vec<String>> {
+    value(
+        |value| value.texts(),
+        |items: &Vec<String>| (!items.is_empty()).then(|| writer::texts(items)),
+    )
+}
+
 /// Keys that depend on each other: `read` and `write` have the whole table.
 pub fn together<'a, T: Default + 'a>(
     read: impl FnOnce(&Table<'_>) -> Option<T> + 'a,

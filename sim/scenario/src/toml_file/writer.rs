@@ -223,6 +223,14 @@ pub fn inline(entries: impl Iterator<Item = String>) -> String {
     }
 }
 
+/// A table of strings by name, unless it is empty.
+pub(crate) fn named(entries: &[(String, impl ToString)]) -> Option<String> {
+    let written = entries
+        .iter()
+        .map(|(name, value)| format!("{} = {}", quoted(name), quoted(&value.to_string())));
+    (!entries.is_empty()).then(|| inline(written))
+}
+
 /// A table of those of Kafka's settings that differ from `base`.
 ///
 /// # Panics

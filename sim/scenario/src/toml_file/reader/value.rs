@@ -130,6 +130,11 @@ impl<'a> Value<'a> {
         self.text_such_as("put it into quotes")
     }
 
+    /// A list of strings.
+    pub(crate) fn texts(&self) -> Option<Vec<String>> {
+        self.list()?.iter().map(|item| item.text().map(str::to_owned)).collect()
+    }
+
     /// A string; `hint` goes with the error for any other type.
     #[must_use]
     pub fn text_such_as(&self, hint: &str) -> Option<&'a str> {
