@@ -24,10 +24,7 @@ pub fn scene(name: &str, points: &[Point]) -> Scene {
         let height = ticks::height(ms, first, last);
         (LEFT + (RIGHT - LEFT) * rate / widest, BOTTOM - (BOTTOM - TOP) * height)
     };
-    let mut scene = Scene {
-        title: format!("Capacity: {name}"),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Capacity: {name}"));
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — capacity")).bold());
     let too_high = points.iter().position(|point| point.trouble.is_some());
     let (mut said, mut colour_of_said) = ("sustains all of these rates".to_owned(), QUIET);

@@ -50,10 +50,7 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
         .flat_map(|(_, records)| records);
     let worst = drawn.copied().max().unwrap_or(0);
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
-    let mut scene = Scene {
-        title: format!("Lag compared: {name}"),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Lag compared: {name}"));
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — lag compared")).bold());
     let said =
         "above: records/s processed; below: lag of each partition, the highest in red; all runs share their scales";
@@ -158,10 +155,7 @@ fn operations_rows(records: &[RunRecord]) -> Vec<Row> {
 
 /// A column for each run, in the given order.
 fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Scene {
-    let mut scene = Scene {
-        title: format!("Compared: {name}"),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Compared: {name}"));
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
     scene.text(Text::new(
         (MARGIN, 66.0),

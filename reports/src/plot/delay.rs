@@ -31,14 +31,10 @@ pub fn scene(record: &RunRecord) -> Scene {
         unit: "delay",
         max,
         least: Some(least),
-        nines: None,
         empty,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Delay: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Delay: {}", title(record)));
     // The rows begin below the label of start-up.
     let headroom = match unfinished.len() {
         0 => 0.0,

@@ -15,6 +15,7 @@ const AXIS: Colour = Colour::hex(0x9a_a1ab);
 const AXIS_TEXT: f64 = 13.0;
 
 /// The values' side of a plot.
+#[derive(Default)]
 pub struct Values<'a> {
     /// What is plotted, as the heading of the legend.
     pub title: &'a str,

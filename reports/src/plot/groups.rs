@@ -78,14 +78,10 @@ pub fn assignment_scene(record: &RunRecord) -> Scene {
         unit: "partition",
         max: 0.0,
         empty: names.is_empty().then_some("no member owned a partition"),
-        least: None,
-        nines: None,
         rows: &names,
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Assignment: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Assignment: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let row_of: BTreeMap<(&str, &str), usize> = rows.iter().copied().zip(0..).collect();
     let index_of: BTreeMap<&str, usize> = owners.iter().copied().zip(0..).collect();
@@ -180,14 +176,9 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
         unit: "records/s",
         max,
         empty: (max == 0.0).then_some("no record was processed"),
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Processing: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Processing: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let times = rebalances::of(record);
     rebalances::mark(&mut scene, &frame, &times);

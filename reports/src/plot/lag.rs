@@ -129,14 +129,9 @@ pub(super) fn scene_of(
         // The hot line's label stands above its peak.
         max: bounds.fold(max as f64, f64::max) * if hot.is_some() { 1.08 } else { 1.0 },
         empty,
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("{}: {}", words.title, title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("{}: {}", words.title, title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     rebalances::mark(&mut scene, &frame, rebalances);
     for (_, miss) in &totals.misses {

@@ -39,14 +39,9 @@ pub fn scene(record: &RunRecord) -> Scene {
         unit: "ms",
         max,
         least: Some(least),
-        nines: None,
-        empty: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Latency: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Latency: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let mut y = frame.legend_top();
     for latency in &record.latencies {
@@ -134,13 +129,9 @@ pub fn distribution_scene(record: &RunRecord) -> Scene {
         max,
         least: Some(least),
         nines: Some(nines),
-        empty: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Latency distribution: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Latency distribution: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let mut y = frame.legend_top();
     for ((name, part), colour) in parts.iter().zip(OTHERS) {

@@ -16,15 +16,9 @@ pub fn scene(record: &RunRecord, measured: &Measured, miss: &Miss) -> Scene {
         subtitle: &miss.caption,
         unit: &measured.unit,
         max: 1.05 * all.chain(bounds(miss)).fold(0.0, f64::max),
-        empty: None,
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("{}: {}", measured.what, title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("{}: {}", measured.what, title(record)));
     // The frame marks every miss of the record that it is given.
     let mut alone = record.clone();
     alone.operations.misses = vec![miss.clone()];

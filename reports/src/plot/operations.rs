@@ -157,15 +157,9 @@ fn scene(chart: &Chart, record: &RunRecord) -> Option<Scene> {
         subtitle: chart.subtitle,
         unit,
         max: max / factor,
-        empty: None,
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("{}: {}", chart.title, title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("{}: {}", chart.title, title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let (mut y, mut entries) = (frame.legend_top(), Vec::new());
     for (line, colour) in lines.iter().zip(OTHERS) {

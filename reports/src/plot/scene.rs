@@ -139,6 +139,14 @@ impl Default for Scene {
 }
 
 impl Scene {
+    /// An empty sheet of the usual size.
+    pub fn titled(title: String) -> Scene {
+        Scene {
+            title,
+            ..Scene::default()
+        }
+    }
+
     /// Adds a line; one of less than two points is nothing.
     pub fn line(&mut self, points: Vec<Point>, colour: Colour, width: f64) {
         if points.len() > 1 {

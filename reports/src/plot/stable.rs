@@ -32,14 +32,9 @@ pub fn scene(record: &RunRecord) -> Scene {
         unit: "offset",
         max: max as f64,
         empty: (max == 0).then_some("no record was committed"),
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Last stable offset: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Last stable offset: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let (mut y, mut entries) = (frame.legend_top(), Vec::new());
     for (series, colour) in shown.iter().zip(OTHERS) {

@@ -32,14 +32,9 @@ pub fn scene(record: &RunRecord) -> Scene {
         unit,
         max: max / factor,
         empty: (max == 0.0).then_some("nothing was stored"),
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Storage: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Storage: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     let mut y = frame.legend_top();
     let has_segments = disks.iter().any(|(_, disk)| !disk.segments.is_empty());

@@ -55,14 +55,9 @@ pub fn scene(record: &RunRecord) -> Scene {
         unit: "records/s",
         max,
         empty: (max == 0.0).then_some("no record was produced, committed or consumed"),
-        least: None,
-        nines: None,
-        rows: &[],
+        ..Values::default()
     };
-    let mut scene = Scene {
-        title: format!("Throughput: {}", title(record)),
-        ..Scene::default()
-    };
+    let mut scene = Scene::titled(format!("Throughput: {}", title(record)));
     let frame = Frame::paint(&mut scene, record, &values);
     // A rate is the mean of its bucket: it stands in the bucket's middle.
     let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
