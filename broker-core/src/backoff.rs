@@ -14,6 +14,14 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
+    /// From two settings in milliseconds.
+    pub fn of_millis(initial: u64, max: u64) -> Backoff {
+        Backoff {
+            initial: Duration::from_millis(initial),
+            max: Duration::from_millis(max),
+        }
+    }
+
     /// The pause after `attempts` failures before this one.
     pub fn after(self, attempts: u32, rng: &mut Random) -> Duration {
         let doubled = self

@@ -17,11 +17,7 @@ use super::{Consumer, ConsumerNotice};
 impl Consumer {
     /// Closes the connections that were given up, and those whose oldest request has waited for too long.
     pub(super) fn close_connections(&mut self, now: Instant) {
-        loop {
-            let mut cx = context!(self, now);
-            let Some(lost) = self.network.expire(&mut cx) else {
-                break;
-            };
+        while let Some(lost) = self.network.expire(&mut context!(self, now)) {
             self.connection_lost(now, lost);
         }
     }

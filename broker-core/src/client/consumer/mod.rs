@@ -90,14 +90,8 @@ impl Consumer {
     /// A consumer that knows the cluster by `bootstrap`.
     #[must_use]
     pub fn new(config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, rng: Random) -> Consumer {
-        let retry_backoff = Backoff {
-            initial: millis(config.retry_backoff_ms),
-            max: millis(config.retry_backoff_max_ms),
-        };
-        let reconnect = Backoff {
-            initial: millis(config.reconnect_backoff_ms),
-            max: millis(config.reconnect_backoff_max_ms),
-        };
+        let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
+        let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
         let session = Session::new(config.group_id.as_deref().map(GroupId::from));
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),

@@ -186,18 +186,11 @@ impl Producer {
             && config.acks == AcksSetting::All
             && config.retries > 0
             && max_in_flight <= sequence::DUPLICATE_WINDOW;
-        let retry_backoff = Backoff {
-            initial: millis(config.retry_backoff_ms),
-            max: millis(config.retry_backoff_max_ms),
-        };
-        let reconnect = Backoff {
-            initial: millis(config.reconnect_backoff_ms),
-            max: millis(config.reconnect_backoff_max_ms),
-        };
-        let metadata_backoff = config.trial_metadata_backoff_ms.map_or(retry_backoff, |pause| Backoff {
-            initial: millis(pause),
-            max: millis(pause),
-        });
+        let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
+        let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
+        let metadata_backoff = config
+            .trial_metadata_backoff_ms
+            .map_or(retry_backoff, |pause| Backoff::of_millis(pause, pause));
         let rules = Rules::of(&config, idempotent);
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),

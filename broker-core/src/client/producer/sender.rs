@@ -87,11 +87,7 @@ impl Producer {
 
     /// Ends the requests, and the waits for metadata, that have run out of time.
     fn keep_time(&mut self, now: Instant) {
-        loop {
-            let mut cx = context!(self, now);
-            let Some(lost) = self.network.expire(&mut cx) else {
-                break;
-            };
+        while let Some(lost) = self.network.expire(&mut context!(self, now)) {
             self.connection_lost(now, lost);
         }
         while let Some(parked) = self.topics.take_expired(now) {

@@ -89,14 +89,8 @@ impl ShareConsumer {
     /// A consumer in `group` that knows the cluster by `bootstrap`.
     #[must_use]
     pub fn new(group: GroupId, config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, mut rng: Random) -> Self {
-        let retry_backoff = Backoff {
-            initial: millis(config.retry_backoff_ms),
-            max: millis(config.retry_backoff_max_ms),
-        };
-        let reconnect = Backoff {
-            initial: millis(config.reconnect_backoff_ms),
-            max: millis(config.reconnect_backoff_max_ms),
-        };
+        let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
+        let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
             millis(config.socket_connection_setup_timeout_max_ms),
