@@ -13,7 +13,7 @@ use super::shipped;
 use super::source_file::{canonical, show, unreadable};
 use crate::scenario::Scenario;
 use crate::scenario::Time;
-use crate::scenario::parse::parse_sources;
+use crate::scenario::parse::{Parsed, parse_sources};
 use crate::toml_file::error::ScenarioError;
 use crate::toml_file::reader::Marks;
 use crate::toml_file::sources::Sources;
@@ -213,6 +213,11 @@ pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
 
 fn simulated(found: &Found, sources: Sources) -> Result<Loaded, ScenarioError> {
     let parsed = parse_sources(&found.name, sources.clone(), &[])?;
+    loaded(found, sources, parsed)
+}
+
+/// Completes a scenario with the samples and schemas that it names.
+fn loaded(found: &Found, sources: Sources, parsed: Parsed) -> Result<Loaded, ScenarioError> {
     let parsed = with_samples(&found.path, &sources, parsed)?;
     let parsed = with_schemas(&found.path, &sources, parsed)?;
     Ok(Loaded {
@@ -255,14 +260,7 @@ pub fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, ScenarioE
 
 fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Result<Loaded, ScenarioError> {
     let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
-    let parsed = with_samples(&found.path, &sources, parsed)?;
-    let parsed = with_schemas(&found.path, &sources, parsed)?;
-    Ok(Loaded {
-        path: found.path.clone(),
-        sources,
-        scenario: parsed.scenario,
-        marks: parsed.marks,
-    })
+    loaded(found, sources, parsed)
 }
 
 /// Collects the `.toml` files below a folder. Hidden ones are left out, and so are subfolders with a [`ON_REQUEST`] file.
