@@ -50,16 +50,9 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
         .flat_map(|(_, records)| records);
     let worst = drawn.copied().max().unwrap_or(0);
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
-    let mut scene = Scene::titled(format!("Lag compared: {name}"));
-    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — lag compared")).bold());
     let said =
         "above: records/s processed; below: lag of each partition, the highest in red; all runs share their scales";
-    scene.text(Text::new(
-        (MARGIN, 66.0),
-        14.0,
-        QUIET,
-        format!("{said}; dashes: the load ends"),
-    ));
+    let mut scene = headed("Lag compared", name, said);
     if fields.is_empty() {
         return scene;
     }
@@ -153,16 +146,19 @@ fn operations_rows(records: &[RunRecord]) -> Vec<Row> {
     rows
 }
 
+/// A sheet with a heading, and below it what the cells show.
+fn headed(what: &str, name: &str, said: &str) -> Scene {
+    let mut scene = Scene::titled(format!("{what}: {name}"));
+    let heading = format!("{name} — {}", what.to_lowercase());
+    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, heading).bold());
+    let said = format!("{said}; dashes: the load ends");
+    scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
+    scene
+}
+
 /// A column for each run, in the given order.
 fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Scene {
-    let mut scene = Scene::titled(format!("Compared: {name}"));
-    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
-    scene.text(Text::new(
-        (MARGIN, 66.0),
-        14.0,
-        QUIET,
-        format!("{said}; dashes: the load ends"),
-    ));
+    let mut scene = headed("Compared", name, said);
     let (left, top) = (MARGIN + 100.0, TOP + 14.0);
     let width = (WIDTH - MARGIN - left) / records.len() as f64;
     let height = (HEIGHT - top - 24.0) / rows.len() as f64;
