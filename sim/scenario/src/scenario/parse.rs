@@ -46,16 +46,7 @@ pub fn parse_sources(name: &str, sources: Sources, own: &[(String, u32)]) -> Res
 }
 
 /// Reads a file for `trial serve` or `trial exec`: as if it said `evidence = "wire"`, so that its faults may name topics and
-/// groups that it does not declare.
-///
-/// # Errors
-/// [`ScenarioError::Invalid`] with everything that is wrong.
-#[doc(hidden)]
-pub fn parse_for_real_clients(name: &str, sources: Sources) -> Result<Parsed, ScenarioError> {
-    parse_with_time(name, sources, None)
-}
-
-/// Like [`parse_for_real_clients`], with a `time` that overrides the file's.
+/// groups that it does not declare. `time` overrides the file's.
 ///
 /// # Errors
 /// [`ScenarioError::Invalid`] with everything that is wrong.

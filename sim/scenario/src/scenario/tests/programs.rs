@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::scenario::parse::parse_for_real_clients;
+use crate::scenario::parse::parse_with_time;
 
 const PROGRAMS: &str = "[[programs]]\nname = \"billing\"\ncount = 2\ncommand = \"python3 billing.py\"\n";
 const PRODUCER: &str = "[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n";
@@ -85,7 +85,7 @@ fn faults_may_name_what_real_clients_create() {
         let text = fault(line);
         assert!(refused(&text).contains("there is no"), "{line}");
         read(&format!("{PROGRAMS}{text}"));
-        let served = parse_for_real_clients("test", Sources::one("test.toml", &text)).unwrap();
+        let served = parse_with_time("test", Sources::one("test.toml", &text), None).unwrap();
         assert_eq!(served.scenario, read(&format!("evidence = \"wire\"\n{text}")));
         reads_back(&served.scenario);
     }
@@ -94,7 +94,7 @@ fn faults_may_name_what_real_clients_create() {
 #[test]
 fn each_seed_keeps_the_leniency_and_the_wall_clock() {
     let text = format!("[cluster]\nbrokers = [3, 5]\n{}", fault("kill = \"leader of later/0\""));
-    let mut scenario = parse_for_real_clients("test", Sources::one("test.toml", &text))
+    let mut scenario = parse_with_time("test", Sources::one("test.toml", &text), None)
         .unwrap()
         .scenario;
     scenario.wall_clock = Some(1_800_000_000_000);
