@@ -5,7 +5,7 @@ use std::fmt;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::numbers::{counted, thousands};
+use crate::numbers::{counted, is_zero, thousands};
 
 /// The comparisons of one trial, or their sums over several. Its JSON also has its sentence, as `text`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -77,10 +77,6 @@ pub struct Counts {
     /// The inputs without a result that only an assumption excuses.
     #[serde(skip_serializing_if = "is_zero")]
     pub assumed: u64,
-}
-
-fn is_zero(count: &u64) -> bool {
-    *count == 0
 }
 
 impl Checked {

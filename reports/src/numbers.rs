@@ -121,6 +121,11 @@ pub(crate) fn rounded(value: f64) -> String {
     }
 }
 
+/// Whether a number is zero, so that JSON leaves it out.
+pub(crate) fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
+    *number == N::default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::details::Details;
 use crate::latency::{Distribution, Span};
+use crate::numbers::is_zero;
 use crate::verdict::Word;
 
 /// The plots that a record may have, other than those of missed measures.
@@ -357,16 +358,8 @@ pub struct GroupSeries {
     #[serde(default, skip_serializing_if = "is_zero")]
     pub owners_from: f64,
     /// How many members had no partition at the end.
-    #[serde(default, skip_serializing_if = "is_none")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub idle: u64,
-}
-
-fn is_none(count: &u64) -> bool {
-    *count == 0
-}
-
-fn is_zero(number: &f64) -> bool {
-    *number == 0.0
 }
 
 /// Counts of a consumer group.
