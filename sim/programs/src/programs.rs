@@ -102,21 +102,11 @@ pub fn commands(
         redacted: redacted.clone(),
         ..main_command(argv(&command.run), directory(&command.directory), logs, echo)
     });
-    let of = |name: String, log: String, command, watch| Command {
-        name,
-        argv: argv(command),
-        env: Vec::new(),
+    let of = |name: String, log: &str, command, watch| Command {
         directory: directory(&scenario.directory),
-        log: logs.join(format!("{log}.log")),
-        echo: Echo::No,
         watch,
         redacted: redacted.clone(),
-        container: None,
-        wants_snapshot: false,
-        is_database: false,
-        cores: 1,
-        plan: None,
-        secrets: None,
+        ..Command::new(name, argv(command), logs.join(format!("{log}.log")))
     };
     let names: Vec<(String, String)> = scenario
         .instances()
@@ -136,7 +126,7 @@ pub fn commands(
                 Some(Ready::Port(port)) => Watch::Port(*port),
                 _ => Watch::Failure,
             };
-            let mut command = of(name, log, &group.command, watch);
+            let mut command = of(name, &log, &group.command, watch);
             command.is_database = group.database.is_some();
             // A database opens its files at once.
             command.wants_snapshot = !command.is_database;
@@ -148,33 +138,20 @@ pub fn commands(
             command
         });
     let queries = scenario.queries().map(|(query, command)| {
-        let listing = |role: &str, pipeline: usize| {
-            of(
-                role.to_owned(),
-                format!("{role}.{}", pipeline + 1),
-                command,
-                Watch::Listing,
-            )
-        };
+        let numbered =
+            |role: &str, index: usize, watch| of(role.to_owned(), &format!("{role}.{}", index + 1), command, watch);
         match query {
             Query::Ready(instance) => {
                 let (name, log) = &names[instance];
-                of(name.clone(), format!("{log}.ready"), command, Watch::Failure)
+                of(name.clone(), &format!("{log}.ready"), command, Watch::Failure)
             }
-            Query::Source(pipeline) => listing("source", pipeline),
-            Query::Sink(pipeline) => listing("sink", pipeline),
-            Query::Store(instance) => of(
-                "store".to_owned(),
-                format!("{}.contents", names[instance].1),
-                command,
-                Watch::Listing,
-            ),
-            Query::Invariant(index) => of(
-                "invariant".to_owned(),
-                format!("invariant.{}", index + 1),
-                command,
-                Watch::Violation,
-            ),
+            Query::Source(pipeline) => numbered("source", pipeline, Watch::Listing),
+            Query::Sink(pipeline) => numbered("sink", pipeline, Watch::Listing),
+            Query::Store(instance) => {
+                let (_, log) = &names[instance];
+                of("store".to_owned(), &format!("{log}.contents"), command, Watch::Listing)
+            }
+            Query::Invariant(index) => numbered("invariant", index, Watch::Violation),
         }
     });
     let mut commands = Vec::from_iter([command].into_iter().chain(programs.chain(queries).map(Some)));
@@ -185,20 +162,10 @@ pub fn commands(
 
 pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path, echo: Echo) -> Command {
     Command {
-        name: EXTERNAL.to_owned(),
-        argv,
-        env: Vec::new(),
         directory,
-        log: logs.join("command.log"),
         echo,
-        watch: Watch::Failure,
-        redacted: Vec::new(),
-        container: None,
         wants_snapshot: true,
-        is_database: false,
-        cores: 1,
-        plan: None,
-        secrets: None,
+        ..Command::new(EXTERNAL.to_owned(), argv, logs.join("command.log"))
     }
 }
 

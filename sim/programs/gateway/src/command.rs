@@ -158,6 +158,27 @@ pub(crate) struct Sink {
 }
 
 impl Command {
+    /// A plain program on one core of the host, whose output only goes to `log`.
+    #[must_use]
+    pub fn new(name: String, argv: Vec<OsString>, log: PathBuf) -> Command {
+        Command {
+            name,
+            argv,
+            env: Vec::new(),
+            directory: None,
+            container: None,
+            log,
+            echo: Echo::No,
+            watch: Watch::Failure,
+            redacted: Vec::new(),
+            wants_snapshot: false,
+            is_database: false,
+            cores: 1,
+            plan: None,
+            secrets: None,
+        }
+    }
+
     /// Whether the user starts the processes, as under `trial serve`.
     pub(crate) fn is_external(&self) -> bool {
         self.argv.is_empty()

@@ -9,24 +9,18 @@ fn host_of(instance: usize) -> HostId {
 }
 
 pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology {
-    let host = |name: String, aliases, attachment| Host {
-        name,
-        aliases,
-        forwards_to: Vec::new(),
-        attachment,
-    };
-    let mut hosts = vec![host(EXTERNAL.to_owned(), Vec::new(), Attachment::Linked)];
+    let mut hosts = vec![Host::new(EXTERNAL.to_owned(), Vec::new(), Attachment::Linked)];
     for (group, number) in scenario.instances() {
         let name = group.instance_host_name(number);
         let aliases = [group.host_name()].into_iter().chain(group.aliases.clone());
-        hosts.push(host(name, aliases.collect(), Attachment::Linked));
+        hosts.push(Host::new(name, aliases.collect(), Attachment::Linked));
     }
     for (query, _) in scenario.queries() {
         let attachment = match query {
             Query::Ready(instance) => Attachment::Inside(host_of(instance)),
             _ => Attachment::Direct,
         };
-        hosts.push(host("localhost".to_owned(), Vec::new(), attachment));
+        hosts.push(Host::new("localhost".to_owned(), Vec::new(), attachment));
     }
     let aliases = scenario.cluster.alias_addresses();
     let mut services = Vec::new();

@@ -5,7 +5,6 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
-use broker_core::types::NodeId;
 use reports::escape::terminal;
 use sim_engine::observers::observation::Refused;
 use sim_engine::runner::{Outcome, Wanted, fresh};
@@ -53,21 +52,7 @@ impl Run {
 
 pub(super) fn probe() -> io::Result<()> {
     temporary::check_room()?;
-    let options = Options {
-        brokers: vec![NodeId(1)],
-        spare_brokers: 0,
-        registry: Default::default(),
-        commands: vec![None],
-        topology: Default::default(),
-        captured: Vec::new(),
-        seed: 0,
-        wall_clock: 0,
-        busy_limit: BUSY_LIMIT,
-        realm: None,
-        snapshots: None,
-        kafka: None,
-        interrupted: Arc::default(),
-    };
+    let options = Options::outside_trial(vec![None], BUSY_LIMIT);
     on_supervisor_thread(|| Supervised::start(options).map(drop))
 }
 

@@ -19,7 +19,7 @@ use sim_supervisor::{Attachment, Host, HostId, Supervisor, Topology};
 use sim_world::world::external::{Arrival, BrokerEvent, BrokerOrder, DiskOrder, Order};
 use socket2::Socket;
 
-use crate::command::{Command, Echo, Watch};
+use crate::command::{Command, Watch};
 use crate::listener::register;
 use crate::server::Server;
 
@@ -79,28 +79,15 @@ impl Brokers {
             let directory = cluster.format(node, &folder)?;
             facts.disk_formatted(node.id, &directory)?;
             supervisor.add_disk(HostId(commands.len()), &[directory], false);
+            let argv = cluster.configure(node, &folder, &supervisor.inner_folder().join(FOLDER))?;
+            let log = logs.join(format!("kafka.{}.log", node.name.replace(' ', "-")));
             commands.push(Some(Command {
-                name: node.name.clone(),
-                argv: cluster.configure(node, &folder, &supervisor.inner_folder().join(FOLDER))?,
-                env: Vec::new(),
                 directory: Some("/".into()),
-                log: logs.join(format!("kafka.{}.log", node.name.replace(' ', "-"))),
-                echo: Echo::No,
                 watch: Watch::KafkaNode,
-                redacted: Vec::new(),
-                container: None,
-                wants_snapshot: false,
-                is_database: false,
-                cores: 1,
-                plan: None,
-                secrets: None,
+                ..Command::new(node.name.clone(), argv, log)
             }));
-            topology.hosts.push(Host {
-                name: node.host_name(),
-                aliases: Vec::new(),
-                forwards_to: Vec::new(),
-                attachment: Attachment::Linked,
-            });
+            let host = Host::new(node.host_name(), Vec::new(), Attachment::Linked);
+            topology.hosts.push(host);
             topology
                 .redirected
                 .extend((node.roles != Roles::Controller).then_some(node.advertised_port));

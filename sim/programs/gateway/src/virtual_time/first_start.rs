@@ -1,11 +1,9 @@
 //! Runs a container alone, without a world, and keeps the files that its first start has written.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
-use broker_core::types::NodeId;
 use sim_history::history::SimTime;
 use sim_world::world::external::{Arrival, Emission, Gateway, Order};
 
@@ -73,33 +71,17 @@ impl FirstStart {
     }
 
     fn options(self) -> Options {
-        let host = |name, aliases, attachment| Host {
-            name,
-            aliases,
-            forwards_to: Vec::new(),
-            attachment,
-        };
         let hosts = vec![
-            host(self.host_name, self.aliases, Attachment::Linked),
-            host("localhost".to_owned(), Vec::new(), Attachment::Inside(HostId(SERVER))),
+            Host::new(self.host_name, self.aliases, Attachment::Linked),
+            Host::new("localhost".to_owned(), Vec::new(), Attachment::Inside(HostId(SERVER))),
         ];
         Options {
-            brokers: vec![NodeId(1)],
-            spare_brokers: 0,
-            registry: Default::default(),
-            commands: vec![Some(self.server), self.probe],
             topology: Topology {
                 hosts,
                 ..Topology::default()
             },
-            captured: Vec::new(),
-            seed: 0,
             wall_clock: self.wall_clock.saturating_sub(LEAD.as_nanos() as u64),
-            busy_limit: BUSY_LIMIT,
-            realm: None,
-            snapshots: None,
-            kafka: None,
-            interrupted: Arc::default(),
+            ..Options::outside_trial(vec![Some(self.server), self.probe], BUSY_LIMIT)
         }
     }
 }

@@ -99,6 +99,28 @@ pub struct Options {
     pub interrupted: Arc<AtomicBool>,
 }
 
+impl Options {
+    /// For programs that run outside a trial, where the one broker never listens.
+    #[must_use]
+    pub fn outside_trial(commands: Vec<Option<Command>>, busy_limit: Duration) -> Options {
+        Options {
+            brokers: vec![NodeId(1)],
+            spare_brokers: 0,
+            registry: Default::default(),
+            commands,
+            topology: Topology::default(),
+            captured: Vec::new(),
+            seed: 0,
+            wall_clock: 0,
+            busy_limit,
+            realm: None,
+            snapshots: None,
+            kafka: None,
+            interrupted: Arc::default(),
+        }
+    }
+}
+
 /// A gateway whose clients run under a supervisor.
 pub struct Supervised {
     lifecycle: Lifecycle,

@@ -25,6 +25,19 @@ pub struct Host {
     pub attachment: Attachment,
 }
 
+impl Host {
+    /// A host from which no address is forwarded.
+    #[must_use]
+    pub fn new(name: String, aliases: Vec<String>, attachment: Attachment) -> Host {
+        Host {
+            name,
+            aliases,
+            forwards_to: Vec::new(),
+            attachment,
+        }
+    }
+}
+
 /// How a host is connected to the others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Attachment {
@@ -55,12 +68,7 @@ pub struct Topology {
 
 impl Default for Topology {
     fn default() -> Topology {
-        let host = Host {
-            name: LOCALHOST.to_owned(),
-            aliases: Vec::new(),
-            forwards_to: Vec::new(),
-            attachment: Attachment::Direct,
-        };
+        let host = Host::new(LOCALHOST.to_owned(), Vec::new(), Attachment::Direct);
         Topology {
             hosts: vec![host],
             forwarded: Vec::new(),
