@@ -73,8 +73,3 @@ pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) 
     let path = terminal(&path.to_string_lossy());
     move |cause| Error::Io(what, path, cause)
 }
-
-pub(super) fn path_text(path: &Path) -> Result<String, LoadError> {
-    let text = path.to_str().map(str::to_owned);
-    text.ok_or_else(|| LoadError::NotUnicode(path.display().to_string()))
-}

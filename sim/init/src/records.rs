@@ -7,10 +7,11 @@ use std::path::Path;
 
 use reports::escape::terminal;
 use serde_json::Value;
+use sim_programs::programs::path_text;
 use sim_scenario::scenario::{Envelopes, Keys, ProducerGroup, Template, samples};
 use sim_scenario::toml_file::writer::{self, Written};
 
-use super::error::{Error, failed, path_text};
+use super::error::{Error, failed};
 use super::ids::{Shape, UUID};
 use super::{fields, names};
 

@@ -8,10 +8,11 @@ use std::{env, fs};
 
 use reports::escape::terminal;
 use sim_engine::sweep::story;
+use sim_programs::programs::path_text;
 use sim_programs::virtual_time;
 use sim_scenario::scenario::Request;
 
-use super::error::{Error, failed, path_text};
+use super::error::{Error, failed};
 use super::knowledge::Knowledge;
 use super::load::Load;
 use super::records::Records;

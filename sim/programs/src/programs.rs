@@ -25,10 +25,10 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     let mut loaded = read(path, Some(time), assignments)?;
     let mut given = None;
     if !command.is_empty() {
-        let argv = command.iter().map(|word| text(Path::new(word)));
+        let argv = command.iter().map(|word| path_text(Path::new(word)));
         given = Some(MainCommand {
             run: scenario::Command::Argv(argv.collect::<Result<_, _>>()?),
-            directory: Some(text(&std::env::current_dir().map_err(LoadError::Host)?)?),
+            directory: Some(path_text(&std::env::current_dir().map_err(LoadError::Host)?)?),
             ends_trial: loaded.scenario.command.as_ref().and_then(|command| command.ends_trial),
         });
     }
@@ -77,7 +77,7 @@ fn check_directories(scenario: &Scenario) -> Result<(), LoadError> {
     missing.map_or(Ok(()), |directory| Err(LoadError::Directory(directory)))
 }
 
-fn text(path: &Path) -> Result<String, LoadError> {
+pub fn path_text(path: &Path) -> Result<String, LoadError> {
     let text = path.to_str().map(str::to_owned);
     text.ok_or_else(|| LoadError::NotUnicode(path.display().to_string()))
 }

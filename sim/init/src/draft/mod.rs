@@ -10,12 +10,13 @@ use broker_core::protocol::ApiKey;
 use chrono::{DateTime, Utc};
 use sim_history::verdict::Check;
 use sim_programs::portable;
+use sim_programs::programs::path_text;
 use sim_scenario::scenario::{GroupSettings, ProducerGroup, Request, TOP};
 use sim_scenario::toml_file::writer::{Written, commented, duration, list, quoted};
 
 use super::cluster;
 use super::deployment::TopicSettings;
-use super::error::{Error, failed, path_text};
+use super::error::{Error, failed};
 use super::group::GroupExt;
 use super::hosts::Hosts;
 use super::load::{self, Load};
