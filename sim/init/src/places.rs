@@ -115,17 +115,14 @@ fn tables(run: &Run, server: &str, kind: DatabaseKind, listing: &str) -> Vec<Pla
 
 /// The tables that [`contents::places`] leaves out, since they have no value.
 fn empty_tables(server: &str, listing: &str) -> Vec<Place> {
-    let tables: Option<Vec<contents::Table>> = listing.lines().rev().find_map(|line| serde_json::from_str(line).ok());
-    let place = |contents::Table { address, .. }| {
-        let prefix = address.database.map(|database| database + ".").unwrap_or_default();
-        Place {
-            name: prefix + &address.name.replace(['"', '`'], ""),
-            kind: Kind::Table(server.to_owned()),
-            ..Place::default()
-        }
+    let place = |table: contents::Table| Place {
+        name: table.address.title(),
+        kind: Kind::Table(server.to_owned()),
+        ..Place::default()
     };
     let is_empty = |table: &contents::Table| table.rows.is_empty() && !table.is_cut;
-    tables.into_iter().flatten().filter(is_empty).map(place).collect()
+    let tables = contents::tables(listing).unwrap_or_default();
+    tables.into_iter().filter(is_empty).map(place).collect()
 }
 
 fn table(run: &Run, server: &str, columns: &[contents::Place], writes: &Writes) -> Place {

@@ -43,6 +43,15 @@ pub struct Column {
 }
 
 impl Address {
+    /// Its name without quotes, after that of its database if it has one.
+    pub fn title(&self) -> String {
+        let name = self.name.replace(['"', '`'], "");
+        match &self.database {
+            Some(database) => format!("{database}.{name}"),
+            None => name,
+        }
+    }
+
     pub fn selection(&self) -> Selection {
         match self.dialect {
             Dialect::Postgresql | Dialect::Mysql => Selection::Sql(format!("SELECT * FROM {}", self.name)),
@@ -65,8 +74,6 @@ pub struct Place {
     pub rows: usize,
     /// Whether the server numbers it.
     pub is_generated: bool,
-    /// Whether the table has more rows than were read.
-    pub is_cut: bool,
     /// Whether its Redis keys have a time to live, as those of a cache do.
     pub expires: bool,
     address: Address,
@@ -89,7 +96,7 @@ impl Place {
     }
 }
 
-pub(crate) fn tables(log: &str) -> Option<Vec<Table>> {
+pub fn tables(log: &str) -> Option<Vec<Table>> {
     log.lines().rev().find_map(|line| serde_json::from_str(line).ok())
 }
 
@@ -112,7 +119,7 @@ pub fn rows(listing: &str) -> Result<Vec<Value>, String> {
 #[must_use]
 pub fn places(log: &str) -> Vec<Place> {
     let mut places = Vec::new();
-    for Table { address, rows, is_cut } in tables(log).unwrap_or_default() {
+    for Table { address, rows, .. } in tables(log).unwrap_or_default() {
         let mut columns: BTreeMap<String, Vec<(usize, String)>> = BTreeMap::new();
         for (index, row) in rows.iter().enumerate() {
             for (column, value) in cells(row, address.dialect == Dialect::Mongodb) {
@@ -124,17 +131,12 @@ pub fn places(log: &str) -> Vec<Place> {
         {
             keys.dedup_by(|(_, key), (_, previous)| key == previous);
         }
-        let table = match (&address.database, address.name.replace(['"', '`'], "")) {
-            (Some(database), name) => format!("{database}.{name}"),
-            (None, name) => name,
-        };
         places.extend(columns.into_iter().map(|(column, values)| Place {
-            table: table.clone(),
+            table: address.title(),
             is_generated: address.columns.get(&column).is_some_and(|column| column.is_generated),
             column,
             values,
             rows: rows.len(),
-            is_cut,
             expires: address.expires,
             address: address.clone(),
         }));
