@@ -87,15 +87,12 @@ struct File<'a> {
 impl File<'_> {
     /// Reads what stands between two `###` lines.
     fn block(&mut self, lines: &[Line<'_>]) -> Result<Vec<SampleRequest>, Message> {
-        let mut name = None;
         for (index, &(number, line)) in lines.iter().enumerate() {
             let line = line.trim();
-            if let Some(comment) = comment(line) {
-                name = comment
-                    .strip_prefix("@name")
-                    .map(|name| name.trim_matches([' ', '=']).to_owned())
-                    .or(name);
-            } else if let Some((variable, value)) = line.strip_prefix('@').and_then(|rest| rest.split_once('=')) {
+            if line.is_empty() || is_comment(line) {
+                continue;
+            }
+            if let Some((variable, value)) = line.strip_prefix('@').and_then(|rest| rest.split_once('=')) {
                 // All uses of a variable share its dynamic value. Other variables in it may be defined later.
                 let mut value = value.to_owned();
                 if value.contains("{{$") {
@@ -113,9 +110,8 @@ impl File<'_> {
                     text += &(self.expand(*line)? + "\n");
                 }
                 return curl::parse(self.path, &text, self.read);
-            } else if !line.is_empty() {
-                let request = self.request((number, line), &lines[index + 1..])?;
-                return Ok(vec![SampleRequest { name, ..request }]);
+            } else {
+                return Ok(vec![self.request((number, line), &lines[index + 1..])?]);
             }
         }
         Ok(Vec::new())
@@ -137,7 +133,7 @@ impl File<'_> {
             .next()
             .unwrap_or_default()
             .iter()
-            .filter(|(_, line)| comment(line).is_none())
+            .filter(|(_, line)| !is_comment(line))
         {
             let line = match self.expand((number, line.trim())) {
                 // The editor takes this token from a login's response, and so does `init`.
@@ -204,7 +200,7 @@ impl File<'_> {
 
     fn body(&mut self, lines: &[Line<'_>], content_type: &str) -> Result<Option<String>, Message> {
         let mut texts = Vec::new();
-        for &(number, line) in lines.iter().filter(|(_, line)| comment(line).is_none()) {
+        for &(number, line) in lines.iter().filter(|(_, line)| !is_comment(line)) {
             let content =
                 |path: &str| included(&folder(self.path).join(path.trim()), &self.location(number), self.read);
             texts.push(match line.split_once(' ') {
@@ -263,9 +259,9 @@ impl File<'_> {
     }
 }
 
-fn comment(line: &str) -> Option<&str> {
+fn is_comment(line: &str) -> bool {
     let line = line.trim();
-    line.strip_prefix('#').or(line.strip_prefix("//")).map(str::trim)
+    line.starts_with('#') || line.starts_with("//")
 }
 
 /// The body for a query, which a blank line and a JSON object of variables may follow.

@@ -39,8 +39,6 @@ type Read<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
 /// An HTTP request. All of it is literal text.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SampleRequest {
-    /// Its `@name` in an `.http` file.
-    pub name: Option<String>,
     /// In upper case.
     pub method: String,
     /// Starts with `http://` or `https://`, and has no login or fragment.

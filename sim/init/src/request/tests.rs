@@ -13,8 +13,7 @@ fn parsed(argument: &str, saved: &str) -> String {
         _ => Err(io::Error::other("missing")),
     };
     let describe = |request: &SampleRequest| {
-        let mut parts = Vec::from_iter(request.name.clone());
-        parts.push(format!("{} {}", request.method, request.url));
+        let mut parts = vec![format!("{} {}", request.method, request.url)];
         parts.extend(request.headers.iter().map(|(name, value)| format!("{name}: {value}")));
         parts.extend(request.body.clone());
         parts.join(" | ").replace(&format!("Content-Type: {FORM}"), "FORM")
@@ -89,7 +88,7 @@ fn refusals_have_a_location_and_quote_no_value() {
 #[rustfmt::skip]
 fn files_of_editors() {
     for (saved, expected) in [
-        ("\u{feff}@base = h:{{port}}\r\n###\r\n# @name buy\r\nPOST {{ base }}/a HTTP/1.1\r\n\r\n{}\r\n", "buy | POST http://h:81/a | {}"),
+        ("\u{feff}@base = h:{{port}}\r\n###\r\n# @name buy\r\nPOST {{ base }}/a HTTP/1.1\r\n\r\n{}\r\n", "POST http://h:81/a | {}"),
         ("h/a\n  ?b=1\n  &c={{$randomInt 5 9}}\n// A: b\n### next\ncurl h:{{port}}", "GET http://h/a?b=1&c=5 ; GET http://h:81/"),
         ("PUT /a\nHost: h\nAuthorization: Basic a b", "PUT http://h/a | Authorization: Basic YTpi"),
         ("POST h\n\n< body.json\n\n> {%\n {{script}}\n%}", "POST http://h/ | {\r\n\"id\": 1}"),
