@@ -77,9 +77,8 @@ impl Files {
 
     /// The files that were only read, outside of the trial's folder and the kernel's.
     pub fn take_inputs(&mut self, folder: &Path) -> BTreeSet<PathBuf> {
-        let excluded = [folder, Path::new("/proc"), Path::new("/sys"), Path::new("/dev")];
         let mut inputs = std::mem::take(&mut self.inputs);
-        inputs.retain(|path| !self.outputs.contains(path) && !excluded.iter().any(|folder| path.starts_with(folder)));
+        inputs.retain(|path| !self.outputs.contains(path) && !path.starts_with(folder) && !procfs::is_kernels(path));
         inputs
     }
 }
@@ -256,7 +255,7 @@ fn make_with_path(supervisor: &mut Supervisor, call: &Call, slot: Slot<Ptr<u8>>,
     supervisor.make(call, with_path(call, slot, path)?).map(Step::Return)
 }
 
-fn with_path(call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<[u64; 6]> {
+pub(super) fn with_path(call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<[u64; 6]> {
     let scratch = Ptr::new(SCRATCH_ADDRESS);
     scratch.write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
     Ok(slot.replace(call.args, scratch))

@@ -1,17 +1,16 @@
 //! The calls that take or return process ids. They are trapped only while [`crate::process_ids`] are translated, and
 //! take no time, so that threads run in the same order with and without namespaces.
 
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use libc::pid_t;
 use rustix::fs::{OFlags, readlinkat};
 use rustix::io::Result;
 
+use super::files;
 use crate::kernel::arch::Registers;
 use crate::kernel::pointer::Ptr;
 use crate::kernel::tracee::Tracee;
-use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::kernel::{procfs, sys};
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
@@ -83,11 +82,8 @@ impl Supervisor {
             return None;
         }
         let path = self.real_path(&call.tracee().read_path(slot.value).ok()?)?;
-        let scratch = Ptr::new(SCRATCH_ADDRESS);
-        scratch
-            .write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())
-            .ok()?;
-        Some(self.make(call, slot.replace(call.args, scratch)).map(Step::Return))
+        let args = files::with_path(call, slot, &path).ok()?;
+        Some(self.make(call, args).map(Step::Return))
     }
 
     /// Where a container's link leads, if its target has shown ids. Images link their logs to `/proc/1/fd/1`.
