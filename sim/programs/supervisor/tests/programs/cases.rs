@@ -195,23 +195,14 @@ fn sigterm_reaches_the_main_thread() {
 }
 
 fn a_store_is_told_from_a_cache() {
-    let store = FileUse {
-        wrote: true,
-        synced: true,
-        read_back: true,
-        seconds: [2, 3].into(),
-    };
+    let store = FileUse { seconds: [2, 3].into() };
     assert_eq!(program(&["stores"]).run().account.file_use["job/1"], store);
 
     let ran = program(&["caches"]).run_with(|session| {
         session.run_until(5 * SECOND);
         session.supervisor.terminate(session.program);
     });
-    let cache = FileUse {
-        wrote: true,
-        seconds: [0].into(),
-        ..FileUse::default()
-    };
+    let cache = FileUse { seconds: [0].into() };
     assert!(ran.status().success());
     assert_eq!(ran.account.file_use["job/1"], cache);
 }

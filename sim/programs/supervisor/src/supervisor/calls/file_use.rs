@@ -20,12 +20,6 @@ const MOST_NAMED_FOLDERS: usize = 3;
 /// and in shared memory do not last.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct FileUse {
-    /// It opened a file for writing, if only a log.
-    pub wrote: bool,
-    /// It synced such a file, or opened it with `O_SYNC` or `O_DSYNC`.
-    pub synced: bool,
-    /// It opened such a file again, for reading.
-    pub read_back: bool,
     /// The whole seconds of virtual time in which it wrote to such a file or synced it.
     pub seconds: BTreeSet<u64>,
 }
@@ -70,7 +64,7 @@ impl Supervisor {
         (!program.is_stopping && writer.files.contains(&FileId::of(file))).then_some(&mut writer.summary)
     }
 
-    pub(super) fn note_open_for_writing(&mut self, call: &Call, path: &Path, copy: &OwnedFd, file: &Stat, flags: i32) {
+    pub(super) fn note_open_for_writing(&mut self, call: &Call, path: &Path, copy: &OwnedFd, file: &Stat) {
         let outside_volumes = self
             .path_outside_volumes(call, copy)
             .filter(|path| !path.to_string_lossy().starts_with(JVM_COUNTERS));
@@ -93,8 +87,6 @@ impl Supervisor {
         } else {
             writer.files.insert(FileId::of(file));
             writer.outside_volumes.extend(outside_volumes);
-            writer.summary.wrote = true;
-            writer.summary.synced |= flags & libc::O_DSYNC != 0;
         }
     }
 
@@ -112,23 +104,10 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn note_open_for_reading(&mut self, call: &Call, file: &Stat) {
-        if let Some(summary) = self.file_use(call, file) {
-            summary.read_back = true;
-        }
-    }
-
     pub(super) fn note_write(&mut self, call: &Call, file: &Stat) {
         let second = self.now / SECOND;
         if let Some(summary) = self.file_use(call, file) {
             summary.seconds.insert(second);
-        }
-    }
-
-    pub(super) fn note_sync(&mut self, call: &Call, file: &Stat) {
-        self.note_write(call, file);
-        if let Some(summary) = self.file_use(call, file) {
-            summary.synced = true;
         }
     }
 }

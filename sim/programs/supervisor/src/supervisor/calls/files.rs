@@ -135,11 +135,6 @@ pub(super) fn open(
         return make_with_path(supervisor, call, path_slot, &target);
     }
     let kind = existing.map(|file| FileType::from_raw_mode(file.st_mode));
-    if let Ok(file) = &existing
-        && flags & (libc::O_WRONLY | libc::O_TRUNC) == 0
-    {
-        supervisor.note_open_for_reading(call, file);
-    }
     if kind == Ok(FileType::Fifo)
         && flags & libc::O_NONBLOCK == 0
         && let Some(flags) = flags_slot
@@ -177,7 +172,7 @@ pub(super) fn open(
     } else if is_new || is_unnamed {
         supervisor.note_creation(call, &copy, &file);
     }
-    supervisor.note_open_for_writing(call, &path, &copy, &file, flags);
+    supervisor.note_open_for_writing(call, &path, &copy, &file);
     if is_unnamed {
         supervisor.stamp(call, &file, Change::Created);
     } else if is_new {

@@ -45,7 +45,7 @@ pub(super) fn mapping(supervisor: &mut Supervisor, call: &mut Call, address: u64
 
 fn sync_file(supervisor: &mut Supervisor, call: &mut Call, copy: &OwnedFd) -> Result<Step> {
     let file = fstat(copy)?;
-    supervisor.note_sync(call, &file);
+    supervisor.note_write(call, &file);
     let Some(place) = supervisor.place_of(call, copy, &file) else {
         supervisor.disks.write_back(Inode::of(&file));
         return Ok(Step::Return(0));
