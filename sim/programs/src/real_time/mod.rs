@@ -169,17 +169,12 @@ impl<'a> RealTime<'a> {
     }
 
     fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> io::Result<Options> {
-        let (ports, on_interrupt, commands) = match &self.mode {
+        let (serving, commands) = match &self.mode {
             Mode::Serve(serving) => {
                 let clients = 1 + scenario.instances().count() + scenario.queries().count();
-                let stop = if serving.no_verdict { Stop::Abort } else { Stop::Judge };
                 let mut commands = vec![None; clients];
                 commands[0] = Some(programs::main_command(Vec::new(), None, scratch, Echo::No));
-                (
-                    (serving.port, serving.control_port, serving.registry_port),
-                    stop,
-                    commands,
-                )
+                (Some(serving), commands)
             }
             Mode::Exec { command, directory } => {
                 let mut commands = programs::commands(scenario, Time::Real, directory, scratch, self.echo)?;
@@ -188,13 +183,10 @@ impl<'a> RealTime<'a> {
                     main.redacted = portable::secret_values(scenario, command);
                     commands[0] = Some(main);
                 }
-                ((0, 0, 0), Stop::Abort, commands)
+                (None, commands)
             }
         };
-        let (control_bind, advertised_ports) = match &self.mode {
-            Mode::Serve(serving) => (serving.control_bind.clone(), serving.advertised_ports.clone()),
-            Mode::Exec { .. } => (None, Vec::new()),
-        };
+        let is_judged = serving.is_some_and(|serving| !serving.no_verdict);
         let bind = self.bind;
         let own = if bind.is_unspecified() {
             "localhost".to_owned()
@@ -204,19 +196,19 @@ impl<'a> RealTime<'a> {
         Ok(Options {
             bind,
             host: self.advertise.clone().unwrap_or(own),
-            port: ports.0,
-            control_port: ports.1,
-            control_bind,
-            advertised_ports,
+            port: serving.map_or(0, |serving| serving.port),
+            control_port: serving.map_or(0, |serving| serving.control_port),
+            control_bind: serving.and_then(|serving| serving.control_bind.clone()),
+            advertised_ports: serving.map_or(Vec::new(), |serving| serving.advertised_ports.clone()),
             brokers: scenario.cluster.broker_nodes(),
             spare_brokers: scenario.cluster.spare_brokers,
             registry: scenario.registry.clone(),
-            registry_port: ports.2,
+            registry_port: serving.map_or(0, |serving| serving.registry_port),
             commands,
             seed,
             state,
             interrupted: Arc::clone(&self.interrupted),
-            on_interrupt,
+            on_interrupt: if is_judged { Stop::Judge } else { Stop::Abort },
         })
     }
 }
