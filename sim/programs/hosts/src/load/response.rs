@@ -7,6 +7,8 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use sim_scenario::scenario::Capture;
 
+use crate::server::http;
+
 const MOST_HEADERS: usize = 128;
 const EXCERPT_SIZE: usize = 4 << 10;
 
@@ -70,11 +72,7 @@ impl Response {
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {
-        let (_, value) = self
-            .headers
-            .iter()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))?;
-        Some(value)
+        http::header(&self.headers, name)
     }
 
     /// The name and the value of each cookie that it sets.
