@@ -4,6 +4,9 @@ use core::cmp::Reverse;
 use core::fmt;
 use std::sync::Arc;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const MASK: &[u8] = b"[redacted]";
 /// No part of a token is taken to be longer.
 const LONGEST_SECRET: usize = 16 << 10;
@@ -61,7 +64,7 @@ impl Redactor {
             let ascii = unicode_escaped(&quoted, |character| !character.is_ascii());
             secrets.extend([
                 line.to_owned(),
-                percent_encoded(line),
+                utf8_percent_encode(line, RESERVED).to_string(),
                 line.as_bytes().escape_ascii().to_string(),
                 // The JSON of Go, PHP and Python.
                 unicode_escaped(&quoted, |character| "<>&".contains(character)),
@@ -158,17 +161,6 @@ fn unicode_escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> String {
         }
     }
     escaped
-}
-
-fn percent_encoded(text: &str) -> String {
-    let encode = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    text.bytes().map(encode).collect()
 }
 
 pub(crate) fn has_token(text: &str) -> bool {
