@@ -22,6 +22,7 @@ use sim_hosts::server::Peer;
 use sim_hosts::server::http::{Connection, Request, Response};
 use sim_world::gauge::Gauge;
 use sim_world::panics;
+use subtle::ConstantTimeEq as _;
 
 use super::text::Refusal;
 use super::trials::{self, Question, Reply};
@@ -224,7 +225,9 @@ impl Site {
             .target
             .strip_prefix('/')
             .and_then(|target| target.split_once('/'));
-        let Some((_, path)) = target.filter(|(token, _)| is_equal(token, &self.token)) else {
+        // Its time does not depend on where the two differ.
+        let is_secret = |token: &str| bool::from(token.as_bytes().ct_eq(self.token.as_bytes()));
+        let Some((_, path)) = target.filter(|(token, _)| is_secret(token)) else {
             return Err((403, "open the whole address that `trial play` printed".to_owned()));
         };
         let question = || serde_json::from_slice(&request.body).map_err(|error| (400, error.to_string()));
@@ -237,12 +240,6 @@ impl Site {
             _ => Err((404, "there is no such route".to_owned())),
         }
     }
-}
-
-/// Its time does not depend on where the two differ.
-fn is_equal(given: &str, secret: &str) -> bool {
-    let differences = given.bytes().zip(secret.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
-    given.len() == secret.len() && differences == 0
 }
 
 fn page(html: String) -> Response {
