@@ -46,6 +46,7 @@ pub(super) enum Action {
 
 /// It is given the index of one of the `values`.
 type Edit = Box<dyn Fn(&mut Scenario, usize) -> Result<(), String>>;
+type Setter<T> = fn(&mut ProducerConfig, T);
 
 #[derive(Serialize)]
 pub(super) struct Control {
@@ -109,13 +110,14 @@ fn fault(action: Action, targets: &[String]) -> Result<Fault, String> {
     })
 }
 
-/// The controls of one topic, or of one kind of clients.
-struct Panel<'a> {
+/// The controls so far, and the owner of those that are added next.
+#[derive(Default)]
+struct Panel {
     owner: String,
-    controls: &'a mut Vec<Control>,
+    controls: Vec<Control>,
 }
 
-impl Panel<'_> {
+impl Panel {
     /// `current` is offered too, if `values` lacks it.
     fn try_add<T: Clone + PartialEq + 'static>(
         &mut self,
@@ -180,8 +182,8 @@ impl Panel<'_> {
 }
 
 pub(super) fn of(scenario: &Scenario) -> Vec<Control> {
-    let mut all = Vec::new();
-    type Fill = fn(&mut Panel<'_>, &Scenario, usize);
+    let mut panel = Panel::default();
+    type Fill = fn(&mut Panel, &Scenario, usize);
     let kinds: [(&str, Vec<&String>, Fill); 4] = [
         (
             "producer",
@@ -202,21 +204,11 @@ pub(super) fn of(scenario: &Scenario) -> Vec<Control> {
     ];
     for (kind, names, fill) in kinds {
         for (index, name) in names.into_iter().enumerate().take(MOST_OF_A_KIND) {
-            let owner = format!("{kind} {name}");
-            fill(
-                &mut Panel {
-                    owner,
-                    controls: &mut all,
-                },
-                scenario,
-                index,
-            );
+            panel.owner = format!("{kind} {name}");
+            fill(&mut panel, scenario, index);
         }
     }
-    let mut panel = Panel {
-        owner: "cluster".to_owned(),
-        controls: &mut all,
-    };
+    "cluster".clone_into(&mut panel.owner);
     panel.number(
         "brokers",
         scenario.cluster.brokers,
@@ -251,10 +243,10 @@ pub(super) fn of(scenario: &Scenario) -> Vec<Control> {
             },
         );
     }
-    all
+    panel.controls
 }
 
-fn topic(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
+fn topic(panel: &mut Panel, scenario: &Scenario, index: usize) {
     let topic = &scenario.topics[index];
     panel.number(
         "partitions",
@@ -308,7 +300,7 @@ fn topic(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
     );
 }
 
-fn producers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
+fn producers(panel: &mut Panel, scenario: &Scenario, index: usize) {
     let group = &scenario.producers[index];
     let config = &group.config;
     panel.library(config.trial_client, move |scenario, library| {
@@ -320,15 +312,13 @@ fn producers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
         );
         // What the user chose stays, if the other library allows it.
         if config.acks != usual.acks {
-            let _ = reconfigure(&mut defaults, "acks", |new| set_acks(new, config.acks));
+            let _ = reconfigure(&mut defaults, "acks", set_acks, config.acks);
         }
         if config.enable_idempotence != usual.enable_idempotence {
-            let _ = reconfigure(&mut defaults, "idempotence", |new| {
-                set_idempotence(new, config.enable_idempotence)
-            });
+            let _ = reconfigure(&mut defaults, "idempotence", set_idempotence, config.enable_idempotence);
         }
         if config.retries != usual.retries {
-            let _ = reconfigure(&mut defaults, "retries", |new| set_retries(new, config.retries));
+            let _ = reconfigure(&mut defaults, "retries", set_retries, config.retries);
         }
         if let Some(id) = config.transactional_id.take() {
             make_idempotent(&mut defaults);
@@ -346,20 +336,14 @@ fn producers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
         AcksSetting::All => "all".to_owned(),
     };
     let all_acks = vec![AcksSetting::None, AcksSetting::Leader, AcksSetting::All];
-    panel.try_add("acks", (config.acks, all_acks), show, move |scenario, acks| {
-        reconfigure(&mut scenario.producers[index].config, "acks", |config| {
-            set_acks(config, acks)
-        })
-    });
+    let edit = producer_edit(index, "acks", set_acks);
+    panel.try_add("acks", (config.acks, all_acks), show, edit);
+    let edit = producer_edit(index, "idempotence", set_idempotence);
     panel.try_add(
         "idempotence",
         (config.enable_idempotence, vec![false, true]),
         bool::to_string,
-        move |scenario, is_on| {
-            reconfigure(&mut scenario.producers[index].config, "idempotence", |config| {
-                set_idempotence(config, is_on)
-            })
-        },
+        edit,
     );
     const UNLIMITED: u32 = i32::MAX as u32;
     let show = |retries: &u32| {
@@ -369,16 +353,8 @@ fn producers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
             retries.to_string()
         }
     };
-    panel.try_add(
-        "retries",
-        (config.retries, vec![0, 1, 3, 10, UNLIMITED]),
-        show,
-        move |scenario, retries| {
-            reconfigure(&mut scenario.producers[index].config, "retries", |config| {
-                set_retries(config, retries)
-            })
-        },
-    );
+    let edit = producer_edit(index, "retries", set_retries);
+    panel.try_add("retries", (config.retries, vec![0, 1, 3, 10, UNLIMITED]), show, edit);
     let mut rates = vec![1.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1_000.0, group.rate];
     rates.sort_by(f64::total_cmp);
     rates.dedup();
@@ -473,9 +449,9 @@ fn make_idempotent(config: &mut ProducerConfig) {
 }
 
 /// Changes a producer only as its library's settings can.
-fn reconfigure(config: &mut ProducerConfig, what: &str, edit: impl Fn(&mut ProducerConfig)) -> Result<(), String> {
+fn reconfigure<T>(config: &mut ProducerConfig, what: &str, set: Setter<T>, value: T) -> Result<(), String> {
     let mut wanted = config.clone();
-    edit(&mut wanted);
+    set(&mut wanted, value);
     let Some(change) = libraries::change(config, &wanted) else {
         let library = config.trial_client;
         let (title, name) = (title(library), library.name());
@@ -487,6 +463,10 @@ fn reconfigure(config: &mut ProducerConfig, what: &str, edit: impl Fn(&mut Produ
     Ok(())
 }
 
+fn producer_edit<T>(index: usize, what: &str, set: Setter<T>) -> impl Fn(&mut Scenario, T) -> Result<(), String> {
+    move |scenario, value| reconfigure(&mut scenario.producers[index].config, what, set, value)
+}
+
 /// Another library's consumer, which starts where this one does.
 fn with_library(config: &ConsumerConfig, library: Library) -> ConsumerConfig {
     let mut defaults = with_defaults(&ConsumerConfig::default(), library);
@@ -494,7 +474,7 @@ fn with_library(config: &ConsumerConfig, library: Library) -> ConsumerConfig {
     defaults
 }
 
-fn workers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
+fn workers(panel: &mut Panel, scenario: &Scenario, index: usize) {
     let group = &scenario.workers[index];
     panel.number(
         "count",
@@ -538,7 +518,7 @@ fn workers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
     });
 }
 
-fn consumers(panel: &mut Panel<'_>, scenario: &Scenario, index: usize) {
+fn consumers(panel: &mut Panel, scenario: &Scenario, index: usize) {
     let current = scenario.consumers[index].processing;
     panel.processing(current, move |scenario, time| {
         scenario.consumers[index].processing = time

@@ -193,16 +193,9 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
         bytes += sent * f64::from(producers.record_size);
         clients += f64::from(producers.count);
     }
-    clients += scenario
-        .consumers
-        .iter()
-        .map(|consumers| f64::from(consumers.count))
-        .sum::<f64>();
-    clients += scenario
-        .workers
-        .iter()
-        .map(|workers| f64::from(workers.count))
-        .sum::<f64>();
+    let consumers = scenario.consumers.iter().map(|group| group.count);
+    let workers = scenario.workers.iter().map(|group| group.count);
+    clients += consumers.chain(workers).map(f64::from).sum::<f64>();
     let replicas = scenario.topics.iter().map(|topic| {
         let additions = scenario
             .faults
