@@ -90,9 +90,7 @@ fn library_text(library: Library) -> String {
 }
 
 fn list(title: &str, items: impl Iterator<Item = String>) -> String {
-    let lines: String = items
-        .flat_map(|item| ["  - ".to_owned(), item, "\n".to_owned()])
-        .collect();
+    let lines: String = items.map(|item| format!("  - {item}\n")).collect();
     if lines.is_empty() {
         lines
     } else {

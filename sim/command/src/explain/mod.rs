@@ -62,7 +62,7 @@ fn explanation(name: &str) -> Result<String, String> {
     let mut texts = meanings_of(name);
     texts.extend(labels::command(name));
     // Some library has a setting for nearly any everyday word.
-    if texts.len() == Vec::from_iter(libraries::named(name)).len() && !Library::NAMES.contains(&name) {
+    if texts.len() == libraries::named(name).len() && !Library::NAMES.contains(&name) {
         let near_name = nearest(name, names());
         let others = names().filter(|other| *other != name);
         texts.extend(search::related(name, near_name, others, meanings_of));

@@ -127,14 +127,10 @@ fn setting_text(section: &SettingsSection, setting: &Setting) -> String {
 fn also(section: &SettingsSection, key: &str) -> String {
     let mut text = String::new();
     for (place, derived) in places(section).iter().filter(|(place, _)| place != section.place) {
-        match derived.iter().find(|(known, _)| *known == key) {
-            Some((_, instead)) => {
-                let _ = write!(text, "; not in `{place}`: {instead}");
-            }
-            None => {
-                let _ = write!(text, ", also in `{place}`");
-            }
-        }
+        text += &match derived.iter().find(|(known, _)| *known == key) {
+            Some((_, instead)) => format!("; not in `{place}`: {instead}"),
+            None => format!(", also in `{place}`"),
+        };
     }
     text
 }
