@@ -9,7 +9,7 @@ use sim_history::history::SimTime;
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::DatabaseKind;
-use sim_scenario::scenario::{Listed, ProgramGroup, Ready, Request, Scenario, Time, VolumeSource};
+use sim_scenario::scenario::{Listed, ProducerGroup, ProgramGroup, Ready, Request, Scenario, Time, VolumeSource};
 
 use super::attempt::Importance;
 use super::prices::Prices;
@@ -159,6 +159,10 @@ impl Subjects {
 }
 
 impl Subject {
+    pub fn is_fed_by(&self, group: &ProducerGroup) -> bool {
+        self.client.reads.iter().any(|(topic, _)| group.topics.contains(topic))
+    }
+
     /// How promising a fault is that is aimed at restoring state. A program has some if it keeps files, or reads what
     /// it writes, as with a changelog.
     pub fn importance_of_state(&self) -> Importance {

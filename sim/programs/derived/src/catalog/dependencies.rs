@@ -4,14 +4,13 @@ use core::time::Duration;
 
 use sim_scenario::faults::http_error::HttpError;
 use sim_scenario::faults::kill::Kill;
-use sim_scenario::faults::link::Link;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::pause::Pause;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::{Ends, PlannedFault, Target};
 use sim_scenario::scenario::DatabaseKind;
 
-use super::{BEYOND_MINUTE, BEYOND_RETRIES, BRIEF, Catalog, LONGEST, NOW, SECOND, lasting};
+use super::{BEYOND_MINUTE, BEYOND_RETRIES, BRIEF, Catalog, LONGEST, NOW, SECOND, bad_link, lasting};
 use crate::attempt::{Attempt, Importance};
 use crate::kinds::Kind;
 use crate::seconds;
@@ -117,22 +116,8 @@ impl Catalog<'_> {
                 .at_most(importance)
         };
         let links = |length, drop, delay| {
-            let ends = server.targets().map(|to| Ends {
-                from: caller.target(),
-                to,
-            });
-            Vec::from_iter(ends.map(|ends| {
-                lasting(
-                    NOW,
-                    length,
-                    Link {
-                        ends,
-                        drop,
-                        delay,
-                        stall: false,
-                    },
-                )
-            }))
+            let fault = |to| lasting(NOW, length, bad_link(caller.target(), to, drop, delay));
+            Vec::from_iter(server.targets().map(fault))
         };
         let outage = |length| {
             if server.spared.is_some() {

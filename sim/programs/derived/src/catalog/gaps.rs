@@ -21,11 +21,7 @@ const ABORT_RATE: f64 = 0.3;
 impl Catalog<'_> {
     pub(super) fn add_offset_gaps(&mut self) {
         for (index, group) in self.scenario.producers.iter().enumerate() {
-            let is_reader = |subject: &&Subject| {
-                let mut reads = subject.client.reads.iter();
-                reads.any(|(topic, _)| group.topics.contains(topic))
-            };
-            let readers = Vec::from_iter(self.subjects.all.iter().filter(is_reader));
+            let readers = Vec::from_iter(self.subjects.all.iter().filter(|subject| subject.is_fed_by(group)));
             if !readers.is_empty() {
                 let target = format!("the records of {}", group.name);
                 self.add_transactions(&target, index, &readers);

@@ -123,13 +123,7 @@ impl Catalog<'_> {
 
     /// A burst from the producers of a topic that the subject reads, or else from any load: it may be a later stage.
     fn burst(&self, subject: &Subject, records: u32, at: Duration, length: Duration) -> Option<Burst> {
-        let feeds = |group: &ProducerGroup| {
-            subject
-                .client
-                .reads
-                .iter()
-                .any(|(topic, _)| group.topics.contains(topic))
-        };
+        let feeds = |group| subject.is_fed_by(group);
         let groups = self.scenario.producers.iter().enumerate();
         let steady = groups.filter(|(_, group)| group.stop.is_none() && group.rate > 0.0);
         let loads = self.scenario.requests.iter().enumerate();

@@ -2,14 +2,13 @@
 
 use core::time::Duration;
 
+use sim_scenario::faults::Target;
 use sim_scenario::faults::kill::Kill;
-use sim_scenario::faults::link::Link;
 use sim_scenario::faults::load_balancer::LoadBalancer;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::stop::Stop;
-use sim_scenario::faults::{Ends, Target};
 
-use super::{BEYOND_MINUTE, Catalog, LONGEST, NOW, SECOND, lasting};
+use super::{BEYOND_MINUTE, Catalog, LONGEST, NOW, SECOND, bad_link, lasting};
 use crate::attempt::{Attempt, Importance};
 use crate::kinds::Kind;
 use crate::seconds;
@@ -47,16 +46,7 @@ impl Catalog<'_> {
             (Kind::FlakyNetwork, seconds(30), 0.15, Duration::ZERO),
             (Kind::SlowNetwork, seconds(20), 0.0, Duration::from_millis(300)),
         ] {
-            let ends = Ends {
-                from: subject.target(),
-                to: Target::All,
-            };
-            let link = Link {
-                ends,
-                drop,
-                delay,
-                stall: false,
-            };
+            let link = bad_link(subject.target(), Target::All, drop, delay);
             self.add(Attempt::new(kind, &target, vec![lasting(NOW, length, link)]));
         }
         // The timeouts of real load balancers are minutes. What counts is that some connection is idle for longer.

@@ -17,8 +17,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use reports::numbers::counted;
+use sim_scenario::faults::link::Link;
 use sim_scenario::faults::target::EXTERNAL;
-use sim_scenario::faults::{Fault, PlannedFault, Surroundings, Target};
+use sim_scenario::faults::{Ends, Fault, PlannedFault, Surroundings, Target};
 use sim_scenario::scenario::Scenario;
 
 use super::attempt::Attempt;
@@ -167,4 +168,13 @@ fn lasting(at: Duration, length: Duration, fault: impl Into<Fault>) -> PlannedFa
 
 fn once(at: Duration, fault: impl Into<Fault>) -> PlannedFault {
     PlannedFault::once(at, None, fault.into())
+}
+
+fn bad_link(from: Target, to: Target, drop: f64, delay: Duration) -> Link {
+    Link {
+        ends: Ends { from, to },
+        drop,
+        delay,
+        stall: false,
+    }
 }

@@ -224,17 +224,12 @@ fn is_read(label: &str) -> bool {
 }
 
 fn ends(client: Target, server: Target, is_response: bool) -> Ends {
-    if is_response {
-        Ends {
-            from: server,
-            to: client,
-        }
+    let (from, to) = if is_response {
+        (server, client)
     } else {
-        Ends {
-            from: client,
-            to: server,
-        }
-    }
+        (client, server)
+    };
+    Ends { from, to }
 }
 
 fn direction(is_response: bool) -> &'static str {
