@@ -345,7 +345,7 @@ impl File {
     }
 }
 
-fn is_among(patterns: &str, name: &str) -> bool {
+pub(crate) fn is_among(patterns: &str, name: &str) -> bool {
     patterns.split(' ').any(|pattern| matches(pattern, name))
 }
 

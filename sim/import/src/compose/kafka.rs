@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::KafkaVersion;
 use sim_scenario::toml_file::kafka_keys::Kind;
-use sim_scenario::toml_file::kafka_keys::definitions::matches;
 
 use super::{Found, Member, Role, addresses, topics};
 use crate::cluster::{Cluster, is_broker};
-use crate::file::{File, Kept};
+use crate::file::{File, Kept, is_among};
 use crate::version;
 
 /// Settings that describe the nodes and how they are wired, or that follow from their number.
@@ -94,7 +93,7 @@ impl Kafka {
                 .iter()
                 .any(|kept| kept.name == name && self.config.contains_key(kept.key));
             let is_setting = Kind::Broker.has(name) || name.starts_with("redpanda.");
-            if is_setting && !is_default && !is_kept && !is_of_nodes(name) {
+            if is_setting && !is_default && !is_kept && !is_among(OF_NODES, name) {
                 lost.push(name);
             }
         }
@@ -105,11 +104,7 @@ impl Kafka {
     }
 }
 
-fn is_of_nodes(name: &str) -> bool {
-    OF_NODES.split(' ').any(|pattern| matches(pattern, name))
-}
-
 fn table(settings: &[Kept]) -> toml::Table {
-    let taken = settings.iter().filter(|kept| !is_of_nodes(kept.key));
+    let taken = settings.iter().filter(|kept| !is_among(OF_NODES, kept.key));
     taken.map(|kept| (kept.key.to_owned(), kept.value.clone())).collect()
 }

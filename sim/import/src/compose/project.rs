@@ -138,22 +138,20 @@ impl<'a> Project<'a> {
     fn merge(&mut self, documents: &[Node], depth: usize, found: &mut Found) -> Result<Services, Message> {
         let mut services = Services::new();
         for document in documents {
+            let entries = |key| document.get(key).map_or(&[][..], Node::entries);
             for entry in document.get("include").map_or(&[][..], Node::items) {
                 let included = self.included(entry, depth, found)?;
                 for (name, service) in self.merge(&included, depth + 1, found)? {
                     services.entry(name).or_default().0.extend(service.0);
                 }
             }
-            let configs = document.get("configs").map_or(&[][..], Node::entries);
-            self.configs.extend(configs.iter().cloned());
-            let secrets = document.get("secrets").map_or(&[][..], Node::entries);
-            self.secrets.extend(secrets.iter().cloned());
-            let volumes = document.get("volumes").map_or(&[][..], Node::entries);
-            self.volumes.extend(volumes.iter().cloned());
+            self.configs.extend(entries("configs").iter().cloned());
+            self.secrets.extend(entries("secrets").iter().cloned());
+            self.volumes.extend(entries("volumes").iter().cloned());
             if let Some(name) = document.get("name").filter(|_| depth == 0) {
                 self.name = Some(name.clone());
             }
-            for (name, node) in document.get("services").map_or(&[][..], Node::entries) {
+            for (name, node) in entries("services") {
                 if node.replaces {
                     services.remove(name);
                 }

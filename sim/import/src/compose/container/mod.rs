@@ -7,7 +7,6 @@ mod command;
 mod image;
 mod volumes;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
@@ -88,11 +87,8 @@ impl<'a> Container<'a> {
             }
             Base::Unknown => (Vec::new(), ConfiguredBy::Unknown),
         };
-        for layer in [self.of_variables(image, found), self.command.overrides.clone()] {
-            let replaced = BTreeSet::from_iter(layer.iter().map(|property| property.name.clone()));
-            properties.retain(|property| !replaced.contains(&property.name));
-            properties.extend(layer);
-        }
+        properties::overlay(&mut properties, &self.of_variables(image, found));
+        properties::overlay(&mut properties, &self.command.overrides);
         found.users.extend(image.users(self.variables));
         found.users.extend(self.users_in_jaas_file().unwrap_or_default());
         let mut settings = Settings {
