@@ -37,34 +37,21 @@ impl Rule for SendOutcomes {
                     send.location()
                         .or(model.sends.lost.get(&send.uid).map(|lost| (lost.0, lost.2)))
             {
-                let site = Site {
-                    model,
-                    partition: &model.partitions[partition],
-                    offset,
-                    uid: Some(send.uid),
-                };
-                site.report(
-                    scene,
-                    send.invoked,
-                    (
-                        Check::FailedWriteVisible,
-                        Ruling::Violation,
-                        "a failed write is committed",
-                    ),
-                    || {
-                        let record = model.sends.record(send);
-                        if error == ErrorCode::InvalidTxnState && model.transaction_of(send.uid).is_none() {
-                            return format!(
-                                "{record} was written although its send was refused because no transaction was open: \
+                let site = Site::new(model, &model.partitions[partition], offset, Some(send.uid));
+                let shape = "a failed write is committed";
+                site.violation(scene, send.invoked, Check::FailedWriteVisible, shape, || {
+                    let record = model.sends.record(send);
+                    if error == ErrorCode::InvalidTxnState && model.transaction_of(send.uid).is_none() {
+                        return format!(
+                            "{record} was written although its send was refused because no transaction was open: \
                                  like Java's, the producer keeps such a record and sends it with a later one"
-                            );
-                        }
-                        format!(
-                            "{record} was committed although its send failed with {}",
-                            error_text(error)
-                        )
-                    },
-                );
+                        );
+                    }
+                    format!(
+                        "{record} was committed although its send failed with {}",
+                        error_text(error)
+                    )
+                });
             }
         }
     }
@@ -93,12 +80,7 @@ fn check_ack(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack, is_drai
         return;
     }
     let (site, ruling) = (
-        Site {
-            model,
-            partition,
-            offset,
-            uid,
-        },
+        Site::new(model, partition, offset, uid),
         loss::ruling_of_uncommitted(model, send, ack),
     );
     let (nodes, shape) = (scene.nodes, "an ack named an offset that holds another record");
@@ -130,13 +112,8 @@ fn check_commit_before_ack(scene: &mut Scene<'_>, model: &Model, send: Send, ack
     let committed = partition.ledger.commits.at(partition.ledger.count_below(offset)).at;
     if committed.step > ack.at.step {
         let shape = "a producer reported a record as stored before it was committed";
-        Site {
-            model,
-            partition,
-            offset,
-            uid: Some(send.uid),
-        }
-        .report(scene, ack.at, (Check::R13, Ruling::Violation, shape), || {
+        let site = Site::new(model, partition, offset, Some(send.uid));
+        site.violation(scene, ack.at, Check::R13, shape, || {
             format!(
                 "{} was acknowledged at {} but committed only at {}",
                 model.sends.record(send),
@@ -167,25 +144,15 @@ impl Rule for ObservedOffsets {
 
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
         for &(at, index, PolledRecord { offset, uid, .. }) in &self.uncommitted {
-            let site = Site {
-                model,
-                partition: &model.partitions[index],
-                offset,
-                uid,
-            };
+            let site = Site::new(model, &model.partitions[index], offset, uid);
             if let Some(Outcome::Failed(error)) = uid.and_then(|uid| Some(model.sends.find(uid)?.outcome)) {
-                site.report(
-                    scene,
-                    at,
-                    (Check::FailedWriteVisible, Ruling::Violation, "a failed write was read"),
-                    || {
-                        format!(
-                            "{} was delivered although its send failed with {}",
-                            record_name(uid),
-                            error_text(error)
-                        )
-                    },
-                );
+                site.violation(scene, at, Check::FailedWriteVisible, "a failed write was read", || {
+                    format!(
+                        "{} was delivered although its send failed with {}",
+                        record_name(uid),
+                        error_text(error)
+                    )
+                });
             }
             if let Some(other) = site
                 .partition
@@ -200,12 +167,7 @@ impl Rule for ObservedOffsets {
             let ledger = &partition.ledger;
             for (number, lost) in ledger.versions.iter().enumerate() {
                 for (offset, before) in lost.records.kept() {
-                    let site = Site {
-                        model,
-                        partition,
-                        offset,
-                        uid: before.uid,
-                    };
+                    let site = Site::new(model, partition, offset, before.uid);
                     let after = ledger.versions[number + 1..].iter().find_map(|later| later.at(offset));
                     if let Some(after) = after.or(ledger.at(offset)).filter(|after| after.uid != before.uid)
                         && was_observed(site, before)

@@ -11,7 +11,7 @@ use crate::model::reads::Poll;
 use crate::model::sends::Send;
 use crate::model::{CLOCKS, Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct Content {
@@ -41,12 +41,7 @@ impl Rule for Content {
             .and_then(|topic| sends.topic_index(&model.topics[topic].name));
         for record in &placed.records {
             let (send, fingerprint) = (record.send.map(|send| sends.sends.at(send)), record.record.fingerprint);
-            let site = Site {
-                model,
-                partition,
-                offset: record.offset,
-                uid: record.record.uid,
-            };
+            let site = Site::new(model, partition, record.offset, record.record.uid);
             let is_as_acked = |send: Send| {
                 (send.fingerprint, Some(send.topic)) == (fingerprint, topic)
                     && sends.ack(send).is_some_and(|ack| ack.partition == placed.partition)
@@ -62,29 +57,9 @@ impl Rule for Content {
     }
 
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        for &(
-            at,
-            index,
-            PolledRecord {
-                offset,
-                uid,
-                fingerprint,
-                ..
-            },
-        ) in &self.uncommitted
-        {
-            check_record(
-                scene,
-                Site {
-                    model,
-                    partition: &model.partitions[index],
-                    offset,
-                    uid,
-                },
-                at,
-                fingerprint,
-                "delivered",
-            );
+        for &(at, index, record) in &self.uncommitted {
+            let site = Site::new(model, &model.partitions[index], record.offset, record.uid);
+            check_record(scene, site, at, record.fingerprint, "delivered");
         }
     }
 }
@@ -93,7 +68,7 @@ fn check_record(scene: &mut Scene<'_>, site: Site<'_>, at: At, fingerprint: u32,
     let (model, partition) = (site.model, site.partition);
     let Some(send) = site.uid.and_then(|uid| model.sends.find(uid)) else {
         let shape = format!("a record that nobody sent was {how}");
-        return site.report(scene, at, (Check::Phantom, Ruling::Violation, &shape), || {
+        return site.violation(scene, at, Check::Phantom, &shape, || {
             format!("{} was never sent", record_name(site.uid))
         });
     };
@@ -121,7 +96,7 @@ fn check_record(scene: &mut Scene<'_>, site: Site<'_>, at: At, fingerprint: u32,
     } else {
         return;
     };
-    site.report(scene, at, (Check::Corruption, Ruling::Violation, shape), || {
+    site.violation(scene, at, Check::Corruption, shape, || {
         format!("{} {why}", model.sends.record(send))
     });
 }
@@ -152,15 +127,9 @@ fn check_timestamp(
         .chain([sends.nodes[last.program as usize]]);
     let error = scene.nodes.clocks.error(clocks, first.invoked.time, committed.time);
     if !(earliest - error.behind..=latest + error.ahead).contains(&largest.0) {
-        site.report(
-            scene,
-            committed,
-            (
-                Check::Corruption,
-                Ruling::Violation,
-                "a record has a timestamp that nobody gave it",
-            ),
-            || format!("the batch of {} has timestamp {}", sends.record(last), largest.0),
-        );
+        let shape = "a record has a timestamp that nobody gave it";
+        site.violation(scene, committed, Check::Corruption, shape, || {
+            format!("the batch of {} has timestamp {}", sends.record(last), largest.0)
+        });
     }
 }

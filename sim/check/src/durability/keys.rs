@@ -64,12 +64,7 @@ impl Rule for KeyPlacement {
                 grown(&mut self.writers, send.topic as usize)[partitioner as usize] = Some(node());
             }
             let report = |scene: &mut Scene<'_>, kind, why: &dyn Fn() -> String| {
-                let site = Site {
-                    model,
-                    partition,
-                    offset: record.offset,
-                    uid: Some(send.uid),
-                };
+                let site = Site::new(model, partition, record.offset, Some(send.uid));
                 let (at, count) = (
                     partition.ledger.commits.at(placed.batch).at,
                     Count::id(u64::from(send.topic) << 32 | u64::from(key)),
@@ -157,12 +152,7 @@ impl KeyPlacement {
         if home.index == placed.partition {
             return;
         }
-        let site = Site {
-            model,
-            partition,
-            offset,
-            uid: Some(send.uid),
-        };
+        let site = Site::new(model, partition, offset, Some(send.uid));
         let kind = (
             Check::KeyMoved,
             Clause::KeysIgnored.into(),

@@ -58,12 +58,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack,
     }
     let (nodes, version) = (scene.nodes, lost.map(|(version, _)| version));
     let offset = lost.map(|(_, offset)| offset).or(ack.offset);
-    let site = offset.map(|offset| Site {
-        model,
-        partition,
-        offset,
-        uid: Some(send.uid),
-    });
+    let site = offset.map(|offset| Site::new(model, partition, offset, Some(send.uid)));
     let loss = || site.map(|site| Loss::of(site, send, ack, version));
     let lost_at = version.map(|version| version.at).or_else(|| loss()?.at());
     // The guarantee is broken when both the loss and the ack have happened.

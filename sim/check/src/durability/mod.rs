@@ -36,7 +36,16 @@ struct Site<'a> {
     uid: Option<Uid>,
 }
 
-impl Site<'_> {
+impl<'a> Site<'a> {
+    fn new(model: &'a Model, partition: &'a Partition, offset: Offset, uid: Option<Uid>) -> Site<'a> {
+        Site {
+            model,
+            partition,
+            offset,
+            uid,
+        }
+    }
+
     /// The append of this record as a witness line.
     fn append(&self, nodes: &Nodes) -> Option<Line> {
         let append = self.partition.append_of_record(self.uid?, self.offset, None)?;
@@ -94,6 +103,11 @@ impl Site<'_> {
         evidence: impl FnOnce() -> E,
     ) {
         self.report_counting(scene, at, kind, Count::record(self.uid), evidence);
+    }
+
+    /// The same for a violation that nothing excuses.
+    fn violation(&self, scene: &mut Scene<'_>, at: At, check: Check, shape: &str, text: impl FnOnce() -> String) {
+        self.report(scene, at, (check, Ruling::Violation, shape), text);
     }
 
     #[cold]

@@ -81,12 +81,7 @@ impl Rule for SendOrder {
             let Some(index) = record.send else { continue };
             let (send, site) = (
                 sends.sends.at(index),
-                Site {
-                    model,
-                    partition,
-                    offset: record.offset,
-                    uid: record.record.uid,
-                },
+                Site::new(model, partition, record.offset, record.record.uid),
             );
             let latest = &mut self.latest[placed.partition][send.program as usize];
             match (record.earlier, *latest) {
