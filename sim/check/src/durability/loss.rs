@@ -2,7 +2,7 @@
 
 use broker_core::protocol::Acks;
 
-use super::{Site, send_line, with_reason};
+use super::{Site, with_reason};
 use crate::history::At;
 use crate::model::blame;
 use crate::model::ledger::Version;
@@ -68,21 +68,15 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack,
     scene.report_described(Check::LostWrite, &ruling, shape, Count::ONE, |ruling, _| {
         let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
         let (sender, acks) = (model.sends.sender(send, nodes), words::acks(ack.acks));
-        let acked = Line {
-            at: ack.at,
-            text: format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0),
-        };
-        let mut lines = vec![send_line(model, send, nodes), acked];
+        let acked = format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0);
+        let mut lines = vec![model.sends.line(send, nodes), Line::new(ack.at, acked)];
         lines.extend(reuse.clone());
         lines.extend(causes.into_iter().filter(|line| line.at <= at));
         let faults = nodes.disturbances.faults(send.invoked.time, at.time);
         let fault = faults
             .filter(|(began, ..)| *began <= at)
             .max_by_key(|(began, ..)| *began);
-        lines.extend(fault.map(|(at, name, _)| Line {
-            at,
-            text: format!("a fault began: {name}"),
-        }));
+        lines.extend(fault.map(|(at, name, _)| Line::new(at, format!("a fault began: {name}"))));
         let place = ack
             .offset
             .map_or_else(|| "for".to_owned(), |offset| format!("at offset {offset} of"));

@@ -22,7 +22,6 @@ use broker_core::types::Offset;
 use crate::history::{At, Uid};
 use crate::model::names::record_name;
 use crate::model::nodes::Nodes;
-use crate::model::sends::Send;
 use crate::model::witness::{Evidence, Line};
 use crate::model::{Commit, Model, Partition, Scene};
 use crate::verdict::{Check, Count, Description, Ruling, Worded};
@@ -90,7 +89,7 @@ impl<'a> Site<'a> {
     /// Its send, append and commit, as far as there were any.
     fn history(&self, nodes: &Nodes) -> impl Iterator<Item = Line> + use<> {
         let send = self.uid.and_then(|uid| self.model.sends.find(uid));
-        let send = send.map(|send| send_line(self.model, send, nodes));
+        let send = send.map(|send| self.model.sends.line(send, nodes));
         [send, self.append(nodes), self.commit(nodes)].into_iter().flatten()
     }
 
@@ -141,18 +140,6 @@ impl<'a> Site<'a> {
                 }
             },
         );
-    }
-}
-
-fn send_line(model: &Model, send: Send, nodes: &Nodes) -> Line {
-    let (sender, record, topic) = (
-        model.sends.sender(send, nodes),
-        model.sends.record(send),
-        model.sends.topic(send),
-    );
-    Line {
-        at: send.invoked,
-        text: format!("{sender} sent {record} to {topic}"),
     }
 }
 

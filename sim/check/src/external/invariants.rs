@@ -90,10 +90,9 @@ fn headline(message: &str) -> &str {
 
 fn report(scene: &mut Scene<'_>, name: &str, message: &str) {
     let at = scene.at;
-    let printed = message.lines().map(|line| Line {
-        at,
-        text: format!("the invariant printed: {line}"),
-    });
+    let printed = message
+        .lines()
+        .map(|line| Line::new(at, format!("the invariant printed: {line}")));
     scene.violation(Check::Own, name, &Notes::default(), || {
         Evidence::from(format!("the invariant `{name}` is violated: {}", headline(message)))
             .and(printed)

@@ -283,10 +283,9 @@ impl Programs {
         if let Some(damage) = model.recent_disk_damage(scene.node, at) {
             text = format!("{damage}. Then {text}");
         }
-        let printed = lines.map(log_message).map(|line| Line {
-            at,
-            text: format!("{name} printed: {line}"),
-        });
+        let printed = lines
+            .map(log_message)
+            .map(|line| Line::new(at, format!("{name} printed: {line}")));
         let evidence = |did: &str| {
             let subject = Subject {
                 summary: Some(format!("{name} {did}")),
@@ -304,10 +303,7 @@ impl Programs {
         self.late_failures
             .crashed(scene, model, &self.quiet, evidence("crashed long after any fault"));
         let evidence = evidence("keeps failing after its restarts");
-        self.last_failure = Some(Line {
-            at,
-            text: evidence.text.clone(),
-        });
+        self.last_failure = Some(Line::new(at, evidence.text.clone()));
         if let Some(mut evidence) = self.crash_loops.failed(scene, model, suspect, evidence) {
             evidence.text += &format!("; that happened {CRASHES} times in a row");
             self.blame(scene, Check::CrashLoop, SHAPE, evidence);

@@ -29,10 +29,7 @@ impl<'a> Settling<'a> {
         let evidence = format!("{}: {waiting}{obstacle}", wait.text);
         let mut witness = self.causes(wait);
         witness.drain(..witness.len().saturating_sub(SHOWN - 1));
-        witness.extend(shown(vec![Line {
-            at: self.now,
-            text: waiting,
-        }]));
+        witness.extend(shown(vec![Line::new(self.now, waiting)]));
         Description {
             shape,
             evidence,
@@ -145,25 +142,14 @@ impl<'a> Settling<'a> {
             On::Quorum => of(&model.quorum.notes),
             On::Node(node) => {
                 let text = format!("the process of {} ended", nodes.named(*node));
-                shown(vec![Line {
-                    at: nodes.down_since(*node).unwrap_or(now),
-                    text,
-                }])
+                shown(vec![Line::new(nodes.down_since(*node).unwrap_or(now), text)])
             }
             On::Transaction(id) => shown(model.transactions.ids[id].lines(nodes, now).collect()),
             On::Partition(index) | On::Reader(index) => of(&model.partitions[*index].notes),
             On::Send(index) => {
                 let send = model.sends.sends.at(*index);
-                let (sender, record, topic) = (
-                    model.sends.sender(send, nodes),
-                    model.sends.record(send),
-                    model.sends.topic(send),
-                );
-                let sent = Line {
-                    at: send.invoked,
-                    text: format!("{sender} sent {record} to {topic}"),
-                };
-                let elections = model.partitions_of(&topic.0).filter_map(|partition| {
+                let sent = model.sends.line(send, nodes);
+                let elections = model.partitions_of(&model.sends.topic(send).0).filter_map(|partition| {
                     let elected = partition.notes.newest_first().find(|note| note.what.is_election())?;
                     Some(partition.notes.line(elected, nodes))
                 });

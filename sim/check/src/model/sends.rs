@@ -22,6 +22,7 @@ use crate::model::names::error_text;
 use crate::model::nodes::{Named, Nodes};
 use crate::model::send_counts::SendCounts;
 use crate::model::sent_keys::SentKeys;
+use crate::model::witness::Line;
 use crate::scenario::ProducerGroup;
 use crate::words;
 
@@ -570,6 +571,12 @@ impl Sends {
     /// Who made a send, for people.
     pub fn sender<'a>(&self, send: Send, nodes: &'a Nodes) -> Named<'a> {
         nodes.named(self.nodes[send.program as usize])
+    }
+
+    /// The send as a witness line.
+    pub fn line(&self, send: Send, nodes: &Nodes) -> Line {
+        let (sender, record, topic) = (self.sender(send, nodes), self.record(send), self.topic(send));
+        Line::new(send.invoked, format!("{sender} sent {record} to {topic}"))
     }
 
     /// The place of the oldest send that has not ended.

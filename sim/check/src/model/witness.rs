@@ -343,6 +343,12 @@ pub struct Line {
     pub text: String,
 }
 
+impl Line {
+    pub(crate) fn new(at: At, text: String) -> Line {
+        Line { at, text }
+    }
+}
+
 /// At most eight lines, the first ones, in the order in which they happened, each once.
 pub(crate) fn shown(mut lines: Vec<Line>) -> Vec<String> {
     lines.truncate(SHOWN);

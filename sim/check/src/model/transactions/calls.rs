@@ -129,10 +129,7 @@ impl Transaction {
                 (at, format!("completed the {decision} of transaction {number}"))
             }),
         ];
-        let line = |(at, did): (At, String)| Line {
-            at,
-            text: format!("{node} {did}"),
-        };
+        let line = |(at, did): (At, String)| Line::new(at, format!("{node} {did}"));
         steps.map(|step| step.map(line)).into_iter().flatten()
     }
 }
