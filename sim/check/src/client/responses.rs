@@ -11,7 +11,7 @@ use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::Neglect;
 use crate::model::witness::Notes;
 use crate::model::{Model, ReplicaRef, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
@@ -83,26 +83,19 @@ impl Rule for Responses {
         let (node, name) = (scene.name(), scene.nodes.named(client));
         match how {
             // Kafka's clients match each response with their oldest request.
-            Neglect::Overtaken => scene.finds(
-                Check::AnswerOrder,
-                "responses on one connection are out of order",
-                || format!("{node} responded to a request from {name} before an earlier one on the same connection"),
-            ),
+            Neglect::Overtaken => {
+                violation!(scene, node, Check::AnswerOrder => "responses on one connection are out of order",
+                    "responded to a request from {name} before an earlier one on the same connection");
+            }
             Neglect::GivenUpEarly(api, waited, timeout) => {
-                scene.finds(Check::Unanswered, "a request timed out too early", || {
-                    let (waited, timeout) = (show_seconds(waited), show_seconds(timeout));
-                    format!(
-                        "{node} timed out a {api:?} request from {name} after {waited}, but its timeout is {timeout}"
-                    )
-                })
+                violation!(scene, node, Check::Unanswered => "a request timed out too early",
+                    "timed out a {api:?} request from {name} after {}, but its timeout is {}",
+                    show_seconds(waited), show_seconds(timeout));
             }
             Neglect::Unanswered(api, waited) if is_owed(scene, client, api, waited) => {
-                scene.finds(Check::Unanswered, "a request got no response", || {
-                    format!(
-                        "{node} had not responded to a {api:?} request from {name} when the client gave up after {}",
-                        show_seconds(waited)
-                    )
-                });
+                violation!(scene, node, Check::Unanswered => "a request got no response",
+                    "had not responded to a {api:?} request from {name} when the client gave up after {}",
+                    show_seconds(waited));
             }
             Neglect::Unanswered(..) => {}
         }

@@ -14,7 +14,7 @@ use crate::history::{At, Link, SimTime};
 use crate::kafka::is_retriable;
 use crate::model::names::error_text;
 use crate::model::{Evidence, Harm, Model, Notes, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::{Check, Ruling};
 
@@ -106,16 +106,8 @@ impl Retries {
         batch.hasty = if is_hasty { batch.hasty + 1 } else { 0 };
         if batch.hasty == HASTY {
             let to = scene.nodes.named(to);
-            scene.finds(
-                Check::L11,
-                "a producer retries a batch sooner than its back-off allows",
-                || {
-                    format!(
-                        "{node} sent attempt {attempt} of a batch to {to} only {} after the previous one",
-                        show_seconds(pause)
-                    )
-                },
-            );
+            violation!(scene, node, Check::L11 => "a producer retries a batch sooner than its back-off allows",
+                "sent attempt {attempt} of a batch to {to} only {} after the previous one", show_seconds(pause));
         }
         check_expiry(
             scene,
@@ -182,7 +174,7 @@ fn check_expiry(
     if scene.is_overdue(deadline) && !model.wire.clients.may_be_held(node, now.time) {
         let producer = scene.nodes.named(node);
         let shape = "a producer does not expire a batch in time";
-        scene.violation(Check::L5, shape, &Notes::default(), || {
+        scene.finds(Check::L5, shape, || {
             let waits = format!(
                 "{producer} was still waiting for {} to be acknowledged or to expire",
                 name()

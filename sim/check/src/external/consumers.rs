@@ -65,21 +65,15 @@ fn check_delivered(scene: &mut Scene<'_>, model: &Model, group: &GroupId, id: To
         return;
     }
     let at = scene.at;
-    scene.violation(
-        Check::UndeliveredCommit,
-        "a member committed beyond what it had received",
-        &Notes::default(),
-        || {
-            let text = format!("{name} committed offset {offset} of {label} for group {group}");
-            let evidence = Evidence::from(format!("{text}, but had only reached offset {furthest}")).because(at, text);
-            match cursor.delivered {
-                Some((next, at)) => {
-                    evidence.because(at, format!("{name} received {label} up to offset {}", next.plus(-1)))
-                }
-                None => evidence,
-            }
-        },
-    );
+    let shape = "a member committed beyond what it had received";
+    scene.finds(Check::UndeliveredCommit, shape, || {
+        let text = format!("{name} committed offset {offset} of {label} for group {group}");
+        let evidence = Evidence::from(format!("{text}, but had only reached offset {furthest}")).because(at, text);
+        match cursor.delivered {
+            Some((next, at)) => evidence.because(at, format!("{name} received {label} up to offset {}", next.plus(-1))),
+            None => evidence,
+        }
+    });
 }
 
 fn check_owner(
@@ -102,18 +96,14 @@ fn check_owner(
         return;
     }
     let (name, owner, label) = (scene.name(), scene.nodes.named(owner), model.label(id));
-    scene.violation(
-        Check::StaleOwnerCommit,
-        "a member committed for a partition of another",
-        &Notes::default(),
-        || {
-            let text = format!("{name} committed offset {offset} of {label} for group {group}");
-            Evidence::from(format!("{text}, which {owner} owned"))
-                .because(lost, format!("{name} received an assignment without {label}"))
-                .because(since, format!("{owner} was assigned {label}"))
-                .because(sent, text)
-        },
-    );
+    let shape = "a member committed for a partition of another";
+    scene.finds(Check::StaleOwnerCommit, shape, || {
+        let text = format!("{name} committed offset {offset} of {label} for group {group}");
+        Evidence::from(format!("{text}, which {owner} owned"))
+            .because(lost, format!("{name} received an assignment without {label}"))
+            .because(since, format!("{owner} was assigned {label}"))
+            .because(sent, text)
+    });
 }
 
 /// A consumer goes on where it or its group left off.

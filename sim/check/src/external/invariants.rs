@@ -8,7 +8,7 @@ use super::backlog;
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
@@ -93,7 +93,7 @@ fn report(scene: &mut Scene<'_>, name: &str, message: &str) {
     let printed = message
         .lines()
         .map(|line| Line::new(at, format!("the invariant printed: {line}")));
-    scene.violation(Check::Own, name, &Notes::default(), || {
+    scene.finds(Check::Own, name, || {
         Evidence::from(format!("the invariant `{name}` is violated: {}", headline(message)))
             .and(printed)
             .about(Subject::during(At::default()..at))

@@ -12,7 +12,7 @@ use crate::history::{At, SimTime, Uid};
 use crate::kafka::is_retriable;
 use crate::model::placement::PlacedBatch;
 use crate::model::{Evidence, Harm, Model, Notes, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 /// A record is in the log once, and after those that were sent before it on its connection.
@@ -172,11 +172,8 @@ impl Rule for SequenceGaps {
                 if gap.refusals == REFUSALS {
                     let (name, label, next) = (scene.name(), model.label(result.partition), self.next[&gap.of]);
                     let shape = "a producer is stuck behind a gap in its sequences";
-                    scene.violation(Check::L5, shape, &Notes::default(), || {
-                        format!(
-                            "{name} never sent sequence {next} to {label}, and {REFUSALS} later batches were refused"
-                        )
-                    });
+                    violation!(scene, name, Check::L5 => shape,
+                        "never sent sequence {next} to {label}, and {REFUSALS} later batches were refused");
                 }
             }
         }

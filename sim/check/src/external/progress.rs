@@ -24,7 +24,7 @@ use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::external::Claim;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::Check;
@@ -314,7 +314,7 @@ impl Programs {
         self.failing.extend(evidence.nodes().iter().copied());
         match self.host_lag() {
             Some(lag) => self.undecided = Some(format!("{lag}; that may be why {}", evidence.text)),
-            None => scene.violation(check, shape, &Notes::default(), || evidence),
+            None => scene.finds(check, shape, || evidence),
         }
     }
 

@@ -6,7 +6,7 @@ use sim_readers::race_reports::Report;
 
 use crate::history::At;
 use crate::model::witness::Subject;
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Model, Scene};
 use crate::verdict::Check;
 
 const SHAPE: &str = "a race detector printed a report";
@@ -23,13 +23,11 @@ pub(super) fn judge(report: &Report, scene: &mut Scene<'_>, model: &Model) {
         step: earlier.last().map_or(0, |call| call.sent.step),
         time: report.time,
     };
-    scene
-        .earlier(at)
-        .violation(Check::DataRace, SHAPE, &Notes::default(), || {
-            Evidence::from(report.sentence()).about(Subject {
-                nodes: vec![node],
-                last_lines: report.quoted(),
-                ..Subject::during(at..at)
-            })
-        });
+    scene.earlier(at).finds(Check::DataRace, SHAPE, || {
+        Evidence::from(report.sentence()).about(Subject {
+            nodes: vec![node],
+            last_lines: report.quoted(),
+            ..Subject::during(at..at)
+        })
+    });
 }

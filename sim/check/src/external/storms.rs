@@ -6,7 +6,7 @@ use broker_core::types::{GroupId, MemberId};
 
 use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
@@ -78,17 +78,13 @@ fn report(scene: &mut Scene<'_>, model: &Model, group: &GroupId, rounds: &[Line]
             nodes: model.external.claims.users(group).collect(),
             ..Subject::during(since..scene.at)
         };
-        scene.violation(
-            Check::RebalanceStorm,
-            "a group keeps rebalancing without a fault",
-            &Notes::default(),
-            || {
-                let text = format!(
-                    "group {group} lost a member and rebalanced {ROUNDS} times since {}; last, {last}",
-                    since.time
-                );
-                Evidence::from(text).and(rounds.iter().cloned()).about(subject)
-            },
-        );
+        let shape = "a group keeps rebalancing without a fault";
+        scene.finds(Check::RebalanceStorm, shape, || {
+            let text = format!(
+                "group {group} lost a member and rebalanced {ROUNDS} times since {}; last, {last}",
+                since.time
+            );
+            Evidence::from(text).and(rounds.iter().cloned()).about(subject)
+        });
     }
 }

@@ -9,7 +9,7 @@ use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Ruling, Weakness};
 
 #[derive(Default)]
@@ -77,12 +77,8 @@ impl Rule for Assignments {
         {
             let previous = TopicPartition::new(partition.topic, partition.partition.0 - 1);
             if !owners.contains_key(&previous) {
-                scene.violation(Check::G2, "a partition is assigned to nobody", &group.notes, || {
-                    format!(
-                        "group {id} became stable in epoch {epoch} without an owner for {}",
-                        model.label(previous)
-                    )
-                });
+                violation!(scene, group, Check::G2 => "a partition is assigned to nobody",
+                    "became stable in epoch {epoch} without an owner for {}", model.label(previous));
             }
         }
     }

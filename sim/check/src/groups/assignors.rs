@@ -13,7 +13,7 @@ use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 const UNSUBSCRIBED: &str = "a member was assigned a topic that it does not subscribe to";
@@ -95,17 +95,9 @@ impl Rule for Assignors {
                     return;
                 };
                 if !body.members.is_empty() && body.member != body.leader {
-                    let member = scene.name();
-                    scene.finds(
-                        Check::WrongAnswer,
-                        "a member other than the leader received the list of members",
-                        || {
-                            format!(
-                                "{member} received the subscriptions of group {}, which it does not lead",
-                                group.id
-                            )
-                        },
-                    );
+                    let shape = "a member other than the leader received the list of members";
+                    violation!(scene, scene.name(), Check::WrongAnswer => shape,
+                        "received the subscriptions of group {}, which it does not lead", group.id);
                 }
                 self.of(group).joined(scene, group, join, body);
             }
@@ -171,9 +163,8 @@ impl OfGroup {
         };
         if join.protocols.iter().all(|(name, _)| name != chosen) {
             let (member, shape) = (scene.name(), "a group chose an assignor that a member does not support");
-            scene.violation(Check::G7, shape, &group.notes, || {
-                format!("group {} chose {chosen}, which {member} did not list", group.id)
-            });
+            violation!(scene, group, Check::G7 => shape,
+                "chose {chosen}, which {member} did not list");
         }
         let subscription = join
             .protocols
@@ -323,12 +314,8 @@ impl OfGroup {
             }
             let mut workers = model.groups.workers.of_group(&group.id).peekable();
             if workers.peek().is_some() && workers.all(|of| of.subscription().any(|topic| topic == name)) {
-                scene.violation(Check::G2, "a topic is assigned to nobody", &group.notes, || {
-                    format!(
-                        "group {} became stable in epoch {epoch} without {name}, which its members had before",
-                        group.id
-                    )
-                });
+                violation!(scene, group, Check::G2 => "a topic is assigned to nobody",
+                    "became stable in epoch {epoch} without {name}, which its members had before");
             }
         }
     }

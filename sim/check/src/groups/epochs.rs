@@ -17,7 +17,7 @@ use crate::model::groups::coordinators::Term;
 use crate::model::groups::members::Status;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::settings;
 use crate::verdict::{Check, Ruling};
 use crate::words::group_state;
@@ -50,9 +50,8 @@ impl Rule for GroupEpochs {
         };
         let (id, members, state, epoch) = (&group.id, &group.members, group_state(fact.state), fact.epoch);
         if fact.members == 0 && matches!(fact.state, S::CompletingRebalance | S::Stable) {
-            scene.violation(Check::G2, "a group without members is not empty", &group.notes, || {
-                format!("group {id} is {state} in epoch {epoch} without members")
-            });
+            violation!(scene, group, Check::G2 => "a group without members is not empty",
+                "is {state} in epoch {epoch} without members");
         }
         // A member with a new pattern raises the epoch only once the pattern is resolved.
         let awaits_pattern = |before: &Status| self.with_patterns.contains(id) && fact.members == before.members + 1;
@@ -61,18 +60,9 @@ impl Rule for GroupEpochs {
             .filter(|before| !is_legal(before, fact) && !awaits_pattern(before))
         {
             let shape = "a group's epoch did not change as the protocol requires";
-            scene.violation(Check::G2, shape, &group.notes, || {
-                let from = format!(
-                    "{} (epoch {}, members: {})",
-                    group_state(before.state),
-                    before.epoch,
-                    before.members
-                );
-                format!(
-                    "group {id} went from {from} to {state} (epoch {epoch}, members: {})",
-                    fact.members
-                )
-            });
+            violation!(scene, group, Check::G2 => shape,
+                "went from {} (epoch {}, members: {}) to {state} (epoch {epoch}, members: {})",
+                group_state(before.state), before.epoch, before.members, fact.members);
         }
         let policy = model.config.group_consumer_migration_policy;
         let is_downgrade = fact.state == S::PreparingRebalance && !members.is_classic && group.member_count() > Some(0);
@@ -157,10 +147,8 @@ impl Rule for Rebalances {
         let needed = (now.since(since) + group.longest_session()).min(Duration::from_nanos(now.0));
         let recovery = Deadline::recovery(Who::Everyone, Excuses::AnyFault, needed);
         if scene.is_overdue(recovery) && !group.has_never_had_members() {
-            scene.violation(Check::L11, "a group rebalanced without a reason", &group.notes, || {
-                let id = &group.id;
-                format!("group {id} became stable in epoch {epoch} with the same members and partitions as at {since}")
-            });
+            violation!(scene, group, Check::L11 => "a group rebalanced without a reason",
+                "became stable in epoch {epoch} with the same members and partitions as at {since}");
         }
     }
 }
@@ -173,13 +161,8 @@ impl Rebalances {
         let count = self.since_heal.entry(group.index).or_default();
         *count += 1;
         if *count == most + 1 {
-            let shape = "a group kept rebalancing after the faults ended";
-            scene.violation(Check::L11, shape, &group.notes, || {
-                format!(
-                    "group {} rebalanced more than {most} times after the faults ended",
-                    group.id
-                )
-            });
+            violation!(scene, group, Check::L11 => "a group kept rebalancing after the faults ended",
+                "rebalanced more than {most} times after the faults ended");
         }
     }
 }
@@ -222,17 +205,8 @@ impl OrphanedPartitions {
         self.orphaned.retain(|index, since| {
             let (group, is_late) = (&model.groups.list()[*index], scene.at.time.since(*since) > slack::TICK);
             if is_late {
-                scene.violation(
-                    Check::G2,
-                    "a member was removed without a rebalance",
-                    &group.notes,
-                    || {
-                        format!(
-                            "group {} lost a member at {since} and did not reassign its partitions",
-                            group.id
-                        )
-                    },
-                );
+                violation!(scene, group, Check::G2 => "a member was removed without a rebalance",
+                    "lost a member at {since} and did not reassign its partitions");
             }
             !is_late
         });

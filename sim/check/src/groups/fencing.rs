@@ -11,7 +11,7 @@ use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::groups::{Group, request_of};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Count, Ruling};
 use crate::words;
 
@@ -75,16 +75,9 @@ impl Rule for GroupFencing {
             (Request::JoinGroup(join), Response::JoinGroup(body)) if body.error.is_ok() => {
                 // The leader rejoins because it has found other topics or partitions than it had assigned.
                 if join.member.is_some() && body.leader == join.member && body.members.is_empty() {
-                    return scene.finds(
-                        Check::G2,
-                        "a group's leader rejoined without causing a rebalance",
-                        || {
-                            format!(
-                                "{member} stayed in generation {} of group {}",
-                                body.generation, join.group
-                            )
-                        },
-                    );
+                    let shape = "a group's leader rejoined without causing a rebalance";
+                    return violation!(scene, member, Check::G2 => shape,
+                        "stayed in generation {} of group {}", body.generation, join.group);
                 }
                 (&join.group, body.generation)
             }
@@ -97,16 +90,8 @@ impl Rule for GroupFencing {
             && let Some(current) = group.members.generation_since(exchange.server, exchange.turn)
             && current != generation
         {
-            scene.violation(
-                Check::G3,
-                "a join or sync was accepted in another generation",
-                &group.notes,
-                || {
-                    format!(
-                        "group {id} accepted {member} in generation {generation} although it is in generation {current}"
-                    )
-                },
-            );
+            violation!(scene, group, Check::G3 => "a join or sync was accepted in another generation",
+                "accepted {member} in generation {generation} although it is in generation {current}");
         }
     }
 }
@@ -137,17 +122,8 @@ fn heartbeat_accepted(scene: &mut Scene<'_>, group: &Group, fact: &HeartbeatTake
         _ => return,
     };
     let name = group.owners.name(scene.nodes, &fact.member);
-    scene.violation(
-        Check::G3,
-        "a heartbeat was accepted from a stale member",
-        &group.notes,
-        || {
-            format!(
-                "group {} accepted a heartbeat in epoch {} from {name}, {why}",
-                group.id, fact.epoch
-            )
-        },
-    );
+    violation!(scene, group, Check::G3 => "a heartbeat was accepted from a stale member",
+        "accepted a heartbeat in epoch {} from {name}, {why}", fact.epoch);
 }
 
 fn heartbeat_rejected(scene: &mut Scene<'_>, group: &Group, fact: &HeartbeatRefused) {
@@ -165,17 +141,8 @@ fn heartbeat_rejected(scene: &mut Scene<'_>, group: &Group, fact: &HeartbeatRefu
             group.owners.name(scene.nodes, &fact.member),
             words::error_name(fact.error),
         );
-        scene.violation(
-            Check::G3,
-            "a current member's heartbeat was rejected",
-            &group.notes,
-            || {
-                format!(
-                    "group {} rejected a heartbeat from {name} in epoch {} with {error}",
-                    group.id, fact.epoch
-                )
-            },
-        );
+        violation!(scene, group, Check::G3 => "a current member's heartbeat was rejected",
+            "rejected a heartbeat from {name} in epoch {} with {error}", fact.epoch);
     }
 }
 
@@ -196,18 +163,9 @@ fn commit_rejected(scene: &mut Scene<'_>, group: &Group, fact: &CommitRefused) {
         _ => return,
     };
     let (name, error) = (group.owners.name(scene.nodes, id), words::error_name(fact.error));
-    scene.violation(Check::G3, shape, &group.notes, || {
-        let group = format!(
-            "group {} ({}, epoch {})",
-            group.id,
-            words::group_state(status.state),
-            status.epoch
-        );
-        format!(
-            "{group} rejected a commit from {name} in epoch {} with {error}",
-            fact.epoch
-        )
-    });
+    violation!(scene, group, Check::G3 => shape,
+        "({}, epoch {}) rejected a commit from {name} in epoch {} with {error}",
+        words::group_state(status.state), status.epoch, fact.epoch);
 }
 
 fn commit_accepted(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {

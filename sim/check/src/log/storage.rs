@@ -112,9 +112,7 @@ impl Rule for DiskSpace {
             let text = format!("{} has filled its disk of {} and halted", scene.name(), size(disk_size));
             let evidence = Evidence::from(with_way_out(text.clone(), Check::FullDisk.way_out()));
             let shape = "brokers keep more than their disks have room for";
-            scene.violation(Check::FullDisk, shape, &Default::default(), || {
-                evidence.because(entry.at, text)
-            });
+            scene.finds(Check::FullDisk, shape, || evidence.because(entry.at, text));
         }
     }
 }

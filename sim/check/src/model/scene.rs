@@ -84,7 +84,7 @@ impl<'a> Scene<'a> {
 
     /// Adds a violation that no earlier event explains.
     #[cold]
-    pub fn finds(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> String) {
+    pub fn finds<E: Into<Evidence>>(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> E) {
         self.violation(check, shape, &Notes::default(), evidence);
     }
 

@@ -126,10 +126,8 @@ fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
     let overtaken = model.wire.heartbeats.overtaken.get(&broker.epoch);
     let is_unfenced_again = overtaken.is_some_and(|arrived| *arrived <= broker.changed.time);
     if is_active && !is_unfenced_again && model.config.controlled_shutdown_enable {
-        let name = scene.name();
-        scene.finds(Check::L3, "a broker that shut down cleanly is not fenced", || {
-            format!("{name} shut down cleanly, but the controller has not fenced it")
-        });
+        violation!(scene, scene.name(), Check::L3 => "a broker that shut down cleanly is not fenced",
+            "shut down cleanly, but the controller has not fenced it");
     }
     let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
     let mut replicas = partitions.flat_map(|partition| partition.live(nodes));

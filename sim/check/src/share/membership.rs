@@ -10,7 +10,7 @@ use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::share::{Member, ShareExchange, ShareGroup};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::settings;
 use crate::verdict::Check;
 use crate::words::error_name;
@@ -62,25 +62,20 @@ impl Rule for ShareMembers {
                     );
                 }
                 if response.member_epoch < request.member_epoch {
-                    coordinator.violation(scene, Check::G2, "a share member's epoch decreased", || {
-                        format!(
-                            "gave {client} epoch {} after {} in share group {group}",
-                            response.member_epoch, request.member_epoch
-                        )
-                    });
+                    violation!(scene, coordinator, Check::G2 => "a share member's epoch decreased",
+                        "gave {client} epoch {} after {} in share group {group}",
+                        response.member_epoch, request.member_epoch);
                 }
             }
             ErrorCode::None if is_known => {
-                coordinator.violation(scene, Check::G6, "a member that left stays in its share group", || {
-                    format!("did not remove {client} from share group {group}")
-                });
+                violation!(scene, coordinator, Check::G6 => "a member that left stays in its share group",
+                    "did not remove {client} from share group {group}");
             }
             error @ (ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch)
                 if is_known && !model.contract.is_from_wire =>
             {
-                coordinator.violation(scene, Check::G3, "the heartbeat of a share member was rejected", || {
-                    format!("answered {client} in share group {group} with {}", error_name(error))
-                });
+                violation!(scene, coordinator, Check::G3 => "the heartbeat of a share member was rejected",
+                    "answered {client} in share group {group} with {}", error_name(error));
             }
             _ => {}
         }
@@ -94,19 +89,9 @@ impl Rule for ShareMembers {
                     .iter()
                     .find(|id| !is_subscribed(model, &fact.topics, **id))
                 {
-                    scene.name().violation(
-                        scene,
-                        Check::G7,
-                        "a share member was assigned a topic that it does not subscribe to",
-                        || {
-                            format!(
-                                "assigned {} to member {} of share group {}",
-                                model.label(*stray),
-                                fact.member,
-                                fact.group
-                            )
-                        },
-                    );
+                    let shape = "a share member was assigned a topic that it does not subscribe to";
+                    violation!(scene, scene.name(), Check::G7 => shape,
+                        "assigned {} to member {} of share group {}", model.label(*stray), fact.member, fact.group);
                 }
             }
             Event::ShareMemberRemoved(fact) => {
@@ -120,17 +105,8 @@ impl Rule for ShareMembers {
                             && was_calm(scene, Who::ServersAnd(client), heard.sent, slack::RECOVERY))
                 {
                     let client = scene.nodes.named(client);
-                    scene.name().violation(
-                        scene,
-                        Check::G6,
-                        "a live member was removed from its share group",
-                        || {
-                            format!(
-                                "removed {client} from share group {}, after its heartbeat at {}",
-                                fact.group, heard.sent
-                            )
-                        },
-                    );
+                    violation!(scene, scene.name(), Check::G6 => "a live member was removed from its share group",
+                        "removed {client} from share group {}, after its heartbeat at {}", fact.group, heard.sent);
                 }
             }
             _ => {}
@@ -193,12 +169,8 @@ fn check_assignment(scene: &mut Scene<'_>, model: &Model, id: &GroupId, group: &
                 .filter(|member| is_subscribed(model, &member.topics, log.id))
         };
         if let Some(idle) = readers().find(|member| member.assigned.is_empty()) {
-            return scene.finds(Check::G7, "a share member has no partition", || {
-                format!(
-                    "{} has no assignment in share group {id}, unchanged since {since}",
-                    nodes.named(idle.node)
-                )
-            });
+            return violation!(scene, nodes.named(idle.node), Check::G7 => "a share member has no partition",
+                "has no assignment in share group {id}, unchanged since {since}");
         }
         if readers().next().is_some() && !readers().any(|member| member.assigned.contains(&log.id)) {
             return scene.finds(Check::G7, "no share member has a subscribed partition", || {

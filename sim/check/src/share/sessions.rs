@@ -10,7 +10,7 @@ use crate::deadline::{Who, slack};
 use crate::history::{Link, SimTime};
 use crate::model::share::{SessionRequest, ShareExchange};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 #[derive(Default)]
@@ -75,12 +75,8 @@ impl Rule for ShareSessions {
             shape.filter(|_| was_calm(scene, Who::ServersAnd(link.client), session.used, slack::PROGRESS))
         {
             let [client, server] = [link.client, link.server].map(|node| scene.nodes.named(node));
-            scene.finds(Check::WrongAnswer, shape, || {
-                format!(
-                    "{client} sent session epoch {epoch} to {server} at {sent}, and {} was next",
-                    session.next_epoch
-                )
-            });
+            violation!(scene, client, Check::WrongAnswer => shape,
+                "sent session epoch {epoch} to {server} at {sent}, and {} was next", session.next_epoch);
         }
         if !error.is_ok() {
             self.open.remove(&key);
@@ -115,12 +111,8 @@ impl Session {
         if let Some(stray) = delivering.find(|result| !self.partitions.contains(&result.partition))
             && is_calm(scene)
         {
-            server.violation(
-                scene,
-                Check::WrongAnswer,
-                "a fetch acquired records outside its share session",
-                || format!("gave {client} records of {}", model.label(stray.partition)),
-            );
+            violation!(scene, server, Check::WrongAnswer => "a fetch acquired records outside its share session",
+                "gave {client} records of {}", model.label(stray.partition));
         }
     }
 }

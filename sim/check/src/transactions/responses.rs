@@ -11,7 +11,7 @@ use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, Transacti
 use crate::history::At;
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::transactions::settled::Settled;
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 use crate::words;
@@ -46,7 +46,7 @@ impl Rule for TransactionResponses {
         };
         let mut report = |name: &TransactionalId, error: ErrorCode, flaw: Flaw| {
             let Some(shape) = flaw else { return };
-            scene.violation(Check::WrongAnswer, shape, &Notes::default(), || {
+            scene.finds(Check::WrongAnswer, shape, || {
                 let (server, api) = (nodes.named(exchange.server), exchange.request.api_key());
                 let (id, error) = (words::transactional_id(name), words::error_name(error));
                 Evidence::from(format!("{server} answered {api:?} for {id} with error code {error}"))

@@ -5,7 +5,7 @@ use broker_core::types::TopicPartition;
 
 use crate::kafka::Change;
 use crate::model::transactions::ids::{Id, Write, is_unfinished};
-use crate::model::{CLOCKS, Evidence, Mirror, Model, Notes, Partition, Scene};
+use crate::model::{CLOCKS, Evidence, Mirror, Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
@@ -65,7 +65,7 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
         return;
     };
     let ((check, shape), at) = (flaws[0], scene.at);
-    scene.violation(check, shape, &Notes::default(), || {
+    scene.finds(check, shape, || {
         let text = format!("{}: {shape}", write.line(nodes, &id.name).text);
         Evidence::from(text).and(id.lines(nodes, at))
     });

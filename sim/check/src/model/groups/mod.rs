@@ -31,8 +31,8 @@ use crate::history::{At, SimTime};
 use crate::kafka::Change;
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
-use crate::model::{Model, Partition};
-use crate::verdict::Clause;
+use crate::model::{Model, Partition, Scene};
+use crate::verdict::{Check, Clause};
 pub(crate) use apply::{commit_of, group_of, request_of};
 use coordinators::Coordinators;
 use copies::Copies;
@@ -275,5 +275,11 @@ impl Group {
     /// How many members it has, if its newest coordinator has said so.
     pub fn member_count(&self) -> Option<usize> {
         self.members.status.map(|status| status.members as usize)
+    }
+
+    /// Reports a violation by the group. `did` continues a sentence that starts with its name.
+    #[cold]
+    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
+        scene.violation(check, shape, &self.notes, || format!("group {} {}", self.id, did()));
     }
 }
