@@ -310,10 +310,7 @@ fn is_first_after_recreation(model: &Model, node: NodeId, bad: Bad) -> bool {
         return false;
     };
     partitions().filter(|log| log.created >= Some(recreated)).any(|log| {
-        let markers = log
-            .ledger
-            .transactions
-            .markers(transaction.producer.0, log.ledger.end());
+        let markers = log.ledger.markers_of(transaction.producer.0);
         markers
             .first()
             .is_some_and(|marker| log.appended_at(marker.offset) < bad.last)

@@ -54,7 +54,7 @@ fn offset_listed(scene: &mut Scene<'_>, model: &Model, fact: &OffsetListed) {
     let Some(partition) = model.find(fact.partition) else {
         return;
     };
-    let Some(replica) = partition.replicas.iter().find(|replica| replica.node == scene.node) else {
+    let Some(replica) = partition.replica_on(scene.node) else {
         return;
     };
     let (log, offset, ledger) = (&replica.mirror, fact.offset, &partition.ledger);

@@ -159,7 +159,7 @@ pub(super) fn oldest_uncommitted(model: &Model, is_meant: impl Fn(NodeId) -> boo
 /// The subject of a finding that the scene's process has failed, perhaps at the record `suspect`.
 pub(super) fn subject_of_failure(scene: &Scene<'_>, model: &Model, suspect: Option<Uid>, failure: &str) -> Subject {
     let location = suspect.and_then(|uid| {
-        let claims = model.external.claims.all().filter(|claim| claim.node == scene.node);
+        let claims = model.external.claims.of(scene.node);
         claims
             .filter_map(|claim| Some((model.find(claim.partition)?, claim.committed(model).unwrap_or_default())))
             .find_map(|(partition, committed)| {
@@ -202,8 +202,8 @@ pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> (Option<Uid>, Ve
     let uncommitted = deliveries.clone().flat_map(|(partition, (next, at))| {
         let claim = external
             .claims
-            .all()
-            .find(|claim| (claim.node, claim.partition) == (scene.node, partition.id));
+            .of(scene.node)
+            .find(|claim| claim.partition == partition.id);
         let from = claim.map_or(next, |claim| claim.committed(model).unwrap_or_default());
         (from.0..next.0)
             .map(Offset)

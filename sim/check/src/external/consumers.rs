@@ -91,8 +91,8 @@ fn check_owner(
         return;
     };
     // To repeat the committed offset changes nothing.
-    let committed = model.external.reads.committed.get(&(group.clone(), id));
-    if committed.is_some_and(|(_, changed)| *changed < sent) {
+    let committed = model.external.reads.last_commit(group, id);
+    if committed.is_some_and(|(_, changed)| changed < sent) {
         return;
     }
     let (name, owner, label) = (scene.name(), scene.nodes.named(owner), model.label(id));

@@ -72,10 +72,7 @@ impl Evictions {
         let reads = &model.external.reads;
         let was_working = member.assigned.iter().any(|(partition, assigned)| {
             let cursor = reads.cursor(scene.node, *partition);
-            let committed = reads
-                .committed
-                .get(&(group.clone(), *partition))
-                .map(|(offset, _)| *offset);
+            let committed = reads.last_commit(group, *partition).map(|(offset, _)| offset);
             assigned.time <= last_poll
                 && cursor
                     .delivered

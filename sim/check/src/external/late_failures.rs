@@ -123,9 +123,8 @@ fn last_activity(model: &Model, node: NodeId) -> At {
     let external = &model.external;
     let partitions = external.handling.deliveries.values();
     let deliveries = partitions.filter_map(|all| Some(all.iter().rfind(|delivery| delivery.node == node)?.at));
-    let claims = external.claims.all().filter(|claim| claim.node == node);
-    let commits =
-        claims.filter_map(|claim| Some(external.reads.committed.get(&(claim.group.clone(), claim.partition))?.1));
+    let claims = external.claims.of(node);
+    let commits = claims.filter_map(|claim| Some(external.reads.last_commit(&claim.group, claim.partition)?.1));
     let mut calls = external.handling.calls.all().iter();
     let call = calls.rfind(|call| call.client == node && call.operation != Operation::Kafka(ApiKey::OffsetCommit));
     deliveries

@@ -223,12 +223,8 @@ impl Programs {
             .all()
             .filter(|claim| is_meant(claim.node) && claim.uncommitted(model).is_some());
         let last_commit = |claim: &Claim| {
-            let commit = model
-                .external
-                .reads
-                .committed
-                .get(&(claim.group.clone(), claim.partition));
-            commit.map_or(claim.since, |(_, at)| *at)
+            let commit = model.external.reads.last_commit(&claim.group, claim.partition);
+            commit.map_or(claim.since, |(_, at)| at)
         };
         let since = claims
             .map(last_commit)

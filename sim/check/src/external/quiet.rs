@@ -111,8 +111,7 @@ impl Quiet {
     /// refresh, or it may look at its failed sends only before it commits.
     pub fn has_open_error(&self, scene: &Scene<'_>, model: &Model, node: NodeId) -> bool {
         let horizon = scene.ago(LONGEST_TIMEOUT);
-        let mut claims = model.external.claims.all();
-        let commits = claims.any(|claim| claim.node == node && claim.is_committing(model));
+        let commits = model.external.claims.of(node).any(|claim| claim.is_committing(model));
         let is_overcome = |failed: &Call| {
             let later = model.external.handling.calls.since(failed.ended.time).iter();
             let mut successes = later.filter(|call| call.client == node && !call.has_failed());

@@ -224,7 +224,7 @@ impl Stalls {
     /// How long a program may be silent, given its usual pace and the backlog that it is working on.
     pub fn budget(&self, model: &Model, node: NodeId) -> Duration {
         let external = &model.external;
-        let claims = external.claims.all().filter(|claim| claim.node == node);
+        let claims = external.claims.of(node);
         let uncommitted = claims.filter_map(|claim| {
             let backlog = self.backlogs.get(&(node, claim.partition))?;
             u32::try_from(backlog.end.0 - claim.committed(model).unwrap_or_default().max(backlog.start).0).ok()
@@ -277,11 +277,7 @@ fn rejoin_time(model: &Model, node: NodeId) -> Duration {
             .of(group)
             .any(|(_, member)| member.node == node && member.synced.is_some())
     });
-    let released = model
-        .external
-        .claims
-        .all()
-        .filter(|claim| claim.node == node && claim.released.is_some());
+    let released = model.external.claims.of(node).filter(|claim| claim.released.is_some());
     let sessions = unassigned.chain(released.map(|claim| &claim.group)).map(|group| {
         if members.with_consumer_protocol.contains(group) {
             members

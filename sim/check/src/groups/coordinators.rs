@@ -92,11 +92,8 @@ impl Coordinators {
 
     /// The digest of what `node` should have loaded, if all of its log is known.
     fn replay(&self, model: &Model, node: NodeId, fact: &CoordinatorLoaded) -> Option<u64> {
-        let replicas = model
-            .find(fact.partition)
-            .map_or(&[][..], |partition| &partition.replicas);
-        let replica = replicas.iter().find(|replica| replica.node == node);
-        let batches = replica.map_or(&[][..], |replica| replica.mirror.batches());
+        let replica = model.find(fact.partition).and_then(|log| log.replica_on(node));
+        let batches = replica.as_ref().map_or(&[][..], |replica| replica.mirror.batches());
         let batches = &batches[..count_below(batches, fact.end)];
         let mut state = Compacted::default();
         let mut written = self.written.get(&fact.partition.partition).map(Written::reader);

@@ -53,11 +53,7 @@ impl Rule for LogStates {
         let may_forget = |id| is_expired(scene.nodes, scene.at.time, partition, remembered, id);
         // Compaction removes the markers and the empty batches of transactions, and a marker outlives an expired state.
         let is_outlined = |id| {
-            let has_markers = !partition
-                .ledger
-                .transactions
-                .markers(id, partition.ledger.end())
-                .is_empty();
+            let has_markers = !partition.ledger.markers_of(id).is_empty();
             let recent = log
                 .batches()
                 .iter()

@@ -233,6 +233,11 @@ impl Ledger {
         self.batches.get(self.count_below(offset))?.producer()
     }
 
+    /// Every committed marker of a producer, oldest first.
+    pub fn markers_of(&self, producer: ProducerId) -> &[Marker] {
+        self.transactions.markers(producer, self.end())
+    }
+
     pub fn set_start(&mut self, now: SimTime, start: Offset) {
         self.start = start;
         self.starts.set(now, start.0);

@@ -181,6 +181,11 @@ impl Model {
             .map_or_else(|| partition.to_string(), |partition| partition.label.clone())
     }
 
+    /// The name of the topic that has or had this id.
+    pub fn topic_name(&self, id: TopicId) -> Option<&str> {
+        Some(&self.topics[*self.ids.get(&id)?].name)
+    }
+
     /// The model before anything has happened.
     pub fn new(contract: &Contract) -> Model {
         let topics = contract.topics.iter().map(|topic| Topic {
@@ -286,7 +291,7 @@ impl Model {
                 .partitions
                 .if_active(*index)
                 .filter(|partition| partition.deleted.is_none())?;
-            let replica = partition.replica(partition.slot_of(node)?);
+            let replica = partition.replica_on(node)?;
             (replica.leading.is_some() && partition.is_live(replica.slot, nodes)).then_some(replica)
         })
     }

@@ -299,6 +299,12 @@ impl Partition {
         ReplicaRef::new(self, slot)
     }
 
+    /// The replica on a broker, if it has ever had one.
+    #[inline]
+    pub fn replica_on(&self, node: NodeId) -> Option<ReplicaRef<'_>> {
+        Some(self.replica(self.slot_of(node)?))
+    }
+
     /// The replicas that are running and online.
     pub fn live<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = ReplicaRef<'a>> {
         let live = (0..self.replicas.len()).filter(|slot| self.is_live(*slot, nodes));

@@ -138,7 +138,7 @@ impl<'a> Observed<'a> {
     }
 
     pub fn topic_name(&self, topic: TopicId) -> Option<&'a str> {
-        Some(&self.model.topics[*self.model.ids.get(&topic)?].name)
+        self.model.topic_name(topic)
     }
 
     pub fn has_topic(&self, name: &str) -> bool {

@@ -45,7 +45,7 @@ impl Redirects {
         let partition = model
             .find(fact.partition)
             .filter(|partition| partition.deleted.is_none())?;
-        let replica = partition.replica(partition.slot_of(scene.node)?);
+        let replica = partition.replica_on(scene.node)?;
         let is_near = |broker| self.racks.get(&broker) == Some(&fact.rack);
         let shape = match &replica.leading {
             None => "a follower sent a consumer to another replica",

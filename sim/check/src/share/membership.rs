@@ -121,10 +121,7 @@ impl Rule for ShareMembers {
 }
 
 fn is_subscribed(model: &Model, topics: &[TopicName], partition: TopicPartition) -> bool {
-    let name = model
-        .ids
-        .get(&partition.topic)
-        .map(|index| model.topics[*index].name.as_str());
+    let name = model.topic_name(partition.topic);
     topics.iter().any(|topic| Some(&*topic.0) == name)
 }
 

@@ -191,7 +191,7 @@ impl Transition<'_> {
         if self.share.is_reused(self.model, offset) || marker_harms.iter().any(|harm| log.is_damaged(harm.at(offset))) {
             return None;
         }
-        let replica = &log.replicas[log.slot_of(scene.node)?];
+        let replica = log.replica_on(scene.node)?;
         let record = log.ledger.at(offset);
         let isolation = self.settings?.isolation;
         let is_unread = match self.change.cause {

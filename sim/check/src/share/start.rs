@@ -112,10 +112,9 @@ fn check_move(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, lead
 fn check_reset(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, start: Offset) {
     let log = share.log(model);
     let settings = model.share_settings_since(&share.group, scene.node, scene.at.time);
-    let (Some(settings), Some(slot)) = (settings, log.slot_of(scene.node)) else {
+    let (Some(settings), Some(replica)) = (settings, log.replica_on(scene.node)) else {
         return;
     };
-    let replica = &log.replicas[slot];
     let expected = match settings.reset {
         AutoOffsetReset::Earliest => replica.mirror.start..=replica.mirror.start,
         AutoOffsetReset::Latest => replica.high_watermark..=replica.high_watermark,

@@ -52,7 +52,7 @@ impl Rule for StoredState {
         let current = |group, partition| {
             let share = model.shares.find(group, partition)?;
             let log = model.find(share.state_log?)?;
-            let replica = &log.replicas[log.slot_of(exchange.link.server)?];
+            let replica = log.replica_on(exchange.link.server)?;
             (replica.epoch == log.newest_epoch()).then_some(share)
         };
         match (exchange.request, exchange.response) {

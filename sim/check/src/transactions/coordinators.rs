@@ -36,7 +36,7 @@ impl Rule for TransactionCoordinators {
         };
         let id = &model.transactions.ids[name];
         let partition = &model.partitions[id.log];
-        let replica = partition.slot_of(scene.node).map(|slot| partition.replica(slot));
+        let replica = partition.replica_on(scene.node);
         let is_written = replica.zip(id.writes.last()).is_some_and(|(replica, write)| {
             // Several tombstones may be appended at once.
             let is_last = write.change.is_none() || write.offset.next() == replica.mirror.end();
@@ -54,7 +54,7 @@ impl Rule for TransactionCoordinators {
 fn check_loaded(scene: &mut Scene<'_>, model: &Model, fact: &TransactionsLoaded) {
     let shape = "a transaction coordinator loaded a state that differs from its log";
     let log = model.find(fact.partition);
-    let Some(replica) = log.and_then(|log| Some(log.replica(log.slot_of(scene.node)?))) else {
+    let Some(replica) = log.and_then(|log| log.replica_on(scene.node)) else {
         return violation!(scene, scene.name(), Check::X2 => shape,
             "loaded {}, of which it has no replica", model.label(fact.partition));
     };

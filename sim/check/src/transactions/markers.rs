@@ -188,12 +188,7 @@ fn check_complete(scene: &mut Scene<'_>, model: &Model, id: &Id) -> Option<()> {
     let prepare = id.writes.iter().rfind(is_decision)?;
     let (entry, decision) = (prepare.entry()?, prepare.decision()?);
     for partition in entry.partitions.iter().filter_map(|id| model.find(*id)) {
-        let ledger = &partition.ledger;
-        let markers = ledger
-            .transactions
-            .markers(entry.producer_id, ledger.end())
-            .iter()
-            .rev();
+        let markers = partition.ledger.markers_of(entry.producer_id).iter().rev();
         let mut markers = markers.take_while(|marker| partition.appended_at(marker.offset) >= prepare.at);
         if !markers.any(|marker| (marker.epoch, marker.decision) == (entry.producer_epoch, decision))
             && !partition.is_damaged(Harm::LostBatches.since(prepare.at.time).producer(entry.producer_id))

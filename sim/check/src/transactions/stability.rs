@@ -52,7 +52,7 @@ impl Rule for LastStableOffsets {
 /// The replica of the scene's node, unless a later leader has started without records that it has.
 fn replica_of<'a>(scene: &Scene<'_>, model: &'a Model, id: TopicPartition) -> Option<ReplicaRef<'a>> {
     let partition = model.find(id)?;
-    let replica = partition.replica(partition.slot_of(scene.node)?);
+    let replica = partition.replica_on(scene.node)?;
     (!replica.is_given_up(replica.epoch) && replica.high_watermark <= partition.ledger.end()).then_some(replica)
 }
 

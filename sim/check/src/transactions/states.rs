@@ -31,10 +31,9 @@ impl Rule for TransactionStates {
 
 fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
     let (log, nodes) = (&model.partitions[id.log], scene.nodes);
-    let (Some((write, earlier)), Some(slot)) = (id.writes.split_last(), log.slot_of(scene.node)) else {
+    let (Some((write, earlier)), Some(replica)) = (id.writes.split_last(), log.replica_on(scene.node)) else {
         return;
     };
-    let replica = log.replica(slot);
     // The states that the coordinator may have, newest first.
     let mut states = Vec::new();
     for before in earlier.iter().rev().filter(|before| before.is_in(&replica.mirror)) {

@@ -39,6 +39,10 @@ impl Claims {
         self.claims.values()
     }
 
+    pub(crate) fn of(&self, node: NodeId) -> impl Iterator<Item = &Claim> {
+        self.all().filter(move |claim| claim.node == node)
+    }
+
     pub fn users(&self, group: &GroupId) -> impl Iterator<Item = NodeId> {
         self.users.get(group).into_iter().flatten().copied()
     }

@@ -494,12 +494,7 @@ impl Pipelined {
     /// program without a group writes those, and reads nothing that the group's members write.
     pub(crate) fn is_bystander(&self, model: &Model, group: &GroupId) -> bool {
         let (claims, reads) = (&model.external.claims, &model.external.reads);
-        let is_output = |topic: &TopicId| {
-            model
-                .ids
-                .get(topic)
-                .is_some_and(|index| self.writes(&model.topics[*index].name))
-        };
+        let is_output = |topic: &TopicId| model.topic_name(*topic).is_some_and(|name| self.writes(name));
         let reads_input = |node| {
             let mut inputs = self.input_partitions(model);
             inputs.any(|partition| reads.cursors.contains_key(&(node, partition.id)))
@@ -532,12 +527,7 @@ impl Pipelined {
             .iter()
             .filter(move |(_, writers)| writers.iter().copied().any(consumes));
         let topics = written.map(|(topic, _)| *topic);
-        topics.filter(|topic| {
-            model
-                .ids
-                .get(topic)
-                .is_some_and(|index| !self.has(&model.topics[*index].name))
-        })
+        topics.filter(|topic| model.topic_name(*topic).is_some_and(|name| !self.has(name)))
     }
 
     /// What a group has left to do in one of those topics.

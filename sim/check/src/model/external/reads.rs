@@ -87,6 +87,11 @@ impl Reads {
         }
     }
 
+    /// The offset that a group has committed last, and when.
+    pub(crate) fn last_commit(&self, group: &GroupId, partition: TopicPartition) -> Option<(Offset, At)> {
+        self.committed.get(&(group.clone(), partition)).copied()
+    }
+
     /// The commit with which a group moved past an offset for good.
     pub fn commit_past(&self, group: &GroupId, partition: TopicPartition, offset: Offset) -> Option<(Offset, At)> {
         let key = (group.clone(), partition);

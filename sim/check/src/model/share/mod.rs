@@ -149,7 +149,7 @@ impl Model {
         if self.shares.find(group, log.id).is_some() {
             return Some(self.first_unfinished(group, log).unwrap_or(log.ledger.end()));
         }
-        Some(self.external.reads.committed.get(&(group.clone(), log.id))?.0)
+        Some(self.external.reads.last_commit(group, log.id)?.0)
     }
 
     /// The share partition, which is added if it is new.

@@ -89,7 +89,7 @@ impl Model {
     pub fn has_late_marker(&self, producer: ProducerId, during: RangeInclusive<At>) -> bool {
         self.partitions.iter().any(|partition| {
             let decided = |marker| self.decision(partition, producer, marker).map(|decision| decision.at);
-            let markers = partition.ledger.transactions.markers(producer, partition.ledger.end());
+            let markers = partition.ledger.markers_of(producer);
             let mut pairs = markers
                 .windows(2)
                 .filter(|pair| during.contains(&partition.appended_at(pair[1].offset)));
