@@ -138,16 +138,7 @@ fn control_response_sent(
     let share_request = is_share_request(request).then(|| request.clone());
     model.note_refusals(scene.at.time, link.server, refused_producers(request, response));
     if let Some(request) = &share_request {
-        rules.route_share_response(
-            scene,
-            model,
-            ShareExchange {
-                link,
-                sent,
-                request,
-                response,
-            },
-        );
+        rules.route_share_response(scene, model, ShareExchange::new(link, sent, request, response));
     }
 }
 
@@ -168,15 +159,6 @@ fn control_response_received(
     rules.group_response_received(scene, model, request, response);
     if is_share_request(request) {
         let Exchange { link, sent, .. } = *exchange;
-        rules.route_share_receipt(
-            scene,
-            model,
-            ShareExchange {
-                link,
-                sent,
-                request,
-                response,
-            },
-        );
+        rules.route_share_receipt(scene, model, ShareExchange::new(link, sent, request, response));
     }
 }

@@ -30,6 +30,12 @@ pub(super) struct Task {
     pub text: String,
 }
 
+impl Task {
+    fn of(node: NodeId, text: String) -> Task {
+        Task { node: Some(node), text }
+    }
+}
+
 /// What the end of a trial waits for.
 pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
     if model.external.is_decided {
@@ -115,10 +121,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
         let mut members = external.members.of(group);
         if !members.any(|(_, member)| member.node == *node && member.synced.is_some()) {
             let text = format!("{} has no assignment in group {group}", nodes.named(*node));
-            tasks.push(Task {
-                node: Some(*node),
-                text,
-            });
+            tasks.push(Task::of(*node, text));
         }
     }
     let (claims, _) = model.active_and_paused_claims();
@@ -170,10 +173,7 @@ pub(super) fn unfetched(model: &Model, nodes: &Nodes, claims: &[&Claim]) -> Vec<
             && !model.is_caught_up(partition, position, cursor.isolation)
             && !claim.is_self_fed(model)
         {
-            tasks.push(Task {
-                node: Some(claim.node),
-                text: lag(&owner(nodes, claim), position, partition),
-            });
+            tasks.push(Task::of(claim.node, lag(&owner(nodes, claim), position, partition)));
         }
     }
     tasks
@@ -190,10 +190,8 @@ fn unread<'a>(model: &'a Model, nodes: &'a Nodes) -> impl Iterator<Item = Task> 
         let partition = model.find(partition).filter(|partition| model.exists(partition))?;
         let position = cursor.position.unwrap_or_default();
         let is_owed = nodes.is_up(node) && is_steady(node);
-        (is_owed && !model.is_caught_up(partition, position, cursor.isolation)).then(|| Task {
-            node: Some(node),
-            text: lag(&nodes.named(node).to_string(), position, partition),
-        })
+        (is_owed && !model.is_caught_up(partition, position, cursor.isolation))
+            .then(|| Task::of(node, lag(&nodes.named(node).to_string(), position, partition)))
     })
 }
 
@@ -230,7 +228,7 @@ fn unfinished(model: &Model, nodes: &Nodes, id: &GroupId, group: &ShareGroup) ->
                 {
                     text += &format!(" (`trial explain {}` says why)", Weakness::AbortedRecordsStall.name());
                 }
-                Some(Task { node: Some(node), text })
+                Some(Task::of(node, text))
             })
     })
 }
@@ -243,10 +241,7 @@ pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_meant: impl Fn(NodeId
         .filter(|claim| is_meant(claim.node) && claim.is_committing(model));
     let task = |claim: &Claim| {
         let text = format!("{} (last owned by {})", claim.lag(model)?, nodes.named(claim.node));
-        Some(Task {
-            node: Some(claim.node),
-            text,
-        })
+        Some(Task::of(claim.node, text))
     };
     claims.filter_map(task).collect()
 }

@@ -34,16 +34,8 @@ impl Checks {
                 let request = model.external.request(link, id);
                 rules.client_answered(scene, model, request.map(|(sent, request)| (*sent, request)), response);
                 if let Some((sent, request)) = &request.filter(|(_, request)| is_share_request(request)).cloned() {
-                    rules.route_share_response(
-                        scene,
-                        model,
-                        ShareExchange {
-                            link,
-                            sent: sent.time,
-                            request,
-                            response,
-                        },
-                    );
+                    let exchange = ShareExchange::new(link, sent.time, request, response);
+                    rules.route_share_response(scene, model, exchange);
                 }
                 model.wire_answered(link, id);
             }
@@ -51,12 +43,8 @@ impl Checks {
                 if let Some((sent, request)) = model.external.request(link, id) {
                     rules.client_received(scene, model, link.server, *sent, request, response);
                     if is_share_request(request) {
-                        let exchange = ShareExchange {
-                            link,
-                            sent: sent.time,
-                            request: &request.clone(),
-                            response,
-                        };
+                        let request = request.clone();
+                        let exchange = ShareExchange::new(link, sent.time, &request, response);
                         rules.route_share_receipt(scene, model, exchange);
                     }
                 }

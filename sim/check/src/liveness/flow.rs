@@ -7,6 +7,7 @@ use crate::units::show_small;
 use crate::verdict::{Check, Clause, Finding};
 
 /// What came into topics.
+#[derive(Default)]
 pub(crate) struct Flow {
     records: u64,
     first: At,
@@ -16,11 +17,7 @@ pub(crate) struct Flow {
 impl Flow {
     /// What came into these partitions.
     pub fn to<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Flow {
-        let mut flow = Flow {
-            records: 0,
-            first: At::default(),
-            last: At::default(),
-        };
+        let mut flow = Flow::default();
         for partition in partitions {
             for (at, count) in batches(partition) {
                 if flow.records == 0 || at < flow.first {

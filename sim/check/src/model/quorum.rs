@@ -22,6 +22,7 @@ use crate::verdict::Check;
 /// Once this many committed batches are outside the archive, all but the newest quarter are archived.
 const ARCHIVE_AT: usize = 4_096;
 
+#[derive(Default)]
 pub(crate) struct Quorum {
     /// Voters and observers.
     pub nodes: SortedMap<NodeId, Voter>,
@@ -116,15 +117,10 @@ impl Quorum {
 
     pub(super) fn new(contract: &Contract) -> Quorum {
         Quorum {
-            nodes: SortedMap::new(),
             voters: contract.voters,
             check_quorum: millis(contract.config.controller_quorum_fetch_timeout_ms) * 3 / 2,
-            leaders: SortedMap::new(),
-            committed: Vec::new(),
-            committed_in: PackedVec::new(),
-            archive: Archive::default(),
             notes: Notes::about("__cluster_metadata/0"),
-            records: SortedMap::new(),
+            ..Quorum::default()
         }
     }
 

@@ -27,6 +27,7 @@ use crate::scenario::ProducerGroup;
 use crate::words;
 
 /// Every send.
+#[derive(Default)]
 pub(crate) struct Sends {
     /// By uid: one more than the place in [`Sends::sends`], or 0.
     by_uid: SparseVec<u32>,
@@ -202,21 +203,6 @@ impl Sends {
             forgotten: 0,
         });
         Sends {
-            by_uid: SparseVec::default(),
-            sends: SparseVec::default(),
-            last_forgotten: None,
-            acks: SparseVec::default(),
-            totals: Totals::default(),
-            promised: 0,
-            lost: BTreeMap::new(),
-            transactions: SortedMap::new(),
-            overdue: SortedMap::new(),
-            programs: IndexedMap::new(),
-            nodes: Vec::new(),
-            promises: IndexedMap::new(),
-            libraries: IndexedMap::new(),
-            keys: SentKeys::default(),
-            texts: SortedMap::new(),
             is_from_wire: contract.is_from_wire,
             topics: topics.collect(),
             topic_indexes: contract
@@ -225,13 +211,8 @@ impl Sends {
                 .map(|topic| topic.name.clone())
                 .zip(0..)
                 .collect(),
-            healed: None,
-            pending: 0,
-            open: Vec::new(),
-            counts: Vec::new(),
             loads: loads(contract, &contract.names).into(),
-            reached: SortedMap::new(),
-            unreached: SortedMap::new(),
+            ..Sends::default()
         }
     }
 

@@ -14,6 +14,17 @@ pub(crate) struct ShareExchange<'a> {
     pub response: &'a Response,
 }
 
+impl<'a> ShareExchange<'a> {
+    pub fn new(link: Link, sent: SimTime, request: &'a Request, response: &'a Response) -> ShareExchange<'a> {
+        ShareExchange {
+            link,
+            sent,
+            request,
+            response,
+        }
+    }
+}
+
 /// A request within a share session.
 #[derive(Clone, Copy)]
 pub(crate) struct SessionRequest<'a> {
