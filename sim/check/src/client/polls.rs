@@ -23,10 +23,8 @@ impl Rule for Polls {
         let (partition, node) = (&model.partitions[poll.partition], scene.name());
         let (label, notes) = (&partition.label, &partition.notes);
         if poll.is_paused {
-            let (shape, count) = (
-                "poll returned records of a paused partition",
-                Count::records(records.iter().filter_map(|of| of.uid)),
-            );
+            let shape = "poll returned records of a paused partition";
+            let count = Count::records(records.iter().filter_map(|of| of.uid));
             scene.rule_counting(Check::PausedPoll, Ruling::Violation, shape, notes, count, || {
                 format!(
                     "{node} received offset {} of {label}, which the application had paused",

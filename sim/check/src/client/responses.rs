@@ -54,11 +54,9 @@ impl ProducerAcks {
             acked.remove(index);
             return;
         }
-        let (node, none, shape) = (
-            scene.name(),
-            Notes::default(),
-            "a producer reported a batch as stored that no leader acknowledged",
-        );
+        let node = scene.name();
+        let none = Notes::default();
+        let shape = "a producer reported a batch as stored that no leader acknowledged";
         let notes = model.find(fact.partition).map_or(&none, |partition| &partition.notes);
         scene.violation(Check::UnfoundedAck, shape, notes, || {
             let at = fact

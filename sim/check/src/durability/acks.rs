@@ -79,10 +79,8 @@ fn check_ack(scene: &mut Scene<'_>, model: &Model, send: Send, ack: Ack, is_drai
     if was_there || other.is_none() && (send.location().is_none() || !is_drained) {
         return;
     }
-    let (site, ruling) = (
-        Site::new(model, partition, offset, uid),
-        loss::ruling_of_uncommitted(model, send, ack),
-    );
+    let site = Site::new(model, partition, offset, uid);
+    let ruling = loss::ruling_of_uncommitted(model, send, ack);
     let (nodes, shape) = (scene.nodes, "an ack named an offset that holds another record");
     let other_site = other.map(|other| Site { uid: other.uid, ..site });
     let at = other_site.map_or(ack.at, |other| other.committed_or(ack.at));

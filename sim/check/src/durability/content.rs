@@ -32,10 +32,8 @@ impl Rule for Content {
 
     fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
         let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
-        let (batch, at) = (
-            &partition.ledger.batches[placed.batch],
-            partition.ledger.commits.at(placed.batch).at,
-        );
+        let batch = &partition.ledger.batches[placed.batch];
+        let at = partition.ledger.commits.at(placed.batch).at;
         let topic = partition
             .topic
             .and_then(|topic| sends.topic_index(&model.topics[topic].name));
@@ -72,10 +70,8 @@ fn check_record(scene: &mut Scene<'_>, site: Site<'_>, at: At, fingerprint: u32,
             format!("{} was never sent", record_name(site.uid))
         });
     };
-    let (topic, acked) = (
-        model.sends.topic(send),
-        model.sends.ack(send).map(|ack| &model.partitions[ack.partition]),
-    );
+    let topic = model.sends.topic(send);
+    let acked = model.sends.ack(send).map(|ack| &model.partitions[ack.partition]);
     let elsewhere = acked.filter(|acked| acked.id != partition.id && !partition.is_replaced_by(acked));
     let moved = "a record is not in the partition that it was sent to";
     let (shape, why) = if fingerprint != send.fingerprint {
@@ -111,10 +107,8 @@ fn check_timestamp(
 ) {
     let sends = &site.model.sends;
     let Some(backdated) = sends.behind(last) else { return };
-    let (earliest, latest) = (
-        scene.nodes.wall(last.invoked.time).0 - backdated.as_millis() as i64 - CLOCKS,
-        scene.nodes.wall(committed.time).0 + CLOCKS,
-    );
+    let earliest = scene.nodes.wall(last.invoked.time).0 - backdated.as_millis() as i64 - CLOCKS;
+    let latest = scene.nodes.wall(committed.time).0 + CLOCKS;
     if (earliest..=latest).contains(&largest.0) {
         return;
     }

@@ -32,11 +32,9 @@ impl Rule for KeyPlacement {
     const EVIDENCE: Tier = Tier::Clients;
 
     fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
-        let (partition, sends, here) = (
-            &model.partitions[placed.partition],
-            &model.sends,
-            placed.partition as u32,
-        );
+        let partition = &model.partitions[placed.partition];
+        let sends = &model.sends;
+        let here = placed.partition as u32;
         let new_programs = sends.nodes[self.partitioners.len()..].iter();
         self.partitioners.extend(new_programs.map(|node| {
             let (_, config) = model.groups.workers.producer(*node)?;
@@ -65,10 +63,8 @@ impl Rule for KeyPlacement {
             }
             let report = |scene: &mut Scene<'_>, kind, why: &dyn Fn() -> String| {
                 let site = Site::new(model, partition, record.offset, Some(send.uid));
-                let (at, count) = (
-                    partition.ledger.commits.at(placed.batch).at,
-                    Count::id(u64::from(send.topic) << 32 | u64::from(key)),
-                );
+                let at = partition.ledger.commits.at(placed.batch).at;
+                let count = Count::id(u64::from(send.topic) << 32 | u64::from(key));
                 site.report_counting(scene, at, kind, count, || {
                     format!("the key of {} {}", sends.record(send), why())
                 });

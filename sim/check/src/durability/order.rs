@@ -79,10 +79,8 @@ impl Rule for SendOrder {
         grown(&mut self.latest, placed.partition).resize(sends.nodes.len(), 0);
         for record in &placed.records {
             let Some(index) = record.send else { continue };
-            let (send, site) = (
-                sends.sends.at(index),
-                Site::new(model, partition, record.offset, record.record.uid),
-            );
+            let send = sends.sends.at(index);
+            let site = Site::new(model, partition, record.offset, record.record.uid);
             let latest = &mut self.latest[placed.partition][send.program as usize];
             match (record.earlier, *latest) {
                 (Some((of, first)), _) if of == placed.partition => self.duplicate(scene, site, send, first, commit),

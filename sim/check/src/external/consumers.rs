@@ -116,10 +116,8 @@ impl Rule for Skips {
     fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
         for wanted in &fetch.partitions {
-            let (cursor, to) = (
-                model.external.reads.cursor(scene.node, wanted.partition),
-                wanted.fetch_offset,
-            );
+            let cursor = model.external.reads.cursor(scene.node, wanted.partition);
+            let to = wanted.fetch_offset;
             let Some((from, partition)) = cursor
                 .reached
                 .filter(|from| *from < to)
@@ -136,10 +134,8 @@ impl Rule for Skips {
                     .uid
             });
             let (count, name, label) = (Count::records(skipped), scene.name(), &partition.label);
-            let (ruling, shape) = (
-                Ruling::allowed(Clause::Suspected, "it may be a seek"),
-                "a consumer's position jumped ahead",
-            );
+            let ruling = Ruling::allowed(Clause::Suspected, "it may be a seek");
+            let shape = "a consumer's position jumped ahead";
             scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
                 format!("{name} fetched {label} from offset {to}, but had only reached offset {from}")
             });
@@ -200,11 +196,9 @@ impl Rule for Resets {
             let Some(((group, _), (committed, _))) = undone else {
                 continue;
             };
-            let (name, label, ruling) = (
-                scene.name(),
-                model.label(id),
-                Ruling::allowed(Clause::Suspected, "it may be a seek"),
-            );
+            let name = scene.name();
+            let label = model.label(id);
+            let ruling = Ruling::allowed(Clause::Suspected, "it may be a seek");
             let shape = "a member started over below its committed offset";
             scene.rule(Check::UnexplainedReset, ruling, shape, &Notes::default(), || {
                 format!(

@@ -34,10 +34,8 @@ impl Rule for Retried {
             return;
         }
         let (partition, sends) = (&model.partitions[placed.partition], &model.external.sends);
-        let (scene, label) = (
-            &mut scene.earlier(partition.ledger.commits.at(placed.batch).at),
-            &partition.label,
-        );
+        let scene = &mut scene.earlier(partition.ledger.commits.at(placed.batch).at);
+        let label = &partition.label;
         let nodes = scene.nodes;
         let roots = self
             .roots
@@ -201,10 +199,8 @@ impl Rule for HastyRetries {
         }
         *count += 1;
         if *count == BURST {
-            let (ruling, shape) = (
-                Ruling::allowed(Clause::Suspected, "or it has many clients"),
-                "a client retries without a back-off",
-            );
+            let ruling = Ruling::allowed(Clause::Suspected, "or it has many clients");
+            let shape = "a client retries without a back-off";
             scene.rule(Check::L11, ruling, shape, &Notes::default(), || {
                 format!("{BURST} {api:?} requests of {name} failed within a second")
             });

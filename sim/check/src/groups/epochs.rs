@@ -132,10 +132,8 @@ impl Rule for Rebalances {
             .members
             .certain()
             .flat_map(|(_, member)| member.assigned.iter().copied());
-        let (count, shape) = (
-            members.len() as i32,
-            (group.members.term, members, partitions.collect()),
-        );
+        let count = members.len() as i32;
+        let shape = (group.members.term, members, partitions.collect());
         let first = self.settled.remove(&group.index).filter(|first| first.0 == shape);
         let (shape, since, first_epoch) = first.unwrap_or((shape, at.time, epoch));
         // Members learn of topics one by one, and each may trigger a rebalance then.

@@ -137,10 +137,8 @@ fn heartbeat_rejected(scene: &mut Scene<'_>, group: &Group, fact: &HeartbeatRefu
         false => group.members.epoch_of(member) == Some(fact.epoch),
     };
     if is_current && matches!(fact.error, UnknownMemberId | IllegalGeneration | FencedMemberEpoch) {
-        let (name, error) = (
-            group.owners.name(scene.nodes, &fact.member),
-            words::error_name(fact.error),
-        );
+        let name = group.owners.name(scene.nodes, &fact.member);
+        let error = words::error_name(fact.error);
         violation!(scene, group, Check::G3 => "a current member's heartbeat was rejected",
             "rejected a heartbeat from {name} in epoch {} with {error}", fact.epoch);
     }

@@ -88,10 +88,8 @@ impl Rule for Forwarding {
             .in_topics(&topics)
             .filter(|send| !send.is_probe && send.location().is_some() && copies.get(send.uid).is_none())
         {
-            let (shape, count) = (
-                "a record in a retry or dead-letter topic is not a copy",
-                Count::record(send.uid),
-            );
+            let shape = "a record in a retry or dead-letter topic is not a copy";
+            let count = Count::record(send.uid);
             scene.earlier(send.invoked).rule_counting(
                 Check::Provenance,
                 Ruling::Violation,
@@ -144,11 +142,9 @@ fn check_acked(scene: &mut Scene<'_>, model: &Model, copy: &Copied) {
         early_commit_clause(model.groups.workers.of(scene.node), is_retry)
     };
     let ruling = clause.map_or(Ruling::Violation, Ruling::from);
-    let (at, sender, shape) = (
-        scene.at,
-        scene.name(),
-        "an offset was committed before the record's copy was acknowledged",
-    );
+    let at = scene.at;
+    let sender = scene.name();
+    let shape = "an offset was committed before the record's copy was acknowledged";
     report(scene, model, copy, (Check::HopBeforeCommit, ruling, shape), || {
         Evidence::from(format!(
             "group {} committed past that offset before the copy was acknowledged",

@@ -58,10 +58,8 @@ impl Rule for KeyOrder {
         if flags.has(Flags::PROCESSED) {
             return;
         }
-        let (send, stint) = (
-            sends.sends.at(index),
-            group.work.of(partition).map_or(0, |progress| progress.stint),
-        );
+        let send = sends.sends.at(index);
+        let stint = group.work.of(partition).map_or(0, |progress| progress.stint);
         let this = Latest {
             partition,
             offset,

@@ -188,11 +188,9 @@ impl Rule for CommittedOffsets {
                     .namesakes(partition)
                     .any(|of| is_replicated(model, group, of, offset))
             {
-                let (node, at, shape) = (
-                    scene.name(),
-                    scene.at,
-                    "a commit was acknowledged before it was replicated",
-                );
+                let node = scene.name();
+                let at = scene.at;
+                let shape = "a commit was acknowledged before it was replicated";
                 scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
                     let (id, label) = (&group.id, model.label(partition));
                     let text = format!(

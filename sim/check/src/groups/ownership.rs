@@ -143,15 +143,11 @@ impl Rule for Ownership {
         };
         let (group, partition) = (model.groups.of_member(scene.node), records[0].partition);
         if !group.is_some_and(|group| group.owns(scene.nodes, scene.node, partition)) {
-            let (node, none, shape) = (
-                scene.name(),
-                Notes::default(),
-                "a member consumed a partition that it does not own",
-            );
-            let (notes, count) = (
-                group.map_or(&none, |group| &group.notes),
-                Count::id(digest_of(&partition)),
-            );
+            let node = scene.name();
+            let none = Notes::default();
+            let shape = "a member consumed a partition that it does not own";
+            let notes = group.map_or(&none, |group| &group.notes);
+            let count = Count::id(digest_of(&partition));
             scene.rule_counting(Check::OverlappingOwners, Ruling::Violation, shape, notes, count, || {
                 let (records, label) = (Unit::Records.show(records.len() as u64), model.label(partition));
                 let text = format!(

@@ -58,15 +58,8 @@ impl Rule for Reprocessing {
 impl Reprocessing {
     #[cold]
     fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing, first: Mark) {
-        let (
-            Processing {
-                partition, offset, uid, ..
-            },
-            now,
-            node,
-            nodes,
-        ) = (processing, scene.at, scene.node, scene.nodes);
-        let (partition, offset) = (*partition, *offset);
+        let (partition, offset, uid) = (processing.partition, processing.offset, processing.uid);
+        let (now, node, nodes) = (scene.at, scene.node, scene.nodes);
         let Some(progress) = group.work.of(partition) else {
             return;
         };
@@ -126,7 +119,7 @@ impl Reprocessing {
             _ => offset < progress.acked.1 && between.had_committed_offset() && (is_calm || !moved_back()),
         };
         // A loss may have removed the record, and its producer may have brought it back to the same offset.
-        let ruling = match after_record_loss(model, partition, offset, *uid) {
+        let ruling = match after_record_loss(model, partition, offset, uid) {
             _ if is_explained && !was_committed => cause.into(),
             // Only a commit before processing can have been lost before processing finished.
             Ruling::Violation if is_explained => {
@@ -146,7 +139,7 @@ impl Reprocessing {
                 "a record was processed again without a cause",
             ),
         };
-        scene.rule_counting(check, ruling, shape, &group.notes, Count::record(*uid), || {
+        scene.rule_counting(check, ruling, shape, &group.notes, Count::record(uid), || {
             let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
             let mut resets = group.offsets.resets_of(partition);
             let was_reset = resets.any(|reset| reset.at > first.ended && (reset.to..reset.from).contains(&offset));
@@ -162,7 +155,7 @@ impl Reprocessing {
                 (Clause::Rebalance, _) => format!("the partition was reassigned before {by} committed"),
                 _ => "its position was reset".to_owned(),
             };
-            let record = format!("{} at offset {offset} of {label}", record_name(*uid));
+            let record = format!("{} at offset {offset} of {label}", record_name(uid));
             let commit = group.offsets.of(partition).last().and_then(|commit| {
                 let committed = commit.offset.filter(|committed| *committed <= offset)?;
                 let text = format!("committed offset {committed} of {label} does not cover record {offset}");

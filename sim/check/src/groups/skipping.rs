@@ -201,10 +201,8 @@ impl EarlyCommit {
             None => Count::ONE,
         };
         let ruling = self.clause.map_or(Ruling::Violation, Ruling::from);
-        let (shape, coordinator) = (
-            "an offset was committed past unprocessed records",
-            scene.nodes.named(self.coordinator),
-        );
+        let shape = "an offset was committed past unprocessed records";
+        let coordinator = scene.nodes.named(self.coordinator);
         scene.earlier(self.at).rule_counting(Check::SkippedProcessing, ruling, shape, &group.notes, count, || {
             let (id, offset, label) = (&group.id, self.offset, model.label(partition));
             let were = if records.len() == 1 { "was" } else { "were" };

@@ -231,10 +231,8 @@ impl Rule for ProducerIds {
         };
         if let Some((holder, before)) = other {
             let (first, second) = (scene.nodes.named(holder), scene.name());
-            let (ruling, shape) = (
-                model.excuse_at_coordinator(id, Harm::LostTransactionState.since(scene.ago(slack::RECOVERY))),
-                "a producer id and epoch were given twice",
-            );
+            let ruling = model.excuse_at_coordinator(id, Harm::LostTransactionState.since(scene.ago(slack::RECOVERY)));
+            let shape = "a producer id and epoch were given twice";
             scene.rule(Check::S4, ruling, shape, &Notes::default(), || {
                 format!("{second} got producer id {id} with epoch {epoch}, which {first} had with epoch {before}")
             });

@@ -29,10 +29,8 @@ impl Rule for RetentionLimits {
         let (ledger, promise) = (&partition.ledger, &partition.promise);
         let [first, next] = [before, to].map(|offset| count_below(log.batches(), offset));
         let deleted = log.batches().get(first..next).unwrap_or(&[]);
-        let (keeps_ms, keeps_bytes) = (
-            promise.retention_ms.get().unwrap_or(u64::MAX),
-            promise.retention_bytes.get(),
-        );
+        let keeps_ms = promise.retention_ms.get().unwrap_or(u64::MAX);
+        let keeps_bytes = promise.retention_bytes.get();
         let oldest = scene.latest_wall().saturating_sub_unsigned(keeps_ms);
         // What compaction has left of a batch may be older than the original.
         let is_whole = |batch| !log.is_cleaned || log.shares(&ledger.batches, next) && ledger.is_whole(batch);

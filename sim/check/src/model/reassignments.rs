@@ -59,10 +59,8 @@ impl ControllerState {
 
 impl Partition {
     pub(super) fn announce(&mut self, fact: &PartitionReassigning) {
-        let (adding, removing) = (
-            self.set(&fact.reassignment.adding),
-            self.set(&fact.reassignment.removing),
-        );
+        let adding = self.set(&fact.reassignment.adding);
+        let removing = self.set(&fact.reassignment.removing);
         self.moves.announced = Some((fact.offset, adding, removing));
     }
 

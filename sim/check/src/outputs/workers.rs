@@ -157,10 +157,8 @@ impl<'a> Worker<'a> {
 
     fn report_order(&self, scene: &mut Scene<'_>, before: Attempt<'a>, attempt: Attempt<'a>) {
         let ruling = self.ruling(&attempt, &[(before, Fate::Stored), (attempt, Fate::Stored)]);
-        let (shape, count) = (
-            "outputs are not in the order of their inputs",
-            Count::record(attempt.step.input),
-        );
+        let shape = "outputs are not in the order of their inputs";
+        let count = Count::record(attempt.step.input);
         let scene = &mut scene.earlier(before.at.max(attempt.at));
         scene.rule_counting(Check::ExactlyOnceOrder, ruling, shape, &Notes::default(), count, || {
             let mut evidence = self.describe_input(&attempt);

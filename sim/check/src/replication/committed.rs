@@ -180,11 +180,9 @@ impl IsrCompleteness {
         } else {
             partition.excuse_dropped(replica.slot)
         };
-        let (label, name, shape) = (
-            &partition.label,
-            replica.name(scene),
-            "a running in-sync replica lacks committed records",
-        );
+        let label = &partition.label;
+        let name = replica.name(scene);
+        let shape = "a running in-sync replica lacks committed records";
         scene.rule(Check::R3, ruling, shape, &partition.notes, || {
             format!(
                 "{label}: {name} is in the ISR but lacks the committed offset {}",

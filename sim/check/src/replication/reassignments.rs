@@ -63,11 +63,9 @@ impl Rule for Reassignments {
         } else {
             return;
         };
-        let (offset, replicas, isr) = (
-            change.fact.offset,
-            partition.names(state.replicas),
-            partition.members(state),
-        );
+        let offset = change.fact.offset;
+        let replicas = partition.names(state.replicas);
+        let isr = partition.members(state);
         violation!(scene, partition, Check::R16 => shape,
             "metadata offset {offset} set replicas [{replicas}] and ISR {isr} (was [{}] and {})",
             partition.names(before.replicas), partition.members(before));

@@ -68,14 +68,8 @@ impl Rule for ReplicationThrottles {
 impl ReplicationThrottles {
     #[cold]
     fn held_back(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &ReplicaThrottled) {
-        let (
-            &ReplicaThrottled {
-                partition,
-                follower,
-                side,
-            },
-            broker,
-        ) = (fact, scene.node);
+        let (partition, follower, side) = (fact.partition, fact.follower, fact.side);
+        let broker = scene.node;
         let why_not = if !model.limits.lists(scene, broker, side, partition) {
             format!("{} does not list its replica", side.replicas_key())
         } else if model.limits.rate(scene, broker, side).is_none() {

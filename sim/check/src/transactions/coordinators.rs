@@ -128,15 +128,11 @@ impl Rule for Initializations {
             })
         });
         if !is_stored {
-            let (node, shape) = (
-                scene.name(),
-                "a producer was initialised before its epoch was replicated",
-            );
+            let node = scene.name();
+            let shape = "a producer was initialised before its epoch was replicated";
             report_producer(scene, model, producer, (Check::X7, Ruling::Violation, shape), || {
-                let (id, producer) = (
-                    words::transactional_id(&call.transactional_id),
-                    words::producer(producer, epoch),
-                );
+                let id = words::transactional_id(&call.transactional_id);
+                let producer = words::producer(producer, epoch);
                 format!("{node} got {producer} for {id}, which has no such Empty state in the committed log")
             });
         }

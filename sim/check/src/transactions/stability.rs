@@ -62,10 +62,8 @@ fn check_offset(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, stable: Offset, h
         return violation!(scene, leader, Check::R2 => "a last stable offset is above the high watermark",
             "has last stable offset {stable} and high watermark {high_watermark}");
     }
-    let (least, most) = (
-        ledger.transactions.last_stable_offset(high_watermark),
-        ledger.stable_end(leader.mirror.start),
-    );
+    let least = ledger.transactions.last_stable_offset(high_watermark);
+    let most = ledger.stable_end(leader.mirror.start);
     let (shape, why) = if stable > most {
         (
             "a last stable offset is beyond the first record of an open transaction",

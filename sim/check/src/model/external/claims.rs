@@ -220,10 +220,8 @@ impl Claim {
 
     /// The partition, if it has records that the group has neither committed nor started after.
     pub(crate) fn uncommitted<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
-        let (cursor, committed) = (
-            model.external.reads.cursor(self.node, self.partition),
-            self.committed(model),
-        );
+        let cursor = model.external.reads.cursor(self.node, self.partition);
+        let committed = self.committed(model);
         let has_received_more = cursor.delivered.is_some_and(|(next, _)| Some(next) > committed);
         let done = committed.unwrap_or_default();
         let done = if has_received_more {

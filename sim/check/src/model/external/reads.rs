@@ -206,10 +206,8 @@ impl Model {
                 is_probe: false,
             }));
         }
-        let (cursor, next) = (
-            self.external.reads.cursor_mut(scene.node, partition),
-            last.next_offset(),
-        );
+        let cursor = self.external.reads.cursor_mut(scene.node, partition);
+        let next = last.next_offset();
         if cursor.delivered.is_none_or(|(delivered, _)| delivered < next) {
             cursor.delivered = Some((next, scene.at));
         }

@@ -260,10 +260,8 @@ impl Model {
             .iter()
             .map(|attempt| attempt.ended.map_or(SimTime(u64::MAX), |(at, _)| at.time))
             .max();
-        let (from, until) = (
-            first.begun.time,
-            ended.filter(|_| effective.len() > 1).unwrap_or(SimTime(u64::MAX)),
-        );
+        let from = first.begun.time;
+        let until = ended.filter(|_| effective.len() > 1).unwrap_or(SimTime(u64::MAX));
         let damage = |harm: Harm| log.excuse(harm.during(from, until).at(offset).group(group));
         // A coordinator that has forgotten a group gives its partitions to a second member.
         let has_two_owners = effective.iter().any(|attempt| attempt.node != effective[0].node);
