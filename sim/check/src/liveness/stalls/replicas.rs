@@ -23,34 +23,31 @@ enum Owed {
 
 impl Stall for Owed {
     fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a> {
-        let (kind, index, node, awaited) = match *self {
-            Owed::Leader(index) => {
+        let (Owed::Leader(index) | Owed::Replication(index, ..)) = *self;
+        let partition = &model.partitions[index];
+        let (kind, waiter, awaited) = match *self {
+            Owed::Leader(_) => {
                 let kind = (Check::L2, "a partition has no leader although one could lead");
-                (kind, Some(index), None, "a replica to become its leader".to_owned())
-            }
-            Owed::Replication(index, node, end) => {
-                let kind = (Check::L4, "a follower does not replicate from its leader");
                 (
                     kind,
-                    Some(index),
-                    Some(node),
-                    format!("a Fetch response that moves its log end from offset {end}"),
+                    partition.label.clone(),
+                    "a replica to become its leader".to_owned(),
                 )
             }
+            Owed::Replication(_, node, end) => {
+                let kind = (Check::L4, "a follower does not replicate from its leader");
+                let waiter = format!("{} on {}", partition.label, scene.nodes.named(node));
+                let awaited = format!("a Fetch response that moves its log end from offset {end}");
+                (kind, waiter, awaited)
+            }
         };
-        let partition = index.map(|index| &model.partitions[index]);
-        let names = [
-            partition.map(|of| of.label.clone()),
-            node.map(|node| scene.nodes.named(node).to_string()),
-        ];
-        let waiter = names.into_iter().flatten().collect::<Vec<_>>().join(" on ");
         Stalled {
             kind,
             client: None,
             waiter,
             awaited,
-            notes: partition.map(|partition| &partition.notes),
-            reads: partition.filter(|_| matches!(self, Owed::Replication(..))),
+            notes: Some(&partition.notes),
+            reads: matches!(self, Owed::Replication(..)).then_some(partition),
         }
     }
 }
