@@ -15,7 +15,7 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     /// From two settings in milliseconds.
-    pub fn of_millis(initial: u64, max: u64) -> Backoff {
+    pub const fn of_millis(initial: u64, max: u64) -> Backoff {
         Backoff {
             initial: Duration::from_millis(initial),
             max: Duration::from_millis(max),

@@ -70,7 +70,7 @@ impl Boot {
                         {
                             self.indexed.insert((partition, base_offset), len);
                         }
-                        FileName::Deleted { .. } => _ = ctx.out.disk(DiskOp::Remove { file }),
+                        FileName::Deleted { .. } => ctx.out.remove_file(file),
                         FileName::Stray { .. } => {}
                         _ => self.read(ctx, file, 0, len),
                     }
@@ -108,9 +108,7 @@ impl Boot {
 
     /// The index of a segment is of no use.
     fn read_all(&mut self, ctx: &mut Context<'_>, partition: TopicPartition, base_offset: Offset) {
-        ctx.out.disk(DiskOp::Remove {
-            file: FileName::SegmentIndex { partition, base_offset },
-        });
+        ctx.out.remove_file(FileName::SegmentIndex { partition, base_offset });
         self.read(ctx, FileName::Segment { partition, base_offset }, 0, u64::MAX);
     }
 

@@ -39,7 +39,7 @@ struct Attempt {
 
 impl Forwarded {
     fn refuse(self, ctx: &mut Context<'_>, error: ErrorCode) {
-        ctx.out.respond(self.reply_to, self.request.error_response(error));
+        ctx.out.refuse(self.reply_to, &self.request, error);
     }
 }
 

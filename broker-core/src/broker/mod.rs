@@ -403,8 +403,7 @@ impl Running {
             (_, request @ (Request::DescribeAcls(_) | Request::CreateAcls(_) | Request::DeleteAcls(_)))
                 if self.authorization.is_none() =>
             {
-                ctx.out
-                    .respond(reply_to, request.error_response(ErrorCode::SecurityDisabled));
+                ctx.out.refuse(reply_to, &request, ErrorCode::SecurityDisabled);
             }
             (Route::Forwarded, request) if self.should_forward(listener) => {
                 let broker = self.broker.as_mut().expect("only a broker forwards");
@@ -412,9 +411,7 @@ impl Running {
             }
             (Route::Controller | Route::Forwarded, request) => match &mut self.controller {
                 Some(controller) => controller.on_request(ctx, &mut self.quorum, reply_to, request),
-                None => ctx
-                    .out
-                    .respond(reply_to, request.error_response(ErrorCode::NotController)),
+                None => ctx.out.refuse(reply_to, &request, ErrorCode::NotController),
             },
             (_, request) => match &mut self.broker {
                 Some(broker) => {
@@ -721,8 +718,7 @@ fn corrupt_metadata(offset: Offset, why: &str) -> HaltReason {
 /// A node without the role of a broker serves no partition but that of the metadata log (`KafkaRaftClient.handleFetch`).
 fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, request: &Request) {
     if request.is_answered() {
-        ctx.out
-            .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
+        ctx.out.refuse(reply_to, request, ErrorCode::InvalidRequest);
     }
 }
 

@@ -73,8 +73,7 @@ impl BrokerRole {
             Request::FindCoordinator(ref body)
                 if body.key_type == CoordinatorType::Share && !self.share_state.can_look_up(body) =>
             {
-                ctx.out
-                    .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
+                ctx.out.refuse(reply_to, &request, ErrorCode::InvalidRequest);
             }
             Request::FindCoordinator(body) => {
                 if image.topic(self.auto_topics.internal(body.key_type)).is_none() {
@@ -107,9 +106,7 @@ impl BrokerRole {
                 self.share_state
                     .on_request(ctx, &mut self.replicas, image, reply_to, request);
             }
-            other => ctx
-                .out
-                .respond(reply_to, other.error_response(ErrorCode::InvalidRequest)),
+            other => ctx.out.refuse(reply_to, &other, ErrorCode::InvalidRequest),
         }
     }
 

@@ -16,7 +16,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::{Identity, Running};
-use crate::disk::{DiskOp, FileName};
+use crate::disk::FileName;
 use crate::machine::{Context, HaltReason, Instant};
 use crate::replica::Replicas;
 use crate::types::BrokerEpoch;
@@ -116,10 +116,8 @@ impl Running {
         {
             // A broker that has not registered leaves the file of its last run, which still holds.
             self.shutdown = Some(broker_epoch.map_or(Shutdown::Done, |epoch| {
-                ctx.out.disk(DiskOp::Replace {
-                    file: FileName::CleanShutdown,
-                    bytes: Bytes::copy_from_slice(&epoch.0.to_be_bytes()),
-                });
+                let bytes = Bytes::copy_from_slice(&epoch.0.to_be_bytes());
+                ctx.out.replace_file(FileName::CleanShutdown, bytes);
                 Shutdown::Marking
             }));
         }

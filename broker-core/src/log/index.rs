@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use super::segment::{BatchEntry, Segment};
 use super::{Log, checksummed};
-use crate::disk::{DiskOp, FileName, OpId};
+use crate::disk::{FileName, OpId};
 use crate::machine::Context;
 use crate::protocol::RecordBatch;
 use crate::types::{Offset, TopicPartition};
@@ -99,10 +99,8 @@ impl Log {
         let is_durable = segment.flushed_end == segment.end && !is_replaced;
         if self.config.has_indexes && is_final && is_durable && segment.indexed_end < segment.end {
             segment.indexed_end = segment.end;
-            let written = ctx.out.disk(DiskOp::Replace {
-                file: file(self.partition, segment.base_offset),
-                bytes: checksummed::encode(&Vec::from_iter(segment.batches.iter())),
-            });
+            let bytes = checksummed::encode(&Vec::from_iter(segment.batches.iter()));
+            let written = ctx.out.replace_file(file(self.partition, segment.base_offset), bytes);
             self.indexing.push(written);
         }
     }
@@ -145,21 +143,14 @@ impl Log {
         let at = self.segment_of(base_offset);
         let segment = &mut self.segments[at];
         let had_one = core::mem::replace(&mut segment.indexed_end, base_offset) > base_offset;
-        had_one.then(|| {
-            ctx.out.disk(DiskOp::Replace {
-                file: file(self.partition, base_offset),
-                bytes: Bytes::new(),
-            })
-        })
+        had_one.then(|| ctx.out.replace_file(file(self.partition, base_offset), Bytes::new()))
     }
 
     /// Removes the files of a segment.
     pub(super) fn remove_segment(&mut self, ctx: &mut Context<'_>, base_offset: Offset) {
         self.keep_as_deleted(ctx, base_offset);
         let partition = self.partition;
-        ctx.out.disk(DiskOp::Remove {
-            file: FileName::Segment { partition, base_offset },
-        });
+        ctx.out.remove_file(FileName::Segment { partition, base_offset });
         self.remove_index(ctx, base_offset);
     }
 
@@ -177,9 +168,7 @@ impl Log {
     /// Removes the index of a segment, if there is one.
     pub(super) fn remove_index(&self, ctx: &mut Context<'_>, base_offset: Offset) {
         if self.config.has_indexes {
-            ctx.out.disk(DiskOp::Remove {
-                file: file(self.partition, base_offset),
-            });
+            ctx.out.remove_file(file(self.partition, base_offset));
         }
     }
 }

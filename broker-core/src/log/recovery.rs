@@ -42,12 +42,8 @@ impl LogFiles {
         }
         for (base_offset, _) in self.segments.extract_if(.., |(base_offset, _)| *base_offset > begins) {
             ctx.out.reached(Branch::SegmentsBehindGap);
-            ctx.out.disk(DiskOp::Remove {
-                file: FileName::Segment { partition, base_offset },
-            });
-            ctx.out.disk(DiskOp::Remove {
-                file: index::file(partition, base_offset),
-            });
+            ctx.out.remove_file(FileName::Segment { partition, base_offset });
+            ctx.out.remove_file(index::file(partition, base_offset));
         }
     }
 }

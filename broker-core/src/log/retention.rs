@@ -193,10 +193,8 @@ impl Log {
 
     pub(super) fn write_beginning(&mut self, ctx: &mut Context<'_>) -> OpId {
         self.deleted.has_beginning = true;
-        ctx.out.disk(DiskOp::Replace {
-            file: self.beginning_file(),
-            bytes: self.beginning.encode(self.start, self.cleaned_end),
-        })
+        let bytes = self.beginning.encode(self.start, self.cleaned_end);
+        ctx.out.replace_file(self.beginning_file(), bytes)
     }
 
     /// An operation has succeeded; returns whether it was that which the removal of files waited for.
@@ -244,9 +242,7 @@ impl Log {
             self.remove_segment(ctx, base_offset);
         }
         if self.deleted.has_beginning {
-            ctx.out.disk(DiskOp::Remove {
-                file: self.beginning_file(),
-            });
+            ctx.out.remove_file(self.beginning_file());
         }
     }
 }

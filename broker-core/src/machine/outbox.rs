@@ -6,14 +6,16 @@ use alloc::vec::Vec;
 use core::panic::{RefUnwindSafe, UnwindSafe};
 use core::time::Duration;
 
+use bytes::Bytes;
+
 use super::{Channel, ConnectionId, HaltReason, Instant, Now, Output, ReplyTo, RequestId};
 #[cfg(test)]
 use super::{CloseReason, Input};
 use crate::backoff::Backoff;
-use crate::disk::{DiskOp, OpId};
+use crate::disk::{DiskOp, FileName, OpId};
 #[cfg(test)]
 use crate::protocol::ApiVersionsResponse;
-use crate::protocol::{Request, Response};
+use crate::protocol::{ErrorCode, Request, Response};
 use crate::random::Random;
 use crate::sorted::SortedMap;
 use crate::trace::{Branch, Event};
@@ -95,10 +97,7 @@ impl Default for Connections {
             opened: 0,
             open: Vec::new(),
             connecting: 0,
-            set_up_timeout: Backoff {
-                initial: Duration::from_secs(10),
-                max: Duration::from_secs(30),
-            },
+            set_up_timeout: Backoff::of_millis(10_000, 30_000),
             failures: SortedMap::new(),
             timed_out: VecDeque::new(),
         }
@@ -302,6 +301,11 @@ impl Outbox {
         self.queue.push_back(Output::Response { to, body });
     }
 
+    /// Answers the whole of `request` with `error`.
+    pub(crate) fn refuse(&mut self, to: ReplyTo, request: &Request, error: ErrorCode) {
+        self.respond(to, request.error_response(error));
+    }
+
     /// The responses that the host has not taken yet.
     pub(crate) fn responses_mut(&mut self) -> impl Iterator<Item = (ReplyTo, &mut Response)> {
         self.queue.iter_mut().filter_map(|output| match output {
@@ -330,6 +334,16 @@ impl Outbox {
         let op = OpId(self.operations);
         self.queue.push_back(Output::Disk { op, what });
         op
+    }
+
+    /// Queues a [`DiskOp::Replace`] and returns its id.
+    pub(crate) fn replace_file(&mut self, file: FileName, bytes: Bytes) -> OpId {
+        self.disk(DiskOp::Replace { file, bytes })
+    }
+
+    /// Queues a [`DiskOp::Remove`].
+    pub(crate) fn remove_file(&mut self, file: FileName) {
+        self.disk(DiskOp::Remove { file });
     }
 
     /// States a fact.

@@ -34,7 +34,7 @@ use self::leader::{Lingering, ParkedFetch};
 use self::role::Role;
 use self::stored::ElectionState;
 use crate::config::{BrokerConfig, Difference, Quirks, millis};
-use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
+use crate::disk::{DiskError, DiskReply, FileName, OpId};
 use crate::log::{DiskProgress, FileRead, Log};
 use crate::machine::{Context, Instant, ReplyTo, RequestId};
 use crate::protocol::{
@@ -334,9 +334,7 @@ impl Quorum {
             Request::BeginQuorumEpoch(body) => self.on_begin_quorum_epoch(ctx, reply_to, &body),
             Request::EndQuorumEpoch(body) => self.on_end_quorum_epoch(ctx, reply_to, &body),
             Request::Fetch(body) => self.on_fetch(ctx, reply_to, &body),
-            other => ctx
-                .out
-                .respond(reply_to, other.error_response(ErrorCode::InvalidRequest)),
+            other => ctx.out.refuse(reply_to, &other, ErrorCode::InvalidRequest),
         }
         self.drive(ctx);
     }
@@ -460,10 +458,7 @@ impl Quorum {
 
     fn write_election(&mut self, ctx: &mut Context<'_>) {
         let election = self.election;
-        let op = ctx.out.disk(DiskOp::Replace {
-            file: FileName::QuorumState,
-            bytes: election.encode(),
-        });
+        let op = ctx.out.replace_file(FileName::QuorumState, election.encode());
         self.storing.push_back((op, election));
     }
 

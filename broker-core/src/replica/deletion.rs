@@ -53,22 +53,18 @@ impl Replicas {
         let Some(files) = self.found.remove(&id) else { return };
         self.packed.remove(&id);
         if !files.beginning.is_empty() {
-            ctx.out.disk(DiskOp::Remove {
-                file: FileName::LogBeginning { partition: id },
-            });
+            ctx.out.remove_file(FileName::LogBeginning { partition: id });
         }
         let partition = id;
         for base_offset in files.indexes.keys().copied() {
-            ctx.out.disk(DiskOp::Remove {
-                file: FileName::SegmentIndex { partition, base_offset },
-            });
+            ctx.out.remove_file(FileName::SegmentIndex { partition, base_offset });
         }
         for (base_offset, _) in files.segments {
             let file = FileName::Segment { partition, base_offset };
             let number = ctx.rng.next_u64();
             let link = FileName::Stray { partition, number };
             ctx.out.disk(DiskOp::Link { file, link });
-            ctx.out.disk(DiskOp::Remove { file });
+            ctx.out.remove_file(file);
             ctx.out.disk(DiskOp::Sync { file: link });
         }
     }

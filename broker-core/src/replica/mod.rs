@@ -63,7 +63,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::config::{BrokerConfig, Quirks, ReplicaSelector, TopicConfig, millis};
-use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
+use crate::disk::{DiskError, DiskReply, FileName, OpId};
 use crate::log::{Log, LogConfig, LogFiles, PackedSegments};
 use crate::machine::{ConnectionId, Context, Instant, RequestId, earliest};
 use crate::protocol::{Codecs, ErrorCode, Response};
@@ -526,10 +526,8 @@ impl Replicas {
             .iter()
             .filter_map(|(id, partition)| Some((id, Checkpoint::of(partition.log(), partition.high_watermark())?)));
         let not_opened = self.checkpoint.iter().map(|(id, checkpoint)| (*id, *checkpoint));
-        let op = ctx.out.disk(DiskOp::Replace {
-            file: FileName::HighWatermarkCheckpoint,
-            bytes: checkpoint::encode(open.chain(not_opened)),
-        });
+        let bytes = checkpoint::encode(open.chain(not_opened));
+        let op = ctx.out.replace_file(FileName::HighWatermarkCheckpoint, bytes);
         self.checkpoint_op = Some(op);
     }
 

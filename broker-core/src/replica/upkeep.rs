@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::config::{BrokerConfig, millis};
-use crate::disk::{DiskOp, FileName};
+use crate::disk::FileName;
 use crate::log::Log;
 use crate::machine::{Context, Instant};
 use crate::replica::Replicas;
@@ -89,7 +89,7 @@ impl Replicas {
         while self.upkeep.next_file_deletion().is_some_and(|due| due <= ctx.now)
             && let Some((_, file)) = self.upkeep.deleted_files.pop_first()
         {
-            ctx.out.disk(DiskOp::Remove { file });
+            ctx.out.remove_file(file);
         }
         while self.upkeep.truncated.front().is_some_and(|(due, _)| *due <= ctx.now)
             && let Some((_, id)) = self.upkeep.truncated.pop_front()

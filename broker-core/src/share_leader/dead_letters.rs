@@ -28,10 +28,7 @@ use crate::sorted::SortedMap;
 use crate::types::{GroupId, NodeId, Offset, Timestamp, TimestampType, TopicName, TopicPartition};
 
 const MAX_ATTEMPTS: u32 = 5;
-const BACKOFF: Backoff = Backoff {
-    initial: Duration::from_secs(1),
-    max: Duration::from_secs(30),
-};
+const BACKOFF: Backoff = Backoff::of_millis(1_000, 30_000);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much of the source partition is read at once.
 const READ_BYTES: u64 = 1 << 20;

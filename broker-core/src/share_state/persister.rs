@@ -19,10 +19,7 @@ use crate::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicPartiti
 /// Kafka has no settings for these three.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ATTEMPTS: u32 = 5;
-const BACKOFF: Backoff = Backoff {
-    initial: Duration::from_secs(1),
-    max: Duration::from_secs(30),
-};
+const BACKOFF: Backoff = Backoff::of_millis(1_000, 30_000);
 
 /// Names a call. Later calls have higher ids.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -19,7 +19,7 @@ use super::producer_state::ProducerStates;
 use super::segment::{BatchEntries, Segment};
 use super::{FileRead, Log};
 use crate::config::Ratio;
-use crate::disk::{DiskOp, OpId};
+use crate::disk::OpId;
 use crate::machine::Context;
 use crate::protocol::{Codecs, CorruptBatch, RecordBatch};
 use crate::sorted::SortedSet;
@@ -121,10 +121,7 @@ impl Log {
         segment.asked_end = segment.end;
         let bytes: Vec<u8> = group.batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
         self.keep_as_deleted(ctx, group.base_offset);
-        let replaced = ctx.out.disk(DiskOp::Replace {
-            file: segment.file(self.partition),
-            bytes: bytes.into(),
-        });
+        let replaced = ctx.out.replace_file(segment.file(self.partition), bytes.into());
         let old = self.segments.splice(first..first + count, [segment]);
         let merged: Vec<Offset> = old.skip(1).map(|segment| segment.base_offset).collect();
         self.syncs.retain(|sync| !merged.contains(&sync.segment));

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::config::{
     ByteRates, ClientIdentity, ClientQuotas, EntityName, QuotaEntity, QuotaKind, ThrottleSide, ThrottledReplicas,
 };
+use crate::disk::DiskOp;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
 use crate::protocol::{
     Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, FetchResponse, FetchingReplica, IsolationLevel,

@@ -3,6 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::disk::DiskOp;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
 use crate::protocol::{Acks, BatchBuilder, IsolationLevel, ListOffsetsRequest, OffsetSpec, ProduceRequest};
 use crate::random::Random;

@@ -7,6 +7,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::config::{CleanupPolicy, Limit, NEVER};
+use crate::disk::DiskOp;
 use crate::machine::{Now, Outbox, Output, Peers, ReplyTo};
 use crate::protocol::record_batch::{CONTROL, HEADER_SIZE, TRANSACTIONAL};
 use crate::protocol::{
