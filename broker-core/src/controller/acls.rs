@@ -24,10 +24,7 @@ pub(super) fn create(view: &View<'_>, request: &CreateAclsRequest) -> Decision {
         }
         results.push((message.map_or(ErrorCode::None, |_| ErrorCode::InvalidRequest), message));
     }
-    Decision {
-        records: records(added, true),
-        response: CreateAclsResponse { results }.into(),
-    }
+    Decision::new(records(added, true), CreateAclsResponse { results })
 }
 
 pub(super) fn delete(view: &View<'_>, request: &DeleteAclsRequest) -> Decision {
@@ -38,10 +35,8 @@ pub(super) fn delete(view: &View<'_>, request: &DeleteAclsRequest) -> Decision {
         Ok(selected)
     });
     let results: Vec<Result<Vec<Acl>, ErrorCode>> = results.collect();
-    Decision {
-        records: records(results.iter().flatten().flatten().collect(), false),
-        response: DeleteAclsResponse { results }.into(),
-    }
+    let removed = results.iter().flatten().flatten().collect();
+    Decision::new(records(removed, false), DeleteAclsResponse { results })
 }
 
 fn records(acls: SortedSet<&Acl>, exists: bool) -> Vec<MetadataRecord> {

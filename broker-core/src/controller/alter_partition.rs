@@ -43,10 +43,7 @@ pub(super) fn alter_partitions(view: &View<'_>, quirks: Quirks, request: &AlterP
         };
         partitions.push(result);
     }
-    Decision {
-        records,
-        response: AlterPartitionResponse { error, partitions }.into(),
-    }
+    Decision::new(records, AlterPartitionResponse { error, partitions })
 }
 
 /// The state after the proposal, and whether it differs from the present one. The order of the checks is

@@ -8,7 +8,7 @@ use super::records::MetadataRecord;
 use super::view::{Decision, View};
 use crate::config::Quirks;
 use crate::protocol::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, Api, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     BrokerRegistrationRequest, BrokerRegistrationResponse, ErrorCode, UnregisterBrokerResponse,
 };
 use crate::types::{BrokerEpoch, DirectoryId, NodeId, Offset, ProducerId};
@@ -31,10 +31,8 @@ pub(super) fn register(
     is_in_session: bool,
     next_offset: Offset,
 ) -> Decision {
-    let answer = |records, error, broker_epoch| Decision {
-        records,
-        response: BrokerRegistrationResponse { error, broker_epoch }.into(),
-    };
+    let answer =
+        |records, error, broker_epoch| Decision::new(records, BrokerRegistrationResponse { error, broker_epoch });
     let former = view.image.brokers.get(&request.broker);
     if let Some(registered) = former {
         if registered.incarnation == request.incarnation {
@@ -79,10 +77,7 @@ pub(super) fn unregister(view: &View<'_>, broker: NodeId) -> Decision {
         (records, error) = (without_broker(view, broker), ErrorCode::None);
         records.push(MetadataRecord::UnregisterBroker { broker });
     }
-    Decision {
-        records,
-        response: UnregisterBrokerResponse { error }.into(),
-    }
+    Decision::new(records, UnregisterBrokerResponse { error })
 }
 
 /// Fences a broker whose session has expired.
@@ -113,21 +108,7 @@ pub(super) fn heartbeat(
     let broker = request.broker;
     let registered = match view.registration(broker, request.broker_epoch) {
         Ok(registered) => registered,
-        Err(error) => {
-            let response = BrokerHeartbeatResponse {
-                error,
-                is_caught_up: false,
-                is_fenced: true,
-                should_shut_down: false,
-            };
-            return (
-                Decision {
-                    records: Vec::new(),
-                    response: response.into(),
-                },
-                Fenced,
-            );
-        }
+        Err(error) => return (Decision::new(Vec::new(), request.error_response(error)), Fenced),
     };
     let state = match registered.fenced {
         true => Fenced,
@@ -164,11 +145,7 @@ pub(super) fn heartbeat(
         is_fenced: matches!(next, Fenced | ShutdownNow),
         should_shut_down: next == ShutdownNow,
     };
-    let decision = Decision {
-        records,
-        response: response.into(),
-    };
-    (decision, next)
+    (Decision::new(records, response), next)
 }
 
 /// All that a broker's next state depends on.
@@ -213,30 +190,17 @@ fn registration_change(view: &View<'_>, broker: NodeId, fenced: bool) -> Option<
 
 /// A broker wants a block of producer ids (KIP-730). Ids of a block whose answer is lost are never given again.
 pub(super) fn allocate_producer_ids(view: &View<'_>, request: &AllocateProducerIdsRequest) -> Decision {
+    if let Err(error) = view.registration(request.broker, request.broker_epoch) {
+        return Decision::new(Vec::new(), request.error_response(error));
+    }
     let start = view.image.next_producer_id;
     let next_producer_id = ProducerId(start.0 + i64::from(PRODUCER_ID_BLOCK));
-    let (records, response) = match view.registration(request.broker, request.broker_epoch) {
-        Ok(_) => (
-            vec![MetadataRecord::ProducerIds { next_producer_id }],
-            AllocateProducerIdsResponse {
-                error: ErrorCode::None,
-                start,
-                len: PRODUCER_ID_BLOCK,
-            },
-        ),
-        Err(error) => (
-            Vec::new(),
-            AllocateProducerIdsResponse {
-                error,
-                start: ProducerId::NONE,
-                len: 0,
-            },
-        ),
+    let response = AllocateProducerIdsResponse {
+        error: ErrorCode::None,
+        start,
+        len: PRODUCER_ID_BLOCK,
     };
-    Decision {
-        records,
-        response: response.into(),
-    }
+    Decision::new(vec![MetadataRecord::ProducerIds { next_producer_id }], response)
 }
 
 #[cfg(test)]

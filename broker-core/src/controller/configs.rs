@@ -22,10 +22,7 @@ pub(super) fn alter(view: &View<'_>, file: &BrokerConfig, request: &IncrementalA
         Ok(records) => (records, ErrorCode::None, None),
         Err((error, message)) => (Vec::new(), error, message),
     };
-    Decision {
-        records,
-        response: IncrementalAlterConfigsResponse { error, message }.into(),
-    }
+    Decision::new(records, IncrementalAlterConfigsResponse { error, message })
 }
 
 fn group_records(

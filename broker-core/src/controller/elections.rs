@@ -126,8 +126,5 @@ pub(super) fn on_request(view: &View<'_>, request: &ElectLeadersRequest) -> Deci
         }
     }
     let error = ErrorCode::None;
-    Decision {
-        records,
-        response: ElectLeadersResponse { error, partitions }.into(),
-    }
+    Decision::new(records, ElectLeadersResponse { error, partitions })
 }

@@ -18,10 +18,7 @@ pub(super) fn alter(view: &View<'_>, request: &AlterClientQuotasRequest) -> Deci
         records.push(MetadataRecord::ClientQuota { entity, rates });
     }
     let error = message.map_or(ErrorCode::None, |_| ErrorCode::InvalidRequest);
-    Decision {
-        records,
-        response: AlterClientQuotasResponse { error, message }.into(),
-    }
+    Decision::new(records, AlterClientQuotasResponse { error, message })
 }
 
 fn objection(request: &AlterClientQuotasRequest) -> Option<&'static str> {

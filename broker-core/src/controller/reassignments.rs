@@ -45,10 +45,7 @@ pub(super) fn alter(view: &View<'_>, request: &AlterPartitionReassignmentsReques
         partitions.push((*id, error));
     }
     let error = ErrorCode::None;
-    Decision {
-        records,
-        response: AlterPartitionReassignmentsResponse { error, partitions }.into(),
-    }
+    Decision::new(records, AlterPartitionReassignmentsResponse { error, partitions })
 }
 
 /// A target needs registered brokers, but they may be fenced.
@@ -131,10 +128,7 @@ pub(super) fn list(view: &View<'_>, request: &ListPartitionReassignmentsRequest)
         None => view.image.partitions().filter_map(ongoing).collect(),
     };
     let error = ErrorCode::None;
-    Decision {
-        records: Vec::new(),
-        response: ListPartitionReassignmentsResponse { error, partitions }.into(),
-    }
+    Decision::new(Vec::new(), ListPartitionReassignmentsResponse { error, partitions })
 }
 
 fn without(brokers: &[NodeId], others: &[NodeId]) -> Vec<NodeId> {

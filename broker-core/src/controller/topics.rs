@@ -63,10 +63,7 @@ pub(super) fn create_topics(view: &View<'_>, rng: &mut Random, request: &CreateT
         }
         topics.push((topic.name.clone(), ErrorCode::None, Some(id)));
     }
-    Decision {
-        records,
-        response: CreateTopicsResponse { topics }.into(),
-    }
+    Decision::new(records, CreateTopicsResponse { topics })
 }
 
 /// The replicas of each partition of a topic that may be created.
@@ -159,15 +156,11 @@ pub(super) fn delete_topics(view: &View<'_>, request: &DeleteTopicsRequest) -> D
         Ok(_) => ErrorCode::None,
         Err(error) => error,
     };
-    let topics = request.topics.iter().map(|topic| (topic.clone(), error(topic)));
+    let result = |topic: &TopicReference| (topic.clone(), error(topic));
+    let topics = request.topics.iter().map(result).collect();
     let once = named.iter().filter(|(_, times)| **times == 1);
-    Decision {
-        records: once.map(|(id, _)| MetadataRecord::RemoveTopic { id: *id }).collect(),
-        response: DeleteTopicsResponse {
-            topics: topics.collect(),
-        }
-        .into(),
-    }
+    let records = once.map(|(id, _)| MetadataRecord::RemoveTopic { id: *id }).collect();
+    Decision::new(records, DeleteTopicsResponse { topics })
 }
 
 /// Decides about more partitions of a topic; all of them have as many replicas as its first one (KIP-195).
@@ -177,10 +170,7 @@ pub(super) fn create_partitions(view: &View<'_>, rng: &mut Random, request: &Cre
         Ok(records) => (records, ErrorCode::None),
         Err(error) => (Vec::new(), error),
     };
-    Decision {
-        records,
-        response: CreatePartitionsResponse { error }.into(),
-    }
+    Decision::new(records, CreatePartitionsResponse { error })
 }
 
 fn added_partitions(

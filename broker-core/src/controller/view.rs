@@ -1,6 +1,7 @@
 //! The state that the controller bases its decisions on.
 
 use alloc::borrow::Cow;
+use alloc::vec::Vec;
 
 use super::image::{BrokerImage, ClusterImage};
 use super::records::MetadataRecord;
@@ -21,8 +22,15 @@ pub(super) struct View<'a> {
 
 /// What the log gets (all of it or nothing), and what the asker is answered once that is committed.
 pub(super) struct Decision {
-    pub records: alloc::vec::Vec<MetadataRecord>,
+    pub records: Vec<MetadataRecord>,
     pub response: Response,
+}
+
+impl Decision {
+    pub fn new(records: Vec<MetadataRecord>, response: impl Into<Response>) -> Decision {
+        let response = response.into();
+        Decision { records, response }
+    }
 }
 
 impl View<'_> {

@@ -34,7 +34,7 @@ pub use acls::*;
 pub use admin::*;
 pub use api::{ApiKey, EnvelopeRequest, EnvelopeResponse, Request, Response};
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
-pub(crate) use declaration::Route;
+pub(crate) use declaration::{Api, Route};
 pub use error::ErrorCode;
 pub use groups::*;
 pub use inspection::*;
