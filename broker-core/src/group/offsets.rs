@@ -166,11 +166,7 @@ impl Offsets {
         self.by_group.iter().flat_map(|(group, positions)| {
             positions
                 .iter()
-                .map(|(partition, committed)| GroupRecord::OffsetCommit {
-                    group: group.clone(),
-                    partition: *partition,
-                    value: Some(committed.value.clone()),
-                })
+                .map(|(partition, stored)| GroupRecord::offset_commit(group, *partition, Some(stored.value.clone())))
         })
     }
 
@@ -179,11 +175,7 @@ impl Offsets {
         let pending = self.pending.iter();
         let latest = pending.filter(|((group, partition, _), stored)| self.is_latest(group, *partition, stored));
         latest.map(|((group, partition, producer_id), stored)| {
-            let record = GroupRecord::OffsetCommit {
-                group: group.clone(),
-                partition: *partition,
-                value: Some(stored.value.clone()),
-            };
+            let record = GroupRecord::offset_commit(group, *partition, Some(stored.value.clone()));
             (*producer_id, stored.at, record)
         })
     }
@@ -198,11 +190,8 @@ impl Offsets {
             let error = if position.metadata.len() > max_metadata {
                 ErrorCode::OffsetMetadataTooLarge
             } else if let Some(partition) = by_name(topics, *partition) {
-                checked.records.push(GroupRecord::OffsetCommit {
-                    group: request.group.clone(),
-                    partition,
-                    value: Some((position.clone(), now)),
-                });
+                let record = GroupRecord::offset_commit(&request.group, partition, Some((position.clone(), now)));
+                checked.records.push(record);
                 ErrorCode::None
             } else {
                 ErrorCode::UnknownTopicOrPartition

@@ -209,6 +209,44 @@ const NONE: u8 = 0;
 const SOME: u8 = 1;
 
 impl GroupRecord {
+    pub(super) fn offset_commit(
+        group: &GroupId,
+        partition: TopicPartition,
+        value: Option<(OffsetAndMetadata, Timestamp)>,
+    ) -> GroupRecord {
+        let group = group.clone();
+        GroupRecord::OffsetCommit {
+            group,
+            partition,
+            value,
+        }
+    }
+
+    pub(super) fn consumer_group(group: &GroupId, value: Option<StoredConsumerGroup>) -> GroupRecord {
+        let group = group.clone();
+        GroupRecord::ConsumerGroup { group, value }
+    }
+
+    pub(super) fn target_epoch(group: &GroupId, value: Option<GroupEpoch>) -> GroupRecord {
+        let group = group.clone();
+        GroupRecord::TargetAssignmentEpoch { group, value }
+    }
+
+    pub(super) fn wishes(group: &GroupId, member: &MemberId, value: Option<StoredConsumerMember>) -> GroupRecord {
+        let (group, member) = (group.clone(), member.clone());
+        GroupRecord::ConsumerMember { group, member, value }
+    }
+
+    pub(super) fn target(group: &GroupId, member: &MemberId, value: Option<Vec<TopicPartition>>) -> GroupRecord {
+        let (group, member) = (group.clone(), member.clone());
+        GroupRecord::TargetAssignment { group, member, value }
+    }
+
+    pub(super) fn current(group: &GroupId, member: &MemberId, value: Option<StoredCurrentAssignment>) -> GroupRecord {
+        let (group, member) = (group.clone(), member.clone());
+        GroupRecord::CurrentAssignment { group, member, value }
+    }
+
     /// The record that removes a group of the classic protocol.
     pub(super) fn end_of_classic(group: &GroupId) -> GroupRecord {
         let (group, value) = (group.clone(), None);
@@ -217,14 +255,11 @@ impl GroupRecord {
 
     /// The records that remove a member of a group of the consumer protocol.
     pub(super) fn member_tombstones(group: &GroupId, member: &MemberId) -> [GroupRecord; 3] {
-        let names = || (group.clone(), member.clone());
-        let ((group, member), value) = (names(), None);
-        let current = GroupRecord::CurrentAssignment { group, member, value };
-        let ((group, member), value) = (names(), None);
-        let target = GroupRecord::TargetAssignment { group, member, value };
-        let ((group, member), value) = (names(), None);
-        let wishes = GroupRecord::ConsumerMember { group, member, value };
-        [current, target, wishes]
+        [
+            GroupRecord::current(group, member, None),
+            GroupRecord::target(group, member, None),
+            GroupRecord::wishes(group, member, None),
+        ]
     }
 
     pub(super) fn of_share_group(group: &GroupId, records: Vec<ShareGroupRecord>) -> impl Iterator<Item = GroupRecord> {

@@ -36,8 +36,8 @@ pub(super) struct Turn<'a, 'c> {
 }
 
 impl Turn<'_, '_> {
-    pub(super) fn reply(&mut self, to: ReplyTo, response: Response) {
-        self.decision.replies.push((to, response));
+    pub(super) fn reply(&mut self, to: ReplyTo, response: impl Into<Response>) {
+        self.decision.replies.push((to, response.into()));
     }
 
     pub(super) fn record(&mut self, record: GroupRecord) {

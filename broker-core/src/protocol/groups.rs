@@ -232,6 +232,12 @@ pub struct SyncGroupResponse {
 }
 
 impl SyncGroupResponse {
+    /// Hands a member its assignment.
+    pub(crate) fn assigned(assignment: Bytes) -> SyncGroupResponse {
+        let error = ErrorCode::None;
+        SyncGroupResponse { error, assignment }
+    }
+
     /// A refusal.
     #[must_use]
     pub fn error(error: ErrorCode) -> SyncGroupResponse {

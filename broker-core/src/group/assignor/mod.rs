@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{AssignorName, GroupInstanceId, MemberId, PartitionIndex, TopicId, TopicPartition};
+use crate::types::{AssignorName, GroupInstanceId, MemberId, TopicId, TopicPartition};
 
 mod heterogeneous;
 mod homogeneous;
@@ -63,10 +63,7 @@ fn nothing(members: &Members) -> Target {
 }
 
 fn partitions(topic: TopicId, count: u32) -> impl Iterator<Item = TopicPartition> {
-    (0..count).map(move |index| TopicPartition {
-        topic,
-        partition: PartitionIndex(index as i32),
-    })
+    (0..count).map(move |index| TopicPartition::new(topic, index as i32))
 }
 
 /// Whether the partition exists.

@@ -26,7 +26,7 @@ impl ClassicGroup {
             None
         };
         if let Some(error) = refusal {
-            return turn.reply(to, JoinGroupResponse::error(error, request.member).into());
+            return turn.reply(to, JoinGroupResponse::error(error, request.member));
         }
         match (request.member.clone(), &request.instance) {
             (Some(member), _) => self.join_by_id(turn, to, member, request),
@@ -41,10 +41,7 @@ impl ClassicGroup {
                 let id = new_id(turn, None);
                 self.pending.insert(id.clone());
                 turn.start(Timer::Pending(id.clone()), request.session_timeout);
-                turn.reply(
-                    to,
-                    JoinGroupResponse::error(ErrorCode::MemberIdRequired, Some(id)).into(),
-                );
+                turn.reply(to, JoinGroupResponse::error(ErrorCode::MemberIdRequired, Some(id)));
             }
         }
     }
@@ -105,7 +102,7 @@ impl ClassicGroup {
             return self.add(turn, to, id, request);
         }
         if let Err(error) = self.check_member(&id, request.instance.as_ref()) {
-            return turn.reply(to, JoinGroupResponse::error(error, Some(id)).into());
+            return turn.reply(to, JoinGroupResponse::error(error, Some(id)));
         }
         let leads = self.leader.as_ref() == Some(&id);
         let unchanged = self.members[&id].protocols == request.protocols;
@@ -169,11 +166,11 @@ impl ClassicGroup {
         if let Some(former) = joining {
             turn.reply(
                 former,
-                JoinGroupResponse::error(ErrorCode::FencedInstanceId, Some(old.clone())).into(),
+                JoinGroupResponse::error(ErrorCode::FencedInstanceId, Some(old.clone())),
             );
         }
         if let Some(former) = syncing {
-            turn.reply(former, SyncGroupResponse::error(ErrorCode::FencedInstanceId).into());
+            turn.reply(former, SyncGroupResponse::error(ErrorCode::FencedInstanceId));
         }
         member.session_timeout = request.session_timeout;
         member.rebalance_timeout = request.rebalance_timeout;
@@ -215,7 +212,7 @@ impl ClassicGroup {
                 .collect(),
             skip_assignment: leads,
         };
-        turn.reply(to, Response::JoinGroup(response));
+        turn.reply(to, response);
         let member = &self.members[old];
         turn.trace_when_written(self.assignment_fact(turn, &new, member, &member.assignment));
         if turn.quirks.static_member_id_in_memory {
@@ -245,7 +242,7 @@ impl ClassicGroup {
                 member.assignment = Bytes::new();
             }
             if let Some(to) = member.syncing.take() {
-                turn.reply(to, SyncGroupResponse::error(ErrorCode::RebalanceInProgress).into());
+                turn.reply(to, SyncGroupResponse::error(ErrorCode::RebalanceInProgress));
                 // Its session may have ended while nothing was expected of it.
                 turn.start(Timer::Session(id.clone()), member.session_timeout);
             }
@@ -369,7 +366,7 @@ impl ClassicGroup {
             members: self.described().filter(|_| assigns).collect(),
             skip_assignment: false,
         };
-        turn.reply(to, Response::JoinGroup(response));
+        turn.reply(to, response);
     }
 
     /// All members, as the leader is to see them.

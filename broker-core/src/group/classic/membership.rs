@@ -7,32 +7,23 @@ impl ClassicGroup {
     pub(super) fn sync(&mut self, turn: &mut Turn<'_, '_>, to: ReplyTo, request: SyncGroupRequest) {
         let checked = self.check_member(&request.member, request.instance.as_ref());
         if let Err(error) = checked.and_then(|()| self.check_generation(request.generation)) {
-            return turn.reply(to, SyncGroupResponse::error(error).into());
+            return turn.reply(to, SyncGroupResponse::error(error));
         }
         if let Some((kind, name)) = request.protocol.as_deref()
             && (self.protocol_type.as_ref() != Some(kind)
                 || self.protocol.as_ref().is_some_and(|chosen| chosen != name))
         {
-            return turn.reply(
-                to,
-                SyncGroupResponse::error(ErrorCode::InconsistentGroupProtocol).into(),
-            );
+            return turn.reply(to, SyncGroupResponse::error(ErrorCode::InconsistentGroupProtocol));
         }
         if self.state == GroupState::PreparingRebalance {
-            return turn.reply(to, SyncGroupResponse::error(ErrorCode::RebalanceInProgress).into());
+            return turn.reply(to, SyncGroupResponse::error(ErrorCode::RebalanceInProgress));
         }
         let member = self.members.get_mut(&request.member).expect("the member was checked");
         member.to_sync = false;
         if self.state == GroupState::Stable {
             let assignment = member.assignment.clone();
             turn.start(Timer::Session(request.member), member.session_timeout);
-            turn.reply(
-                to,
-                Response::SyncGroup(SyncGroupResponse {
-                    error: ErrorCode::None,
-                    assignment,
-                }),
-            );
+            turn.reply(to, SyncGroupResponse::assigned(assignment));
         } else {
             member.syncing = Some(to);
             if self.leader.as_ref() == Some(&request.member) {
@@ -56,14 +47,7 @@ impl ClassicGroup {
             let member = self.members.get_mut(&entry.member).expect("the record lists members");
             if let Some(to) = member.syncing.take() {
                 turn.start(Timer::Session(entry.member.clone()), member.session_timeout);
-                let assignment = assignment.clone();
-                turn.reply(
-                    to,
-                    Response::SyncGroup(SyncGroupResponse {
-                        error: ErrorCode::None,
-                        assignment,
-                    }),
-                );
+                turn.reply(to, SyncGroupResponse::assigned(assignment.clone()));
             }
             entry.assignment = assignment.to_vec();
         }
@@ -158,10 +142,10 @@ impl ClassicGroup {
         let member = self.members.remove(id).expect("who is removed is a member");
         turn.stop(Timer::Session(id.clone()));
         if let Some(to) = member.joining {
-            turn.reply(to, JoinGroupResponse::error(ErrorCode::UnknownMemberId, None).into());
+            turn.reply(to, JoinGroupResponse::error(ErrorCode::UnknownMemberId, None));
         }
         if let Some(to) = member.syncing {
-            turn.reply(to, SyncGroupResponse::error(ErrorCode::UnknownMemberId).into());
+            turn.reply(to, SyncGroupResponse::error(ErrorCode::UnknownMemberId));
         }
         if self.leader.as_ref() == Some(id) {
             self.leader = self.members.keys().next().cloned();

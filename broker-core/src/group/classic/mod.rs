@@ -180,11 +180,11 @@ impl ClassicGroup {
             Request::SyncGroup(request) => self.sync(turn, to, request),
             Request::Heartbeat(request) => {
                 let error = self.heartbeat(turn, &request);
-                turn.reply(to, Response::Heartbeat(HeartbeatResponse { error }));
+                turn.reply(to, HeartbeatResponse { error });
             }
             Request::LeaveGroup(request) => {
                 let error = self.leave(turn, &request);
-                turn.reply(to, Response::LeaveGroup(LeaveGroupResponse { error }));
+                turn.reply(to, LeaveGroupResponse { error });
             }
             _ => {}
         }
@@ -222,18 +222,12 @@ impl ClassicGroup {
     pub(super) fn abandon(&mut self, error: ErrorCode) -> Vec<(ReplyTo, Response)> {
         let mut replies = Vec::new();
         for (id, member) in self.members.iter_mut() {
-            replies.extend(
-                member
-                    .joining
-                    .take()
-                    .map(|to| (to, JoinGroupResponse::error(error, Some(id.clone())).into())),
-            );
-            replies.extend(
-                member
-                    .syncing
-                    .take()
-                    .map(|to| (to, SyncGroupResponse::error(error).into())),
-            );
+            if let Some(to) = member.joining.take() {
+                replies.push((to, JoinGroupResponse::error(error, Some(id.clone())).into()));
+            }
+            if let Some(to) = member.syncing.take() {
+                replies.push((to, SyncGroupResponse::error(error).into()));
+            }
         }
         replies
     }

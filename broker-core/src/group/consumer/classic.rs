@@ -28,10 +28,7 @@ impl ConsumerGroup {
                 Err(error) => JoinGroupResponse::error(error, None).into(),
             },
             Request::SyncGroup(request) => match self.sync(turn, request) {
-                Ok(assignment) => {
-                    let error = ErrorCode::None;
-                    Response::SyncGroup(SyncGroupResponse { error, assignment })
-                }
+                Ok(assignment) => SyncGroupResponse::assigned(assignment).into(),
                 Err(error) => SyncGroupResponse::error(error).into(),
             },
             Request::Heartbeat(request) => {
@@ -69,11 +66,8 @@ impl ConsumerGroup {
             (Some(id), _) => id.clone(),
             (None, Some(instance)) => new_id(turn, Some(instance)),
             (None, None) => {
-                return Ok(JoinGroupResponse {
-                    error: ErrorCode::MemberIdRequired,
-                    member: Some(new_id(turn, None)),
-                    ..welcome(GroupEpoch::NONE)
-                });
+                let id = new_id(turn, None);
+                return Ok(JoinGroupResponse::error(ErrorCode::MemberIdRequired, Some(id)));
             }
         };
         let (protocol, subscription) = &request.protocols[0];
@@ -113,10 +107,11 @@ impl ConsumerGroup {
         turn.stop(Timer::MemberJoin(id.clone()));
         turn.start(Timer::Session(id.clone()), request.session_timeout);
         turn.start(Timer::MemberSync(id.clone()), request.rebalance_timeout);
+        // A member that has joined leads nobody.
         Ok(JoinGroupResponse {
+            generation,
             protocol: Some(protocol.clone()),
-            member: Some(id),
-            ..welcome(generation)
+            ..JoinGroupResponse::error(ErrorCode::None, Some(id))
         })
     }
 
@@ -240,32 +235,15 @@ impl ConsumerGroup {
     }
 }
 
-/// What a member is answered that has joined: it leads nobody.
-fn welcome(generation: GroupEpoch) -> JoinGroupResponse {
-    JoinGroupResponse {
-        error: ErrorCode::None,
-        generation,
-        protocol: None,
-        leader: None,
-        member: None,
-        members: Vec::new(),
-        skip_assignment: false,
-    }
-}
-
 /// The partitions that a subscription says its member owns, of topics that exist.
 fn owned_by(subscription: &Subscription, topics: &dyn Topics) -> Vec<TopicPartition> {
-    let of_topic = |(name, indexes): &(TopicName, Vec<PartitionIndex>)| {
-        let topic = topics.topic(name).map(|(topic, _)| topic);
-        let named = |topic: TopicId| {
-            let partitions = indexes
-                .iter()
-                .map(move |&partition| TopicPartition { topic, partition });
-            partitions.collect::<Vec<_>>()
-        };
-        topic.map(named).unwrap_or_default()
-    };
-    subscription.owned.iter().flat_map(of_topic).collect()
+    let mut owned = Vec::new();
+    for (name, indexes) in &subscription.owned {
+        if let Some((topic, _)) = topics.topic(name) {
+            owned.extend(indexes.iter().map(|&partition| TopicPartition { topic, partition }));
+        }
+    }
+    owned
 }
 
 /// An assignment as members of the classic protocol read it, in the version of the member's subscription.

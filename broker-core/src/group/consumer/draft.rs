@@ -53,30 +53,15 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
     }
 
     pub(super) fn set_wishes(&mut self, member: &MemberId, wishes: StoredConsumerMember) {
-        let group = self.turn.group.clone();
-        self.record(GroupRecord::ConsumerMember {
-            group,
-            member: member.clone(),
-            value: Some(wishes),
-        });
+        self.record(GroupRecord::wishes(&self.turn.group, member, Some(wishes)));
     }
 
     pub(super) fn set_current(&mut self, member: &MemberId, current: StoredCurrentAssignment) {
-        let group = self.turn.group.clone();
-        self.record(GroupRecord::CurrentAssignment {
-            group,
-            member: member.clone(),
-            value: Some(current),
-        });
+        self.record(GroupRecord::current(&self.turn.group, member, Some(current)));
     }
 
     fn set_target(&mut self, member: &MemberId, target: Vec<TopicPartition>) {
-        let group = self.turn.group.clone();
-        self.record(GroupRecord::TargetAssignment {
-            group,
-            member: member.clone(),
-            value: Some(target),
-        });
+        self.record(GroupRecord::target(&self.turn.group, member, Some(target)));
     }
 
     /// The next group epoch, with the topics as they are now.
@@ -84,10 +69,7 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         let epoch = self.group.epoch.next();
         let topics = self.group.subscribed_topics(self.turn.topics);
         let value = Some(StoredConsumerGroup { epoch, topics });
-        self.record(GroupRecord::ConsumerGroup {
-            group: self.turn.group.clone(),
-            value,
-        });
+        self.record(GroupRecord::consumer_group(&self.turn.group, value));
     }
 
     /// The member is none any more, and its partitions are free.
@@ -131,20 +113,9 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         self.remove(old, RemovalCause::Replaced);
         self.set_wishes(new, wishes);
         self.set_target(new, target);
-        let (epoch, previous_epoch) = (GroupEpoch::ZERO, GroupEpoch::ZERO);
         // What it had still to release it has released: it comes with nothing.
-        let (state, revoking) = (MemberState::Stable, Vec::new());
         let assigned = current.assigned;
-        self.set_current(
-            new,
-            StoredCurrentAssignment {
-                epoch,
-                previous_epoch,
-                state,
-                assigned,
-                revoking,
-            },
-        );
+        self.set_current(new, StoredCurrentAssignment { assigned, ..NEWCOMER });
     }
 
     /// Computes the target assignment for the group epoch, if it is not there yet and the last one is old enough.
@@ -183,8 +154,7 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
     }
 
     fn set_target_epoch(&mut self) {
-        let (group, value) = (self.turn.group.clone(), Some(self.group.epoch));
-        self.record(GroupRecord::TargetAssignmentEpoch { group, value });
+        self.record(GroupRecord::target_epoch(&self.turn.group, Some(self.group.epoch)));
     }
 
     /// Lets the member go a step towards its target, if it can.

@@ -4,7 +4,7 @@ use super::*;
 use crate::config::millis;
 use crate::group::assignor;
 use crate::machine::ReplyTo;
-use crate::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Response};
+use crate::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 impl ConsumerGroup {
     /// Takes a heartbeat of a group that is there, or that this heartbeat may create.
@@ -26,7 +26,7 @@ impl ConsumerGroup {
             }
             refused(turn.config, request, error)
         });
-        turn.reply(to, Response::ConsumerGroupHeartbeat(response));
+        turn.reply(to, response);
     }
 
     fn answer(

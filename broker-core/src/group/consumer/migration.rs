@@ -40,57 +40,36 @@ impl ConsumerGroup {
             };
             members.push((member, wishes, current));
         }
-        let group = || id.clone();
         let mut records = Vec::new();
         // Stated before what the members have, since from now on that is the coordinator's word.
         let mut facts = Vec::from([Event::GroupChanged(trace::GroupChanged {
-            group: group(),
+            group: id.clone(),
             state: GroupState::Assigning,
             epoch,
             members: members.len() as u32,
         })]);
         for (member, wishes, _) in &members {
-            let (member, value) = (member.clone(), Some(wishes.clone()));
-            records.push(GroupRecord::ConsumerMember {
-                group: group(),
-                member,
-                value,
-            });
+            records.push(GroupRecord::wishes(id, member, Some(wishes.clone())));
         }
         let mut upgraded = ConsumerGroup::new(epoch);
         records.iter().for_each(|record| upgraded.replay(record));
         let (replayed, topics) = (records.len(), upgraded.subscribed_topics(topics));
-        records.push(GroupRecord::ConsumerGroup {
-            group: group(),
-            value: Some(StoredConsumerGroup { epoch, topics }),
-        });
+        let stored = StoredConsumerGroup { epoch, topics };
+        records.push(GroupRecord::consumer_group(id, Some(stored)));
         for (member, _, current) in &members {
-            let (member, value) = (member.clone(), Some(current.assigned.clone()));
-            records.push(GroupRecord::TargetAssignment {
-                group: group(),
-                member,
-                value,
-            });
+            records.push(GroupRecord::target(id, member, Some(current.assigned.clone())));
         }
-        records.push(GroupRecord::TargetAssignmentEpoch {
-            group: group(),
-            value: Some(epoch),
-        });
+        records.push(GroupRecord::target_epoch(id, Some(epoch)));
         for (member, wishes, current) in members {
             facts.push(Event::MemberChanged(trace::MemberChanged {
-                group: group(),
+                group: id.clone(),
                 member: member.clone(),
                 instance: wishes.instance,
                 epoch,
                 assigned: current.assigned.clone(),
                 revoking: Vec::new(),
             }));
-            let value = Some(current);
-            records.push(GroupRecord::CurrentAssignment {
-                group: group(),
-                member,
-                value,
-            });
+            records.push(GroupRecord::current(id, &member, Some(current)));
         }
         let rest = records.iter().skip(replayed);
         rest.for_each(|record| upgraded.replay(record));

@@ -178,46 +178,29 @@ impl ConsumerGroup {
     pub(super) fn to_records(&self, id: &GroupId) -> Vec<GroupRecord> {
         let mut records = Vec::new();
         if self.is_epoch_stored {
-            records.push(GroupRecord::ConsumerGroup {
-                group: id.clone(),
-                value: Some(StoredConsumerGroup {
-                    epoch: self.epoch,
-                    topics: self.topics.clone(),
-                }),
-            });
+            let stored = StoredConsumerGroup {
+                epoch: self.epoch,
+                topics: self.topics.clone(),
+            };
+            records.push(GroupRecord::consumer_group(id, Some(stored)));
         }
         if self.is_target_epoch_stored {
-            records.push(GroupRecord::TargetAssignmentEpoch {
-                group: id.clone(),
-                value: Some(self.target_epoch),
-            });
+            records.push(GroupRecord::target_epoch(id, Some(self.target_epoch)));
         }
         for (name, member) in &self.members {
-            records.push(GroupRecord::ConsumerMember {
+            records.push(GroupRecord::wishes(id, name, Some(member.wishes.clone())));
+            records.push(GroupRecord::current(id, name, Some(member.current.clone())));
+        }
+        for (name, target) in &self.targets {
+            records.push(GroupRecord::target(id, name, Some(target.clone())));
+        }
+        for (pattern, resolved) in &self.patterns {
+            records.push(GroupRecord::ResolvedPattern {
                 group: id.clone(),
-                member: name.clone(),
-                value: Some(member.wishes.clone()),
-            });
-            records.push(GroupRecord::CurrentAssignment {
-                group: id.clone(),
-                member: name.clone(),
-                value: Some(member.current.clone()),
+                pattern: pattern.clone(),
+                value: Some(resolved.clone()),
             });
         }
-        records.extend(self.targets.iter().map(|(name, target)| GroupRecord::TargetAssignment {
-            group: id.clone(),
-            member: name.clone(),
-            value: Some(target.clone()),
-        }));
-        records.extend(
-            self.patterns
-                .iter()
-                .map(|(pattern, resolved)| GroupRecord::ResolvedPattern {
-                    group: id.clone(),
-                    pattern: pattern.clone(),
-                    value: Some(resolved.clone()),
-                }),
-        );
         records
     }
 
@@ -288,14 +271,8 @@ impl ConsumerGroup {
     /// The records that make the empty group be gone.
     pub(super) fn tombstones(&self, group: &GroupId) -> [GroupRecord; 2] {
         [
-            GroupRecord::TargetAssignmentEpoch {
-                group: group.clone(),
-                value: None,
-            },
-            GroupRecord::ConsumerGroup {
-                group: group.clone(),
-                value: None,
-            },
+            GroupRecord::target_epoch(group, None),
+            GroupRecord::consumer_group(group, None),
         ]
     }
 

@@ -111,11 +111,8 @@ impl Shard {
 }
 
 fn delete_offset(decision: &mut Decision, group: &GroupId, partition: TopicPartition) {
-    decision.records.push(GroupRecord::OffsetCommit {
-        group: group.clone(),
-        partition,
-        value: None,
-    });
+    let tombstone = GroupRecord::offset_commit(group, partition, None);
+    decision.records.push(tombstone);
     decision.facts.push(Event::OffsetDeleted(trace::OffsetDeleted {
         group: group.clone(),
         partition,

@@ -78,13 +78,7 @@ pub(super) fn failed(response: Response, error: ErrorCode) -> Response {
             fail_known(&mut body.partitions, error);
             body.into()
         }
-        Response::OffsetFetch(_) => OffsetFetchResponse {
-            error,
-            partitions: Vec::new(),
-            unstable: Vec::new(),
-            denied: Vec::new(),
-        }
-        .into(),
+        Response::OffsetFetch(_) => OffsetFetchResponse::of(error, Vec::new()).into(),
         Response::DeleteGroups(_) => DeleteGroupsResponse { error }.into(),
         Response::OffsetDelete(_) => OffsetDeleteResponse {
             error,

@@ -55,11 +55,7 @@ impl Shard {
                     continue;
                 };
                 let offset = committed.0.offset;
-                let record = GroupRecord::OffsetCommit {
-                    group: group.clone(),
-                    partition: new,
-                    value: Some(committed),
-                };
+                let record = GroupRecord::offset_commit(&group, new, Some(committed));
                 let Ok(at) = self.append(ctx, host, &[record, tombstone(&group, old)]) else {
                     continue;
                 };
@@ -99,11 +95,7 @@ impl Shard {
 }
 
 fn tombstone(group: &GroupId, partition: TopicPartition) -> GroupRecord {
-    GroupRecord::OffsetCommit {
-        group: group.clone(),
-        partition,
-        value: None,
-    }
+    GroupRecord::offset_commit(group, partition, None)
 }
 
 fn deleted(group: GroupId, partition: TopicPartition) -> Event {

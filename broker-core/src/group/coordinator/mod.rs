@@ -88,12 +88,10 @@ impl GroupCoordinator {
         request: Request,
     ) {
         let Some(group) = answers::group_of(&request) else {
-            return ctx
-                .out
-                .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
+            return ctx.out.refuse(reply_to, &request, ErrorCode::InvalidRequest);
         };
         if let Err(error) = self.check(group, &request) {
-            return ctx.out.respond(reply_to, request.error_response(error));
+            return ctx.out.refuse(reply_to, &request, error);
         }
         if let Request::DescribeShareGroupOffsets(body) = &request
             && let Some(partitions) = &body.partitions
@@ -106,9 +104,7 @@ impl GroupCoordinator {
         self.runtime
             .with_shard(replicas, topics, partition, |shard, host| match shard {
                 Some(shard) => shard.on_request(ctx, host, reply_to, client, request),
-                None => ctx
-                    .out
-                    .respond(reply_to, request.error_response(ErrorCode::NotCoordinator)),
+                None => ctx.out.refuse(reply_to, &request, ErrorCode::NotCoordinator),
             });
     }
 

@@ -59,7 +59,7 @@ impl Shard {
             _ => return false,
         };
         if let Err(error) = outcome {
-            ctx.out.respond(reply_to, request.error_response(error));
+            ctx.out.refuse(reply_to, request, error);
         }
         true
     }
