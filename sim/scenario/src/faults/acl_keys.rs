@@ -4,7 +4,7 @@ use broker_core::types::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permiss
 
 use crate::toml_file::keys::{Rule, Type};
 use crate::toml_file::reader::Value;
-use crate::toml_file::section::{Field, section, value};
+use crate::toml_file::section::{Field, flag, section};
 use crate::toml_file::writer::{list, text};
 
 section! {
@@ -35,14 +35,10 @@ section! {
         key("group", String, Words("none"), "the group, or `*` for all");
     transactional_id: Option<String>,
         key("transactional_id", String, Words("none"), "the transactional id, or `*` for all");
-    cluster: bool => value(bool::read, write_if_set),
+    cluster: bool => flag(),
         key("cluster", Boolean, Value("false"), "whether the resource is the cluster");
-    prefixed: bool => value(bool::read, write_if_set),
+    prefixed: bool => flag(),
         key("prefixed", Boolean, Value("false"), "whether it covers every resource whose name begins with the given one");
-}
-
-fn write_if_set(is_set: &bool) -> Option<String> {
-    is_set.then(|| true.to_string())
 }
 
 impl Field for Vec<Operation> {

@@ -56,9 +56,7 @@ impl FaultKind for AddBrokers {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match (0..self.0).filter(|_| world.add_broker()).count() {
-            0 => Applied::Nothing,
-            _ => Applied::AtOnce,
-        }
+        let added = (0..self.0).filter(|_| world.add_broker()).count();
+        Applied::at_once_if(added > 0)
     }
 }

@@ -13,7 +13,7 @@ use super::{
     below,
 };
 use crate::toml_file::kafka_keys::Kind;
-use crate::toml_file::keys::{Default::*, Rule, Section, Settings, Type, key};
+use crate::toml_file::keys::{Default::*, Rule, Section, Settings, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{inline, settings, text, texts};
 
@@ -51,10 +51,9 @@ const SECTION: Section = Section {
     ],
     keys: &[
         key("topic", Type::String, Words("none: it changes brokers"), "which topic"),
-        key(
+        optional(
             "config",
             Type::Settings(&TOPIC_SETTINGS),
-            Words("none"),
             "the topic's settings to change",
         ),
         key(
@@ -63,16 +62,14 @@ const SECTION: Section = Section {
             Words("the cluster default, for all brokers"),
             "which broker",
         ),
-        key(
+        optional(
             "broker_config",
             Type::Settings(&BROKER_SETTINGS),
-            Words("none"),
             "the brokers' settings to change: those that are defaults of topics",
         ),
-        key(
+        optional(
             "delete",
             Type::List(&Type::String),
-            Words("none"),
             "the brokers' settings whose earlier change is undone",
         ),
     ],
@@ -80,15 +77,9 @@ const SECTION: Section = Section {
 
 const BROKER_KEYS: [&str; 3] = ["broker", "broker_config", "delete"];
 
-const TOPIC_SETTINGS: Settings = Settings {
-    kind: Kind::Topic,
-    derived: &[],
-};
+const TOPIC_SETTINGS: Settings = Settings::of(Kind::Topic);
 
-const BROKER_SETTINGS: Settings = Settings {
-    kind: Kind::Broker,
-    derived: &[],
-};
+const BROKER_SETTINGS: Settings = Settings::of(Kind::Broker);
 
 const STAY: (&str, &str) = (
     "settings stay",
@@ -198,10 +189,7 @@ impl FaultKind for AlterConfig {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match world.alter_config(&self.topic, changes(&self.config)) {
-            true => Applied::AtOnce,
-            false => Applied::Nothing,
-        }
+        Applied::at_once_if(world.alter_config(&self.topic, changes(&self.config)))
     }
 }
 
@@ -304,10 +292,7 @@ impl FaultKind for AlterBrokerConfig {
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let mut changes = changes(&self.config);
         changes.extend(self.deleted.iter().map(|key| (key.clone(), ConfigChange::Delete)));
-        match world.alter_broker_config(self.broker.map(NodeId), changes) {
-            true => Applied::AtOnce,
-            false => Applied::Nothing,
-        }
+        Applied::at_once_if(world.alter_broker_config(self.broker.map(NodeId), changes))
     }
 }
 
@@ -335,11 +320,10 @@ fn read(value: &Value<'_>) -> Option<Fault> {
 
 fn read_for_brokers(table: &Table<'_>) -> Option<Fault> {
     if !table.given(&["topic", "config"]).is_empty() {
-        table.problem(
+        return table.reject(
             "this changes both a topic and brokers",
             "write `topic` with `config`, or `broker_config` and `delete` with an optional `broker`",
         );
-        return None;
     }
     let deleted: Vec<String> = table.get("delete").and_then(|value| value.texts()).unwrap_or_default();
     let config = match table.get("broker_config") {

@@ -2,7 +2,7 @@
 
 use broker_core::protocol::ApiKey;
 
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 use crate::toml_file::reader::Value;
 
 /// Every API that a message can belong to.
@@ -19,10 +19,8 @@ pub(crate) fn read(value: &Value<'_>) -> Option<ApiKey> {
     let found = named(name);
     if found.is_none() {
         let names: Vec<String> = APIS.iter().map(|api| format!("{api:?}")).collect();
-        let hint = match nearest(name, names.iter().map(String::as_str)) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => format!("known APIs: {}", names.join(", ")),
-        };
+        let otherwise = format!("known APIs: {}", names.join(", "));
+        let hint = did_you_mean(name, names.iter().map(String::as_str), &otherwise);
         value.problem(format!("unknown API `{name}`"), hint);
     }
     found

@@ -58,9 +58,6 @@ impl FaultKind for BitRot {
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let nodes = world.resolve(&self.0);
         let damaged = nodes.into_iter().filter(|node| world.damage_disk(*node)).count();
-        match damaged {
-            0 => Applied::Nothing,
-            _ => Applied::AtOnce,
-        }
+        Applied::at_once_if(damaged > 0)
     }
 }

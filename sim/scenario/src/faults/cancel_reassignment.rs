@@ -63,10 +63,7 @@ impl FaultKind for CancelReassignment {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match world.cancel_reassignments(self.topic.as_deref()) {
-            true => Applied::AtOnce,
-            false => Applied::Nothing,
-        }
+        Applied::at_once_if(world.cancel_reassignments(self.topic.as_deref()))
     }
 }
 
@@ -74,10 +71,7 @@ fn read(value: &Value<'_>) -> Option<Fault> {
     let topic = match value.is_text() {
         true => Some(value.text()?.to_owned()),
         false if value.boolean()? => None,
-        false => {
-            value.problem("`false` cancels nothing", "name a topic, or write `true` for all moves");
-            return None;
-        }
+        false => return value.reject("`false` cancels nothing", "name a topic, or write `true` for all moves"),
     };
     Some(CancelReassignment { topic }.into())
 }

@@ -150,11 +150,10 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
     let target = table.required("target").and_then(|value| target::read(&value));
     let given = ["jump", "drift", "monotonic_drift"].map(|name| table.get(name));
     if given.iter().all(Option::is_none) && !table.has_unknown_key {
-        table.problem(
+        return table.reject(
             "the fault does not say what is wrong with the clocks",
             "add `jump = \"-90s\"`, `drift = 500` or `monotonic_drift = 500`, in parts per million",
         );
-        return None;
     }
     let [jump, wall, monotonic] = given;
     let jump = jump.map_or(Some(0), |value| value.signed_duration());

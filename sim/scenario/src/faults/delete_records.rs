@@ -79,9 +79,6 @@ impl FaultKind for DeleteRecords {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match world.delete_records(&self.topic, self.before) {
-            true => Applied::AtOnce,
-            false => Applied::Nothing,
-        }
+        Applied::at_once_if(world.delete_records(&self.topic, self.before))
     }
 }

@@ -4,23 +4,23 @@ use core::fmt;
 use core::time::Duration;
 
 use super::lasting::filtering;
-use super::surroundings::{Wrong, did_you_mean};
+use super::surroundings::Wrong;
 use super::target::EXTERNAL;
 use super::{
     Applied, Ends, Entry, Fate, Fault, FaultKind, Filter, Messages, Node, Objection, Passing, PassingBytes, Primitives,
     Surroundings, Target, entry_for,
 };
-use crate::toml_file::keys::{Default, Key, Type, key};
+use crate::nearest::did_you_mean;
+use crate::toml_file::keys::{Key, Type, optional};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::quoted;
 
 /// The label that matches every exchange.
 pub(super) const ANY: &str = "*";
 
-pub(super) const EXCHANGE: Key = key(
+pub(super) const EXCHANGE: Key = optional(
     "exchange",
     Type::String,
-    Default::Words("none"),
     "instead of `api`, between two programs in virtual time: a label such as `COMMIT` or `POST /charges`, or `*` for any",
 );
 
@@ -87,13 +87,10 @@ pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages, bool) ->
             Some(fault.into())
         }
         _ if table.has_unknown_key => None,
-        _ => {
-            value.problem(
-                format!("`{}` needs exactly one of `api` and `exchange`", value.name()),
-                "write `api = \"Produce\"` for Kafka's messages, or `exchange = \"*\"` for those between two programs",
-            );
-            None
-        }
+        _ => value.reject(
+            format!("`{}` needs exactly one of `api` and `exchange`", value.name()),
+            "write `api = \"Produce\"` for Kafka's messages, or `exchange = \"*\"` for those between two programs",
+        ),
     }
 }
 

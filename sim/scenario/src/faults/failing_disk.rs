@@ -6,7 +6,7 @@ use super::{Applied, Primitives, Target, lasting};
 
 /// The target, unless it is a program, which may carry on.
 pub(super) fn halts(target: &Target) -> Option<&Target> {
-    (!matches!(target, Target::Client(_))).then_some(target)
+    (!target.is_client()).then_some(target)
 }
 
 /// Makes disks fail until the fault ends. A process that halts of it starts then.

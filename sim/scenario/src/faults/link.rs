@@ -195,11 +195,10 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
     let delay = table.get("delay");
     let stall = table.get("stall");
     if let Some(stall) = stall.as_ref().filter(|_| drop.is_some() || delay.is_some()) {
-        stall.problem(
+        return stall.reject(
             "what stalls is neither lost nor late: `stall` excludes `drop` and `delay`",
             "write a `[[faults]]` for each",
         );
-        return None;
     }
     let drop = drop.map_or(Some(0.0), |value| value.number());
     let delay = delay.map_or(Some(Duration::ZERO), |value| value.duration());

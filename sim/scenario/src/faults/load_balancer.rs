@@ -76,11 +76,7 @@ impl FaultKind for LoadBalancer {
     }
 
     fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
-        let servers = self
-            .clients
-            .each()
-            .iter()
-            .filter(|target| !matches!(target, Target::Client(_)));
+        let servers = self.clients.each().iter().filter(|target| !target.is_client());
         let hint = "name clients: `client app/1`, or `[\"client app/1\", \"client external\"]`";
         let objection = |server| Objection::new("load_balancer.clients", format!("`{server}` is not a client"), hint);
         servers.map(objection).collect()

@@ -3,7 +3,7 @@
 use broker_core::protocol::ApiKey;
 
 use super::{Ends, Fate, Filter, Node, Passing, Primitives};
-use crate::toml_file::keys::{Default::*, Key, Type, key};
+use crate::toml_file::keys::{Key, Type, optional};
 
 /// Which messages.
 #[derive(Clone, PartialEq, Debug)]
@@ -17,10 +17,9 @@ pub struct Messages {
 }
 
 /// The key of the API.
-pub(super) const API: Key = key(
+pub(super) const API: Key = optional(
     "api",
     Type::Api,
-    Words("none"),
     "the API by Kafka's name: `Fetch`, `Produce`, `AlterPartition`, `Heartbeat`, …",
 );
 

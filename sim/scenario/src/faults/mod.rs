@@ -265,6 +265,13 @@ pub enum Applied {
     Lasting(Box<dyn Lasting>),
 }
 
+impl Applied {
+    /// The outcome of a fault that leaves nothing to undo.
+    fn at_once_if(had_effect: bool) -> Applied {
+        if had_effect { Applied::AtOnce } else { Applied::Nothing }
+    }
+}
+
 /// A fault that lasts.
 pub trait Lasting {
     /// Whether it changes anything now: to cut the links of a dead node changes nothing.

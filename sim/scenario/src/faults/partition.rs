@@ -135,28 +135,25 @@ impl FaultKind for Partition {
 fn read(value: &Value<'_>) -> Option<Vec<Vec<Target>>> {
     let groups = value.list()?;
     if groups.is_empty() {
-        value.problem(
+        return value.reject(
             "a partition has at least one group",
             "write `[[\"broker 1\"], [\"broker 2\", \"broker 3\"]]`, or `[[\"broker 1\"]]` to isolate it",
         );
-        return None;
     }
     let group = |value: &Value<'_>| {
         if !value.is_list() {
             let hint = "put each group into brackets: `[[\"broker 1\"], [\"broker 2\", \"broker 3\"]]`";
-            value.problem(
+            return value.reject(
                 "a partition is a list of groups, and each group a list of targets",
                 hint,
             );
-            return None;
         }
         let members = value.list()?;
         if members.is_empty() {
-            value.problem(
+            return value.reject(
                 "a group of a partition has at least one member",
                 "remove the empty group",
             );
-            return None;
         }
         members.iter().map(target::read).collect::<Option<Vec<_>>>()
     };
@@ -171,7 +168,7 @@ fn nothing_between(groups: &[Vec<Target>], servers: u32) -> Option<String> {
             members.push(member);
         }
     }
-    let is_client = |target: &&Target| matches!(target, Target::Client(_));
+    let is_client = |target: &&Target| target.is_client();
     let numbered = |target: &&&Target| matches!(target, Target::Broker(_) | Target::ControllerNode(_));
     if let [_] = groups {
         let all = members.contains(&&Target::All)

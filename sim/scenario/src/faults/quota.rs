@@ -9,7 +9,7 @@ use super::quota_keys::{self, DEFAULT};
 use super::{
     Applied, Draw, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below,
 };
-use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
+use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::{inline, text, texts};
 
@@ -56,10 +56,9 @@ const SECTION: Section = Section {
             Words("unchanged"),
             "the new limit of what is fetched from each broker",
         ),
-        key(
+        optional(
             "remove",
             Type::List(&Type::Word(&["producer_byte_rate", "consumer_byte_rate"])),
-            Words("none"),
             "the limits to remove",
         ),
     ],
@@ -153,11 +152,10 @@ fn read(value: &Value<'_>) -> Option<Fault> {
         let removal = removed.iter().find(|item| item.word() == Some(kind.key()));
         match (table.get(kind.key()), removal) {
             (Some(_), Some(item)) => {
-                item.problem(
+                return item.reject(
                     format!("`{}` is both set and removed", kind.key()),
                     "keep one of the two",
                 );
-                return None;
             }
             (Some(rate), None) => changes.push((kind, Some(rate.bytes()?))),
             (None, Some(_)) => changes.push((kind, None)),

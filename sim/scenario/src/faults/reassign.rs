@@ -9,9 +9,9 @@ use super::{
     Applied, BROKER_ID, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims,
     below,
 };
-use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
+use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{self, Table};
-use crate::toml_file::writer::{list, text};
+use crate::toml_file::writer::{inline, list, text};
 
 /// See [`Reassign`].
 pub const ENTRY: Entry = Entry {
@@ -57,12 +57,7 @@ const SECTION: Section = Section {
             Words("all, with `drain`"),
             "the topic to spread evenly, or to drain a broker of",
         ),
-        key(
-            "drain",
-            BROKER_ID,
-            Words("none"),
-            "the broker whose replicas move to the others",
-        ),
+        optional("drain", BROKER_ID, "the broker whose replicas move to the others"),
         key(
             "brokers",
             BROKERS,
@@ -75,22 +70,15 @@ const SECTION: Section = Section {
             Words("unchanged"),
             "the new number of replicas",
         ),
-        key(
-            "partitions",
-            Type::NonEmptyTables(&PARTITION),
-            Words("none"),
-            "an explicit plan",
-        ),
-        key(
+        optional("partitions", Type::NonEmptyTables(&PARTITION), "an explicit plan"),
+        optional(
             "file",
             Type::String,
-            Words("none"),
             "a plan in the JSON of Kafka's tool, relative to the scenario file",
         ),
-        key(
+        optional(
             "throttle",
             Type::Bandwidth,
-            Words("none"),
             "the rate at which each broker sends and receives the copies",
         ),
         key(
@@ -223,8 +211,7 @@ impl FaultKind for Reassign {
             self.procedure.throttle.map(|rate| format!("throttle = \"{rate}B/s\"")),
             (!self.procedure.elect_leaders).then(|| "elect_leaders = false".to_owned()),
         ];
-        let keys: Vec<String> = plan.into_iter().chain(procedure).flatten().collect();
-        format!("{{ {} }}", keys.join(", "))
+        inline(plan.into_iter().chain(procedure).flatten())
     }
 
     fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
@@ -315,10 +302,7 @@ impl FaultKind for Reassign {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let moves = self.plan.moves(world.members(), world.assignments());
-        match world.reassign(moves, self.procedure) {
-            true => Applied::AtOnce,
-            false => Applied::Nothing,
-        }
+        Applied::at_once_if(world.reassign(moves, self.procedure))
     }
 }
 
@@ -414,8 +398,7 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
     let plan = if let Some(value) = table.get("partitions") {
         let partitions: Vec<_> = value.tables().iter().map(read_partition).collect();
         if partitions.is_empty() {
-            value.problem("the plan has no partitions", "add one, or remove the fault");
-            return None;
+            return value.reject("the plan has no partitions", "add one, or remove the fault");
         }
         Plan::Explicit(partitions.into_iter().collect::<Option<_>>()?)
     } else if given.contains(&"file") {
@@ -430,11 +413,10 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
             replication_factor: table.get("replication_factor").and_then(|value| value.count()),
         }
     } else {
-        table.problem(
+        return table.reject(
             "the reassignment does not say what moves",
             "add `topic`, `drain`, `partitions` or `file`",
         );
-        return None;
     };
     Some(Reassign { plan, procedure }.into())
 }

@@ -78,9 +78,6 @@ impl FaultKind for RemoveBroker {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match world.remove_broker(self.0) {
-            true => Applied::AtOnce,
-            false => Applied::Nothing,
-        }
+        Applied::at_once_if(world.remove_broker(self.0))
     }
 }

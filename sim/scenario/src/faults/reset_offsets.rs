@@ -6,7 +6,7 @@ use super::kind_keys::{kind, weight};
 use super::new_offset::NewOffset;
 use super::scope::{PARTITION, Scope};
 use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
-use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
+use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{Written, duration, text};
 use crate::units::show_duration;
@@ -63,22 +63,19 @@ const SECTION: Section = Section {
             "which topic",
         ),
         PARTITION,
-        key(
+        optional(
             "to",
             Type::Either(&[Type::Word(&["earliest", "latest"]), Type::Whole(0, MAX_OFFSET as u64)]),
-            Words("none"),
             "the new offset",
         ),
-        key(
+        optional(
             "shift_by",
             Type::Signed(-(MAX_OFFSET as i64), MAX_OFFSET as i64),
-            Words("none"),
             "add this to the committed offset",
         ),
-        key(
+        optional(
             "by_duration",
             Type::PositiveDuration,
-            Words("none"),
             "go to the first record that is at most this old",
         ),
     ],
@@ -156,11 +153,10 @@ fn read(value: &Value<'_>) -> Option<Fault> {
 
 fn read_target(table: &Table<'_>) -> Option<NewOffset> {
     let [(name, _)] = table.given(TARGETS)[..] else {
-        table.problem(
+        return table.reject(
             "a reset needs exactly one of `to`, `shift_by` and `by_duration`",
             "for example `to = \"earliest\"`",
         );
-        return None;
     };
     let value = table.get(name)?;
     match name {

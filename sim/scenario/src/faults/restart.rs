@@ -67,9 +67,6 @@ impl FaultKind for Restart {
             world.kill(*node);
             world.start(*node);
         }
-        match nodes.is_empty() {
-            true => Applied::Nothing,
-            false => Applied::AtOnce,
-        }
+        Applied::at_once_if(!nodes.is_empty())
     }
 }

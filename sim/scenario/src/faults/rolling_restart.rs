@@ -206,11 +206,10 @@ fn rolling(table: &Table<'_>) -> Option<Rolling> {
     match (workers, brokers) {
         (Some(name), None | Some(Some(false))) => {
             if let Some(value) = wait_for_isr {
-                value.problem(
+                return value.reject(
                     "workers wait for no ISR",
                     "remove `wait_for_isr`, or write `brokers = true`",
                 );
-                return None;
             }
             name.map(Rolling::Workers)
         }
@@ -221,16 +220,14 @@ fn rolling(table: &Table<'_>) -> Option<Rolling> {
         (_, Some(None)) => None,
         (Some(_), Some(_)) => {
             let hint = "write a `[[faults]]` for each";
-            table.problem(
+            table.reject(
                 "a rolling restart is of workers or of brokers, but this one is of both",
                 hint,
-            );
-            None
+            )
         }
         (None, None | Some(Some(false))) => {
             let hint = "add `workers = \"<name>\"`, or `brokers = true`";
-            table.problem("the rolling restart does not say of what", hint);
-            None
+            table.reject("the rolling restart does not say of what", hint)
         }
     }
 }

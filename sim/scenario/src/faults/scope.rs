@@ -41,10 +41,7 @@ impl Scope {
             (None, None) => Some(Scope::All),
             (Some(topic), None) => Some(Scope::Topic(topic.text()?.to_owned())),
             (Some(topic), Some(partition)) => Some(Scope::Partition(topic.text()?.to_owned(), partition.count()?)),
-            (None, Some(partition)) => {
-                partition.problem("`partition` needs a topic", "add `topic`");
-                None
-            }
+            (None, Some(partition)) => partition.reject("`partition` needs a topic", "add `topic`"),
         }
     }
 

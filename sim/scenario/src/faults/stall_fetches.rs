@@ -56,11 +56,7 @@ impl FaultKind for StallFetches {
     }
 
     fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
-        let servers = self
-            .0
-            .each()
-            .iter()
-            .filter(|target| !matches!(target, Target::Client(_)));
+        let servers = self.0.each().iter().filter(|target| !target.is_client());
         let hint = "name a client, or use `hold` for the fetches of a follower";
         let objection = |server| Objection::new("stall_fetches", format!("`{server}` is not a client"), hint);
         servers.map(objection).collect()

@@ -8,7 +8,7 @@ use broker_core::types::TopicName;
 use super::Target;
 use super::acl_keys::AclEntry;
 use super::target::EXTERNAL;
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 
 /// A scenario, as far as faults depend on it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -314,7 +314,7 @@ impl Surroundings {
     /// If it has none.
     pub fn has_disk(&self, target: &Target) -> Result<(), Wrong> {
         let mut each = target.each().iter();
-        match each.find(|target| matches!(target, Target::Client(_))) {
+        match each.find(|target| target.is_client()) {
             Some(client) if self.is_real_program(client) => Err((
                 "this fault applies only to the disks of brokers and controllers".to_owned(),
                 "for a program, use `power_loss`, `disk_full`, `disk_error`, `slow_disk` or `stuck_disk`".to_owned(),
@@ -496,12 +496,4 @@ pub fn valid_topic_name(name: &str) -> Result<(), Wrong> {
     };
     let hint = "Kafka's topic names have 1 to 249 of the characters a-z, A-Z, 0-9, `.`, `_` and `-`";
     Err((message, hint.to_owned()))
-}
-
-/// The hint for a name that does not exist: the name that was probably meant, or `otherwise`.
-pub(super) fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>, otherwise: &str) -> String {
-    match nearest(name, known) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => otherwise.to_owned(),
-    }
 }

@@ -90,6 +90,10 @@ impl Target {
         }
     }
 
+    pub(crate) fn is_client(&self) -> bool {
+        matches!(self, Target::Client(_))
+    }
+
     pub(crate) fn is_instance_of(&self, group: &str) -> bool {
         matches!(self, Target::Client(name) if name.split('/').next() == Some(group))
     }
@@ -166,8 +170,7 @@ pub(super) fn read(value: &Value<'_>) -> Option<Target> {
     }
     let targets: Vec<Option<Target>> = value.list()?.iter().map(read_text).collect();
     if targets.is_empty() {
-        value.problem("the list names no target", "name at least one: `[\"broker 1\"]`");
-        return None;
+        return value.reject("the list names no target", "name at least one: `[\"broker 1\"]`");
     }
     let targets: Vec<Target> = targets.into_iter().collect::<Option<_>>()?;
     Some(several(targets.iter().flat_map(Target::each).cloned().collect()))
@@ -177,7 +180,7 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
     let text = value.text()?;
     let target = parse(text);
     if target.is_none() {
-        let hint = match text.split_once(' ').map_or((text, ""), |(first, _)| (first, "")).0 {
+        let hint = match text.split_once(' ').map_or(text, |(first, _)| first) {
             "client" => "a client program is `client <name>/<number>`, numbers from 1: `client app/1`",
             "transaction" => "write `the transaction coordinator of job-1`, with a transactional id",
             "zone" => "write `zone a`, with one of the `zones` of `[cluster]`",

@@ -6,8 +6,9 @@ use broker_core::protocol::ApiKey;
 use broker_core::trace::TransactionPhase;
 
 use super::id::Phrase;
-use super::surroundings::{Wrong, did_you_mean};
+use super::surroundings::Wrong;
 use super::{Calls, Surroundings, Target, api};
+use crate::nearest::did_you_mean;
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::surroundings::{Wrong, did_you_mean};
+use super::surroundings::Wrong;
 use super::{Draw, Fault, Surroundings, Target};
+use crate::nearest::did_you_mean;
 
 /// The zones in the order of their first mention.
 pub(crate) fn distinct_zones(zones: &[String]) -> Vec<&String> {

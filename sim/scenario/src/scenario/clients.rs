@@ -10,7 +10,4 @@ pub(super) const CLIENTS_NAME: Form = Form {
 };
 
 /// The settings of producers.
-pub(super) const PRODUCER_SETTINGS: Settings = Settings {
-    kind: Kind::Producer,
-    derived: &[],
-};
+pub(super) const PRODUCER_SETTINGS: Settings = Settings::of(Kind::Producer);

@@ -15,10 +15,7 @@ use crate::toml_file::section::{Fields as _, section, settings, together, value}
 use crate::toml_file::writer::{Written, duration, list, text, texts};
 
 /// The settings of nodes.
-const BROKER_SETTINGS: Settings = Settings {
-    kind: Kind::Broker,
-    derived: &[],
-};
+const BROKER_SETTINGS: Settings = Settings::of(Kind::Broker);
 
 section! {
     /// The nodes and what they run on.
@@ -184,8 +181,7 @@ pub(super) fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
     for item in value.list()? {
         let id = item.count()?;
         if ids.contains(&id) {
-            item.problem(format!("two brokers have the id {id}"), "list each id once");
-            return None;
+            return item.reject(format!("two brokers have the id {id}"), "list each id once");
         }
         ids.push(id);
     }

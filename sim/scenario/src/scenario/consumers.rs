@@ -12,10 +12,7 @@ use crate::toml_file::section::{section, settings, value};
 use crate::toml_file::settings::consumer_defaults;
 
 /// The settings of plain consumers.
-const CONSUMER_SETTINGS: Settings = Settings {
-    kind: Kind::Consumer,
-    derived: &[],
-};
+const CONSUMER_SETTINGS: Settings = Settings::of(Kind::Consumer);
 
 section! {
     /// Equal consumers, each with assigned partitions.

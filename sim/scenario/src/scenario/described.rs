@@ -14,7 +14,7 @@ use super::programs::read_variables;
 use crate::faults::BROKER_ID;
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{Binding, optional, section, strings, value};
+use crate::toml_file::section::{Binding, flag, optional, section, strings, value};
 use crate::toml_file::writer::{Written, named, quoted};
 
 const BROKERS_BY_PARTITION: Form = Form {
@@ -196,13 +196,6 @@ fn sentences() -> Binding<'static, Vec<String>> {
     )
 }
 
-fn flag() -> Binding<'static, bool> {
-    value(
-        |value| value.boolean(),
-        |is_set: &bool| is_set.then(|| "true".to_owned()),
-    )
-}
-
 fn brokers_by_partition() -> Binding<'static, Vec<Vec<u32>>> {
     value(read_partitions, |partitions: &Vec<Vec<u32>>| {
         let words = Vec::from_iter(partitions.iter().map(|brokers| write_partition(brokers)));
@@ -216,11 +209,10 @@ fn read_partitions(value: &Value<'_>) -> Option<Vec<Vec<u32>>> {
     for (index, word) in value.text_such_as(HINT)?.split_whitespace().enumerate() {
         let ids = word.split(',').filter(|_| word != "-");
         let Ok(brokers) = ids.map(str::parse).collect::<Result<Vec<u32>, _>>() else {
-            value.problem(
+            return value.reject(
                 format!("partition {index} of `{}` is not a list of brokers", value.name()),
                 HINT,
             );
-            return None;
         };
         partitions.push(brokers);
     }

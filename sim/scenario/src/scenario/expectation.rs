@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use reports::account::Count;
 
-use crate::nearest::nearest;
+use crate::nearest::{did_you_mean, nearest};
 use crate::toml_file::reader::{Named, Table, Value};
 use crate::toml_file::writer::{inline, text, texts};
 use crate::verdict::{Check, Weakness};
@@ -259,10 +259,7 @@ pub fn check_hint(name: &str) -> String {
     if Weakness::from_name(name).is_some() {
         return "that is a weakness of Kafka, which only `allow` takes: name the check that reports it".to_owned();
     }
-    match nearest(name, Check::names()) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => "`trial list` lists the checks".to_owned(),
-    }
+    did_you_mean(name, Check::names(), "`trial list` lists the checks")
 }
 
 /// How `allow` stores the name of a check, or of a weakness of Kafka.
@@ -278,8 +275,6 @@ pub fn allow_hint(name: &str) -> String {
     if Count::from_name(name).is_some() {
         return "that is a count, which fails a trial only if `forbid` or `at_most` names it".to_owned();
     }
-    match nearest(name, Check::names().chain(Weakness::NAMES.iter().copied())) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => check_hint(name),
-    }
+    let known = Check::names().chain(Weakness::NAMES.iter().copied());
+    did_you_mean(name, known, &check_hint(name))
 }

@@ -12,13 +12,10 @@ pub fn read(table: &Table<'_>) -> Option<PlannedFault> {
     let at = match (table.get("at").or_else(|| table.get("every")), table.get("when")) {
         (Some(value), _) => value.duration(),
         (None, Some(_)) => Some(Duration::ZERO),
-        (None, None) => {
-            table.problem(
-                "the fault does not say when it begins",
-                "add `at = \"10s\"`, `when` or `every`",
-            );
-            None
-        }
+        (None, None) => table.reject(
+            "the fault does not say when it begins",
+            "add `at = \"10s\"`, `when` or `every`",
+        ),
     };
     read_at(table, at)
 }
@@ -33,16 +30,14 @@ pub fn read_at(table: &Table<'_>, at: Option<Duration>) -> Option<PlannedFault> 
         [] if table.has_unknown_key => return None,
         [] => {
             let hint = format!("add one of {}", NAMES.join(", "));
-            table.problem("the fault does not say what it does", hint);
-            return None;
+            return table.reject("the fault does not say what it does", hint);
         }
         [(first, _), (second, _), ..] => {
             let value = table.get(second)?;
-            value.problem(
+            return value.reject(
                 format!("a fault does one thing, but this one has `{first}` and `{second}`"),
                 "write a `[[faults]]` for each",
             );
-            return None;
         }
     };
     let value = table.get(kind)?;

@@ -2,15 +2,11 @@
 
 use super::programs::Command;
 use crate::toml_file::keys::Default::Words;
-use crate::toml_file::keys::{Key, Rule, Section, Type, key};
+use crate::toml_file::keys::{Key, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{inline, list, quoted};
 
 const NAMES: Type = Type::Either(&[Type::String, Type::NonEmpty(&Type::String)]);
-
-const fn optional(name: &'static str, takes: Type, meaning: &'static str) -> Key {
-    key(name, takes, Words("none"), meaning)
-}
 
 const DATABASE: Key = optional("database", Type::String, "the name of a program that has a `database`");
 const NAME: Key = key(

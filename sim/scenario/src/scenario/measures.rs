@@ -730,11 +730,10 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
             .next()
             .unwrap_or_default();
         let like = nearest(name, known()).unwrap_or("lag");
-        value.problem(
+        return value.reject(
             format!("`that` cannot be `{text}`"),
             format!("write a name and whose it is in parentheses: `{like}(billing)`"),
         );
-        return None;
     };
     let row = Quantity::ALL.iter().find(|(_, known, ..)| *known == name);
     let Some((quantity, _, whose, ..)) = row else {
@@ -745,15 +744,13 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
                 known().collect::<Vec<_>>().join(", ")
             ),
         };
-        value.problem(format!("nothing to measure is called `{name}`"), hint);
-        return None;
+        return value.reject(format!("nothing to measure is called `{name}`"), hint);
     };
     if of.is_empty() && *whose == Whose::Readers {
-        value.problem(
+        return value.reject(
             format!("`{name}` of what?"),
             format!("name a consumer group, or plain consumers: `{name}(billing)`"),
         );
-        return None;
     }
     let aggregate = figure.strip_prefix('.').and_then(Aggregate::from_name);
     if !figure.is_empty() && (aggregate.is_none() || quantity.reading() == Reading::Count) {
@@ -761,8 +758,7 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
             Reading::Count => format!("`{name}` is one count of the whole time"),
             _ => format!("one of .{}", AGGREGATES.join(", .")),
         };
-        value.problem(format!("`{name}` has no figure `{figure}`"), hint);
-        return None;
+        return value.reject(format!("`{name}` has no figure `{figure}`"), hint);
     }
     Some((
         *quantity,

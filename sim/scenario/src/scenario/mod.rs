@@ -90,7 +90,7 @@ use sim_schemas::Registry;
 
 use crate::faults::PlannedFault;
 use crate::faults::registry::FAULT;
-use crate::toml_file::section::{derived, optional, section, table, tables, together, value};
+use crate::toml_file::section::{derived, flag, optional, section, strings, table, tables, together, value};
 use crate::toml_file::writer::{list, text, texts};
 
 pub use crate::faults::acl_keys::AclEntry;
@@ -158,10 +158,7 @@ section! {
     name: String => derived(String::new());
     teaches: String,
         key("teaches", String, Value("\"\""), "one sentence: what the scenario teaches");
-    assumed: Vec<String> => value(
-        |value| value.list()?.iter().map(|item| item.text().map(str::to_owned)).collect(),
-        |sentences: &Vec<String>| (!sentences.is_empty()).then(|| texts(sentences)),
-    ),
+    assumed: Vec<String> => strings(),
         key("assumed", List(&String), Value("[]"),
             "what the file assumes about the real system, in short sentences, which are printed beside its results");
     compare: Option<String>,
@@ -225,7 +222,7 @@ section! {
         key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
     /// The same, as the core wants them.
     quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
-    self_test: bool => value(|value| value.boolean(), |is_on| is_on.then(|| is_on.to_string())),
+    self_test: bool => flag(),
         key("self_test", Boolean, Value("false"),
             "set it to true to test Trial's own cluster: timers run in calm periods, and a failed self-check is a \
              violation even beside your programs");
@@ -233,7 +230,7 @@ section! {
         key("deployable", Boolean, Value("true"),
             "set it to false if the scenario deliberately uses values that Kafka refuses, such as tiny segments. One \
              note then replaces the warnings about them");
-    warm_start: bool => value(|value| value.boolean(), |is_on| is_on.then(|| is_on.to_string())),
+    warm_start: bool => flag(),
         key("warm_start", Boolean, Value("false"),
             "set it to true to hold producers back until the groups of simulated clients have formed, which takes \
              about 10 s of `duration`. No other time moves");

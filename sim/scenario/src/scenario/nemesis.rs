@@ -107,11 +107,10 @@ impl Weights {
             if table.has_unknown_key {
                 return None;
             }
-            value.problem(
+            return value.reject(
                 "all weights are 0",
                 "give at least one kind of fault a weight, or remove `[nemesis]`",
             );
-            return None;
         }
         Some(weights)
     }

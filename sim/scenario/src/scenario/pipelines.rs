@@ -159,11 +159,10 @@ pub(super) fn read_topics(value: &Value<'_>) -> Option<Vec<String>> {
     let listed = value.list()?;
     if listed.is_empty() {
         let key = value.name();
-        value.problem(
+        return value.reject(
             format!("`{key}` names no topic"),
             format!("write at least one: `{key} = [\"invoices\"]`"),
         );
-        return None;
     }
     listed.iter().map(|topic| Some(topic.text()?.to_owned())).collect()
 }

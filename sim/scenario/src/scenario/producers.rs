@@ -15,7 +15,7 @@ use super::topic::Topic;
 use super::transactions::{self, Transactions};
 use crate::toml_file::keys::Rule;
 use crate::toml_file::reader::Table;
-use crate::toml_file::section::{Field as _, derived, optional, section, settings, together, value as binding};
+use crate::toml_file::section::{Field as _, derived, flag, optional, section, settings, together, value as binding};
 use crate::toml_file::writer::{Written, float, list, named, quoted, text, texts};
 
 section! {
@@ -114,13 +114,13 @@ section! {
     backpressure: Option<Backpressure> => optional(Backpressure::read, Backpressure::write),
         key("backpressure", Table(&BACKPRESSURE), Words("none: lag does not affect the rate"),
             "slows the producers down while a consumer group lags");
-    assumed_library: bool => binding(|value| value.boolean(), |is_set: &bool| is_set.then(|| "true".to_owned())),
+    assumed_library: bool => flag(),
         key("assumed_library", Boolean, Value("false"),
             "whether Java's client only stands in for an unknown library. A drill says so in its last line");
-    assumed_settings: bool => binding(|value| value.boolean(), |is_set: &bool| is_set.then(|| "true".to_owned())),
+    assumed_settings: bool => flag(),
         key("assumed_settings", Boolean, Value("false"),
             "whether their library's defaults only stand in for unknown settings. A drill says so in its last line");
-    assumed_rate: bool => binding(|value| value.boolean(), |is_set: &bool| is_set.then(|| "true".to_owned())),
+    assumed_rate: bool => flag(),
         key("assumed_rate", Boolean, Value("false"),
             "whether their rate is only an example. A drill does not judge capacity by it");
     start: Duration,
@@ -336,16 +336,14 @@ fn read_topics(table: &Table<'_>) -> Option<Vec<String>> {
         return Some(vec![topic.to_owned()]);
     };
     if table.get("topic").is_some() {
-        several.problem(
+        return several.reject(
             "`topic` and `topics` exclude each other",
             "name all of them in `topics`",
         );
-        return None;
     }
     let listed = several.list()?;
     if listed.is_empty() {
-        several.problem("`topics` names no topic", "write at least one: `topics = [\"orders\"]`");
-        return None;
+        return several.reject("`topics` names no topic", "write at least one: `topics = [\"orders\"]`");
     }
     listed.iter().map(|value| Some(value.text()?.to_owned())).collect()
 }

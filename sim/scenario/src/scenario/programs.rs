@@ -8,9 +8,9 @@ use super::database::{DATABASE, Database, DatabaseKind};
 use super::hosts::{self, HOST_NAME};
 use super::stub::{STUB, Stub, StubKind};
 use crate::faults::api;
-use crate::toml_file::keys::{self, Rule, Section, Type, key};
+use crate::toml_file::keys::{Rule, Section, Type, optional};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{derived, section, strings, together, value};
+use crate::toml_file::section::{derived, flag, section, strings, together, value};
 use crate::toml_file::writer::{list, named, text, texts};
 
 section! {
@@ -92,7 +92,7 @@ section! {
     ports: Vec<(u16, u16)> => value(hosts::read_ports, |ports| hosts::write_ports(ports)),
         key("ports", List(&Form(&hosts::PORT_MAPPING)), Value("[]"),
             "in virtual time, the ports of `localhost` and `host.docker.internal` that lead to theirs, as in Compose");
-    stops_with_load: bool => value(|value| value.boolean(), |stops| stops.then(|| true.to_string())),
+    stops_with_load: bool => flag(),
         key("stops_with_load", Boolean, Value("false"),
             "they make up inputs without end, and get SIGTERM after `duration` so that the others can catch up");
     killable: Option<bool>,
@@ -101,7 +101,7 @@ section! {
     durable: Option<bool>,
         key("durable", Boolean, Words("yes for services that write state, and for databases that sync each commit"),
             "whether derived faults may cut their power and make their disks fail");
-    loses_names: bool => value(|value| value.boolean(), |loses| loses.then(|| true.to_string())),
+    loses_names: bool => flag(),
         key("loses_names", Boolean, Value("false"),
             "a power loss may also undo the creation, renaming or removal of a file, unless a sync has followed it");
     auto_da_alloc: Option<bool>,
@@ -110,7 +110,7 @@ section! {
     cores: Option<u32>,
         key("cores", Whole(1, 64), Words("1, but 4 under some derived faults"),
             "in virtual time, how many cores they see, which sizes thread pools. Threads still run one at a time");
-    capture: bool => value(|value| value.boolean(), |capture| capture.then(|| true.to_string())),
+    capture: bool => flag(),
         key("capture", Boolean, Value("false"),
             "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
     /// It is not in the file, and sends the scenario's `requests`.
@@ -175,30 +175,10 @@ const READY: Section = Section {
     meaning: "the event that shows that an instance is ready",
     rules: &[Rule::ExactlyOne(READY_KEYS)],
     keys: &[
-        key(
-            "output",
-            Type::String,
-            keys::Default::Words("none"),
-            "it prints this text",
-        ),
-        key(
-            "request",
-            Type::Api,
-            keys::Default::Words("none"),
-            "it sends a request of this API, such as `Fetch`",
-        ),
-        key(
-            "port",
-            Type::Whole(1, 65_535),
-            keys::Default::Words("none"),
-            "it listens on this port",
-        ),
-        key(
-            "exit",
-            Type::Whole(0, 0),
-            keys::Default::Words("none"),
-            "it exits with code 0, as a migration does",
-        ),
+        optional("output", Type::String, "it prints this text"),
+        optional("request", Type::Api, "it sends a request of this API, such as `Fetch`"),
+        optional("port", Type::Whole(1, 65_535), "it listens on this port"),
+        optional("exit", Type::Whole(0, 0), "it exits with code 0, as a migration does"),
     ],
 };
 
@@ -260,11 +240,10 @@ impl Ready {
             _ if table.has_unknown_key => None,
             _ => {
                 let hint = "write `{ output = \"Started\" }` or `{ request = \"Fetch\" }`";
-                value.problem(
+                value.reject(
                     "`ready` needs exactly one of `output`, `request`, `port` and `exit`",
                     hint,
-                );
-                None
+                )
             }
         }
     }
@@ -394,8 +373,7 @@ impl Command {
         let word = |value: &Value<'_>| {
             let word = value.text_such_as(HINT)?;
             if word.contains('\0') {
-                value.problem("a command cannot contain a NUL character", "remove it");
-                return None;
+                return value.reject("a command cannot contain a NUL character", "remove it");
             }
             Some(word.to_owned())
         };
@@ -408,8 +386,7 @@ impl Command {
             Command::Argv(argv) => argv.first(),
         };
         if first.is_none_or(|first| first.trim().is_empty()) {
-            value.problem(format!("`{}` names nothing to run", value.name()), HINT);
-            return None;
+            return value.reject(format!("`{}` names nothing to run", value.name()), HINT);
         }
         Some(command)
     }

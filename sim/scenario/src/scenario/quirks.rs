@@ -2,7 +2,7 @@
 
 use broker_core::config::Quirks;
 
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 use crate::toml_file::reader::Value;
 
 /// Reads the list.
@@ -24,8 +24,7 @@ pub fn quirk_set(names: &[String]) -> Quirks {
 fn quirk(value: &Value<'_>) -> Option<String> {
     let name = value.text()?;
     if let Err(error) = Quirks::default().enable(name) {
-        value.problem(error.to_string(), quirk_hint(name));
-        return None;
+        return value.reject(error.to_string(), quirk_hint(name));
     }
     Some(name.to_owned())
 }
@@ -33,8 +32,6 @@ fn quirk(value: &Value<'_>) -> Option<String> {
 /// The hint for an unknown quirk.
 #[must_use]
 pub fn quirk_hint(name: &str) -> String {
-    match nearest(name, Quirks::ALL.iter().map(|(name, _)| *name)) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => "`trial list` lists the quirks".to_owned(),
-    }
+    let known = Quirks::ALL.iter().map(|(name, _)| *name);
+    did_you_mean(name, known, "`trial list` lists the quirks")
 }

@@ -59,14 +59,9 @@ pub(super) fn read(value: &Value<'_>) -> Option<Vec<RateChange>> {
         }
         RateChange::read(table)
     };
-    Some(
-        value
-            .list()?
-            .iter()
-            .filter_map(Value::table)
-            .map(|table| change(&table))
-            .collect(),
-    )
+    let items = value.list()?;
+    let tables = items.iter().filter_map(Value::table);
+    Some(tables.map(|table| change(&table)).collect())
 }
 
 pub(super) fn write(changes: &[RateChange]) -> Option<String> {

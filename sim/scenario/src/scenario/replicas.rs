@@ -23,13 +23,11 @@ fn read(value: &Value<'_>, cluster: &Cluster) -> Option<Vec<Vec<u32>>> {
         let replicas = read_broker_ids(&item)?;
         if let Some(id) = replicas.iter().find(|id| !brokers.contains(id)) {
             let hint = format!("the cluster starts with {brokers:?}; `node_ids` in `[cluster]` sets other ids");
-            item.problem(format!("there is no broker {id}"), hint);
-            return None;
+            return item.reject(format!("there is no broker {id}"), hint);
         }
         if replicas.is_empty() || partitions.first().is_some_and(|first| first.len() != replicas.len()) {
             let hint = "Kafka creates all partitions of a topic with the same number of replicas, at least one";
-            item.problem("this partition has the wrong number of replicas", hint);
-            return None;
+            return item.reject("this partition has the wrong number of replicas", hint);
         }
         partitions.push(replicas);
     }

@@ -11,7 +11,7 @@ use super::rate::{self, RATE_CHANGE, RateChange, RateCurve, nanos};
 use super::request_text::{self, Piece, Url};
 use crate::toml_file::keys::Section;
 use crate::toml_file::reader::Value;
-use crate::toml_file::section::{Binding, section, tables, value};
+use crate::toml_file::section::{Binding, flag, section, tables, value};
 use crate::toml_file::writer::{list, named, quoted};
 
 const SCHEDULE: Section = Section {
@@ -55,7 +55,7 @@ section! {
             "the statuses with which the service accepts it");
     timeout: Duration,
         key("timeout", PositiveDuration, Value("\"15s\""), "how long to wait for a response");
-    before_each: bool => value(|value| value.boolean(), |is_set| is_set.then(|| true.to_string())),
+    before_each: bool => flag(),
         key("before_each", Boolean, Value("false"),
             "instead of once, send it before each request of the next load, with the same `${id}`");
     rate: Option<f64>,
@@ -130,8 +130,7 @@ impl Capture {
             Some(("cookie", name)) => Some(Capture::Cookie(name.to_owned())),
             _ => {
                 let hint = "write `json:order.id`, `header:NAME`, `cookie:NAME`, `body` or `location`";
-                value.problem(format!("`{text}` is not a part of a response"), hint);
-                None
+                value.reject(format!("`{text}` is not a part of a response"), hint)
             }
         }
     }

@@ -13,6 +13,7 @@ const SEEDS: u64 = 16;
 const FEW_DRAWS: usize = 4;
 
 /// The cases of a scenario's first seeds.
+#[derive(Default)]
 pub(super) struct Sample {
     cases: Vec<(u64, Parsed)>,
     /// The keys that any of them draws, in file order.
@@ -37,15 +38,10 @@ impl Sample {
             let (scenario, marks) = (scenario.clone(), marks.clone());
             return Sample {
                 cases: vec![(first, Parsed { scenario, marks })],
-                drawn: Vec::new(),
-                invalid: Vec::new(),
+                ..Sample::default()
             };
         };
-        let mut sample = Sample {
-            cases: Vec::new(),
-            drawn: Vec::new(),
-            invalid: Vec::new(),
-        };
+        let mut sample = Sample::default();
         let is_swarm = cases.of(first).draws.keys.len() > FEW_DRAWS;
         let seeds = first..first.saturating_add(if is_swarm { swarm_seeds } else { SEEDS });
         sample.invalid = cases.invalid_draws(seeds.clone()).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::toml_file::keys::{Default::*, Form, Rule, Section, Type, key};
+use crate::toml_file::keys::{Default::*, Form, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{self, Table};
 use crate::toml_file::writer::{Written, duration, list, text};
 
@@ -47,16 +47,14 @@ pub const SCHEDULE: Section = Section {
             Words("all that a consumer reads"),
             "the partition to seek in: `orders/0`",
         ),
-        key(
+        optional(
             "pause",
             Type::Either(&[Type::Word(&["all"]), Type::Form(&PARTITION)]),
-            Words("none"),
             "the partition to pause: `orders/0`, or `all`",
         ),
-        key(
+        optional(
             "resume",
             Type::Either(&[Type::Word(&["all"]), Type::Form(&PARTITION)]),
-            Words("none"),
             "the partition to resume: `orders/0`, or `all`",
         ),
     ],
@@ -117,8 +115,7 @@ fn step(table: &Table<'_>, topic: &str) -> Option<ScheduledStep> {
             ),
             false => ("a step of a schedule does one thing", "make a step of each"),
         };
-        table.problem(message, hint);
-        return None;
+        return table.reject(message, hint);
     };
     let value = table.get(what)?;
     let named = table.get("partition");
@@ -162,10 +159,7 @@ fn seek_target(value: &reader::Value<'_>) -> Option<SeekTarget> {
         ("beginning", _) => Some(SeekTarget::Beginning),
         ("end", _) => Some(SeekTarget::End),
         (_, Some(count)) => Some(SeekTarget::Back(count)),
-        _ => {
-            value.problem(format!("consumers cannot seek to `{text}`"), TARGETS);
-            None
-        }
+        _ => value.reject(format!("consumers cannot seek to `{text}`"), TARGETS),
     }
 }
 

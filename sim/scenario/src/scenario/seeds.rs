@@ -20,20 +20,14 @@ pub(super) fn read(value: &Value<'_>) -> Option<Range<u64>> {
         .and_then(|(from, to)| Some(from.trim().parse().ok()?..to.trim().parse().ok()?));
     match parsed {
         Some(range) if !Range::is_empty(&range) => Some(range),
-        Some(_) => {
-            value.problem(
-                format!("`seeds` names no seed: {text}"),
-                "the range ends before its second number: `\"0..3\"` is 0, 1, 2",
-            );
-            None
-        }
-        None => {
-            value.problem(
-                format!("`seeds` cannot be `{text}`"),
-                "write first and one past the last seed: `\"0..3\"`",
-            );
-            None
-        }
+        Some(_) => value.reject(
+            format!("`seeds` names no seed: {text}"),
+            "the range ends before its second number: `\"0..3\"` is 0, 1, 2",
+        ),
+        None => value.reject(
+            format!("`seeds` cannot be `{text}`"),
+            "write first and one past the last seed: `\"0..3\"`",
+        ),
     }
 }
 

@@ -18,10 +18,7 @@ const TOPIC_NAME: Form = Form {
 };
 
 /// The settings of topics.
-const TOPIC_SETTINGS: Settings = Settings {
-    kind: Kind::Topic,
-    derived: &[],
-};
+const TOPIC_SETTINGS: Settings = Settings::of(Kind::Topic);
 
 section! {
     /// A topic.

@@ -17,7 +17,7 @@ mod zones;
 
 use core::ops::Range;
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use super::{ConsumerGroup, Keys, Scenario, schedule};
 use crate::faults::{Surroundings, valid_topic_name};
@@ -164,7 +164,7 @@ impl Judge<'_> {
     fn topics(&mut self) {
         let scenario = self.scenario;
         let mut replicas = 0;
-        let mut seen = BTreeMap::new();
+        let mut seen = BTreeSet::new();
         for (index, topic) in scenario.topics.iter().enumerate() {
             let path = format!("topics.{index}");
             replicas += u64::from(topic.partitions) * u64::from(topic.replication_factor);
@@ -178,7 +178,7 @@ impl Judge<'_> {
                     format!("at most {}, or more `brokers` in `[cluster]`", scenario.cluster.brokers),
                 );
             }
-            if seen.insert(&topic.name, index).is_some() {
+            if !seen.insert(&topic.name) {
                 self.add(
                     &format!("{path}.name"),
                     format!("two topics are called `{}`", topic.name),
@@ -313,38 +313,13 @@ impl Judge<'_> {
     }
 
     fn client_names(&mut self) {
-        let scenario = self.scenario;
-        let named = |section: &'static str, names: Vec<&'_ str>| -> Vec<(String, String)> {
-            let numbered = names.into_iter().enumerate();
-            numbered
-                .map(|(index, name)| (format!("{section}.{index}.name"), name.to_owned()))
-                .collect()
-        };
-        let producers = named(
-            "producers",
-            scenario.producers.iter().map(|group| group.name.as_str()).collect(),
-        );
-        let consumers = named(
-            "consumers",
-            scenario.consumers.iter().map(|group| group.name.as_str()).collect(),
-        );
-        let workers = named(
-            "workers",
-            scenario.workers.iter().map(|group| group.name.as_str()).collect(),
-        );
-        let programs = named(
-            "programs",
-            scenario.programs.iter().map(|group| group.name.as_str()).collect(),
-        );
-        let own = named("own", self.own.iter().map(|(name, _)| name.as_str()).collect());
-        let mut seen = BTreeMap::new();
-        for (path, name) in producers
-            .into_iter()
-            .chain(consumers)
-            .chain(workers)
-            .chain(programs)
-            .chain(own)
-        {
+        let groups = self.scenario.client_zones();
+        let declared = groups.map(|(place, name, _zone)| (place, name));
+        let own = self.own.iter().enumerate();
+        let own = own.map(|(index, (name, _))| (("own", index), name.as_str()));
+        let mut seen = BTreeSet::new();
+        for ((table, index), name) in declared.chain(own) {
+            let path = format!("{table}.{index}.name");
             if name.is_empty() || name.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/') {
                 self.add(
                     &path,
@@ -352,7 +327,7 @@ impl Judge<'_> {
                     "use no spaces, control characters or `/`",
                 );
             }
-            if seen.insert(name.clone(), path.clone()).is_some() {
+            if !seen.insert(name) {
                 self.add(
                     &path,
                     format!("two groups of clients are called `{name}`"),

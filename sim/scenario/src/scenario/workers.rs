@@ -13,7 +13,7 @@ use super::worker_program::{CommitMode, WorkerProgram};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Rule, Settings, belongs};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{plain, section, settings, together, value};
+use crate::toml_file::section::{flag, plain, section, settings, together, value};
 use crate::toml_file::settings::consumer_defaults;
 use crate::toml_file::writer::texts;
 
@@ -60,7 +60,7 @@ section! {
         key("count", Whole(1, 1_000), Value("1"), "how many");
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
-    assumed_library: bool => value(|value| value.boolean(), |is_set: &bool| is_set.then(|| "true".to_owned())),
+    assumed_library: bool => flag(),
         key("assumed_library", Boolean, Value("false"),
             "whether Java's client only stands in for an unknown library. A drill says so in its last line");
     group: String => plain().or(name.clone()),
@@ -111,7 +111,7 @@ section! {
              processing), `transaction` (atomically with the records sent) or `none`. Most libraries other than \
              `java` default to `auto`"),
         key("tasks", Whole(1, 10_000), Value("8"), "for `async-pool`: how many records are processed at once");
-    commit_last_record: bool => value(|value| value.boolean(), |is_set: &bool| is_set.then(|| "true".to_owned())),
+    commit_last_record: bool => flag(),
         key("commit_last_record", Boolean, Value("false"),
             "for `before`, `after` and `async`: whether they commit the last record's offset + 1 instead of the \
              consumer's position, which is also past transaction markers and aborted records");
@@ -273,8 +273,7 @@ fn read_topics(table: &Table<'_>, existing: &[Topic]) -> Option<Vec<String>> {
 /// The topics that a pattern matches.
 fn matching(table: &Table<'_>, pattern: &Value<'_>, existing: &[Topic]) -> Option<Vec<String>> {
     if table.get("topics").is_some() {
-        pattern.problem("`topics` and `pattern` exclude each other", "keep one of the two");
-        return None;
+        return pattern.reject("`topics` and `pattern` exclude each other", "keep one of the two");
     }
     match TopicPattern::new(pattern.text()?) {
         Ok(pattern) => {
@@ -282,12 +281,9 @@ fn matching(table: &Table<'_>, pattern: &Value<'_>, existing: &[Topic]) -> Optio
             let matching = names.filter(|name| pattern.matches(&name.as_str().into()));
             Some(matching.cloned().collect())
         }
-        Err(error) => {
-            pattern.problem(
-                format!("no regular expression: {error}"),
-                "RE2's syntax, as in `orders-.*` or `(orders|payments)-eu`",
-            );
-            None
-        }
+        Err(error) => pattern.reject(
+            format!("no regular expression: {error}"),
+            "RE2's syntax, as in `orders-.*` or `(orders|payments)-eu`",
+        ),
     }
 }

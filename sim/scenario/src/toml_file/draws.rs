@@ -61,10 +61,7 @@ impl Numbers {
     pub fn of(document: &DeTable<'_>, section: &'static Section, seed: u64) -> Numbers {
         let mut drawing = Drawing {
             seed,
-            draws: Draws::default(),
-            problems: Vec::new(),
-            numbers: Vec::new(),
-            known: &[],
+            ..Drawing::default()
         };
         drawing.table(&mut document.clone(), Some(section), "");
         Numbers(drawing.numbers)
@@ -104,15 +101,14 @@ pub fn draw<'i>(
 ) -> (Draws, Vec<Problem>) {
     let mut drawing = Drawing {
         seed,
-        draws: Draws::default(),
-        problems: Vec::new(),
-        numbers: Vec::new(),
         known: &numbers.0,
+        ..Drawing::default()
     };
     drawing.table(document, Some(section), "");
     (drawing.draws, drawing.problems)
 }
 
+#[derive(Default)]
 struct Drawing<'i> {
     seed: u64,
     draws: Draws,

@@ -68,6 +68,11 @@ pub const fn key(name: &'static str, takes: Type, default: Default, meaning: &'s
     }
 }
 
+/// A key that may be left out, and has no default.
+pub(crate) const fn optional(name: &'static str, takes: Type, meaning: &'static str) -> Key {
+    key(name, takes, Default::Words("none"), meaning)
+}
+
 /// What may stand behind a key.
 #[derive(Clone, Copy, Debug)]
 pub enum Type {
@@ -149,6 +154,13 @@ pub struct Settings {
     pub kind: Kind,
     /// Those that follow from other keys of the scenario file, each with what to write.
     pub derived: &'static [(&'static str, &'static str)],
+}
+
+impl Settings {
+    /// All settings of `kind`, of which none follows from other keys.
+    pub(crate) const fn of(kind: Kind) -> Settings {
+        Settings { kind, derived: &[] }
+    }
 }
 
 /// What a key is if the file does not give it.

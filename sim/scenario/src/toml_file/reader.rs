@@ -16,7 +16,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::error::Problem;
 use super::keys::{self, Key, Rule, Section, Type};
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 
 /// Where each key of a file stands, by its path: `topics.0.config`.
 pub type Marks = BTreeMap<String, Range<usize>>;
@@ -214,6 +214,12 @@ impl<'a> Table<'a> {
         self.notes.problem(Problem::new(self.span.clone(), message).hint(hint));
     }
 
+    /// Notes a problem that leaves nothing to read.
+    pub(crate) fn reject<T>(&self, message: impl Into<String>, hint: impl Into<String>) -> Option<T> {
+        self.problem(message, hint);
+        None
+    }
+
     /// Where the table stands.
     #[must_use]
     pub fn span(&self) -> Range<usize> {
@@ -308,9 +314,7 @@ fn unknown_key(name: &str, span: Range<usize>, section: &'static Section) -> Pro
         );
         return problem.hint(format!("write `{} = {{ \"{name}\" = … }}`", config.name));
     }
-    let hint = match nearest(name, known.clone()) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => format!("known keys: {}", known.collect::<Vec<_>>().join(", ")),
-    };
+    let all = known.clone().collect::<Vec<_>>().join(", ");
+    let hint = did_you_mean(name, known, &format!("known keys: {all}"));
     Problem::new(span, format!("unknown key `{name}` in {place}")).hint(hint)
 }

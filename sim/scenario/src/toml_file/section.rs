@@ -203,6 +203,11 @@ pub(crate) fn strings<'a>() -> Binding<'a, Vec<String>> {
     )
 }
 
+/// A truth value, which is left out if it is false.
+pub(crate) fn flag<'a>() -> Binding<'a, bool> {
+    value(bool::read, |is_set| is_set.then(|| true.to_string()))
+}
+
 /// Keys that depend on each other: `read` and `write` have the whole table.
 pub fn together<'a, T: Default + 'a>(
     read: impl FnOnce(&Table<'_>) -> Option<T> + 'a,

@@ -1,6 +1,5 @@
 //! Claims of a scenario that can hold in a trial and fail on Kafka, because of a difference in `docs/kafka.md`.
 
-use crate::faults::Target;
 use crate::faults::power_loss::PowerLoss;
 use crate::scenario::validate::place;
 use crate::scenario::{CommitMode, Scenario};
@@ -27,7 +26,7 @@ pub(super) fn claims(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     };
     let mut faults = scenario.faults.iter().map(|planned| &planned.fault);
     let mut weights = scenario.nemesis.iter().flat_map(|nemesis| nemesis.weights.iter());
-    let hits_server = |loss: &PowerLoss| loss.0.each().iter().any(|target| !matches!(target, Target::Client(_)));
+    let hits_server = |loss: &PowerLoss| loss.0.each().iter().any(|target| !target.is_client());
     let loses_power = faults.any(|fault| fault.of_kind().is_some_and(hits_server))
         || weights.any(|(drawn, weight)| weight > 0 && drawn.weight.name.starts_with("power_loss"));
     let retries_for = scenario

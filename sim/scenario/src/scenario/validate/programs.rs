@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Judge;
 use crate::faults::target::EXTERNAL;
 use crate::faults::valid_topic_name;
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 use crate::scenario::{ProgramGroup, Ready};
 
 /// Each source and sink takes a range of ports.
@@ -101,10 +101,8 @@ impl Judge<'_> {
         for (position, name) in group.depends_on.iter().enumerate() {
             let path = format!("programs.{index}.depends_on.{position}");
             if programs.iter().all(|other| other.name != *name) {
-                let hint = match nearest(name, programs.iter().map(|other| &*other.name)) {
-                    Some(near) => format!("did you mean `{near}`?"),
-                    None => "name one of the `[[programs]]`; the brokers always start first".to_owned(),
-                };
+                let otherwise = "name one of the `[[programs]]`; the brokers always start first";
+                let hint = did_you_mean(name, programs.iter().map(|other| &*other.name), otherwise);
                 self.add(&path, format!("there is no program `{name}`"), hint);
             } else if with_dependencies(programs, name).contains(&*group.name) {
                 let message = format!(

@@ -7,7 +7,7 @@ use broker_core::topic_pattern::TopicPattern;
 use broker_core::types::TopicName;
 
 use super::Judge;
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::libraries::name_of;
@@ -214,10 +214,7 @@ impl Judge<'_> {
             .iter()
             .find(|name| !CLASSIC.contains(&name.as_str()));
         if let Some(assignor) = unknown {
-            let hint = match nearest(assignor, CLASSIC) {
-                Some(near) => format!("did you mean `{near}`?"),
-                None => format!("one of {}", CLASSIC.join(", ")),
-            };
+            let hint = did_you_mean(assignor, CLASSIC, &format!("one of {}", CLASSIC.join(", ")));
             self.add(
                 &format!("{path}.partition.assignment.strategy"),
                 format!("there is no assignor `{assignor}`"),

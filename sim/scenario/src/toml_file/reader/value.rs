@@ -6,7 +6,7 @@ use toml::Spanned;
 use toml::de::{DeString, DeValue};
 
 use super::{LONGEST, Named, Table, Value, join};
-use crate::nearest::nearest;
+use crate::nearest::did_you_mean;
 use crate::toml_file::error::Problem;
 use crate::toml_file::keys::Type;
 use crate::units;
@@ -15,6 +15,12 @@ impl<'a> Value<'a> {
     /// Keeps a mistake at this value.
     pub fn problem(&self, message: impl Into<String>, hint: impl Into<String>) {
         self.notes.problem(Problem::new(self.span.clone(), message).hint(hint));
+    }
+
+    /// Notes a problem that leaves nothing to read.
+    pub(crate) fn reject<T>(&self, message: impl Into<String>, hint: impl Into<String>) -> Option<T> {
+        self.problem(message, hint);
+        None
     }
 
     /// What its key takes.
@@ -26,11 +32,8 @@ impl<'a> Value<'a> {
     /// The last part of the path: the key.
     #[must_use]
     pub fn name(&self) -> &str {
-        let parts = self.path.rsplit('.');
-        parts
-            .into_iter()
-            .find(|part| part.parse::<usize>().is_err())
-            .unwrap_or("")
+        let mut parts = self.path.rsplit('.');
+        parts.find(|part| part.parse::<usize>().is_err()).unwrap_or("")
     }
 
     /// A table with the keys of its section.
@@ -151,10 +154,7 @@ impl<'a> Value<'a> {
         let text = self.text()?;
         let found = words.iter().find(|word| **word == text).copied();
         if found.is_none() {
-            let hint = match nearest(text, words.iter().copied()) {
-                Some(near) => format!("did you mean `{near}`?"),
-                None => format!("one of {}", words.join(", ")),
-            };
+            let hint = did_you_mean(text, words.iter().copied(), &format!("one of {}", words.join(", ")));
             self.problem(format!("`{}` cannot be `{text}`", self.name()), hint);
         }
         found
@@ -260,25 +260,18 @@ impl<'a> Value<'a> {
 
     fn duration_of(&self, text: &str, least: Duration) -> Option<Duration> {
         match units::duration(text) {
-            Ok(duration) if duration > LONGEST => {
-                self.problem(
-                    format!("`{}` cannot be {text}", self.name()),
-                    "at most 365 days (`\"365d\"`)",
-                );
-                None
-            }
+            Ok(duration) if duration > LONGEST => self.reject(
+                format!("`{}` cannot be {text}", self.name()),
+                "at most 365 days (`\"365d\"`)",
+            ),
             Ok(duration) if duration < least => {
-                self.problem(format!("`{}` cannot be zero", self.name()), "give a time above zero");
-                None
+                self.reject(format!("`{}` cannot be zero", self.name()), "give a time above zero")
             }
             Ok(duration) => Some(duration),
-            Err(why) => {
-                self.problem(
-                    format!("`{}` is not a duration: {why}", self.name()),
-                    format!("write `\"30s\"`, `\"1m30s\"` or `\"5 min\"`; {}", units::TIMES),
-                );
-                None
-            }
+            Err(why) => self.reject(
+                format!("`{}` is not a duration: {why}", self.name()),
+                format!("write `\"30s\"`, `\"1m30s\"` or `\"5 min\"`; {}", units::TIMES),
+            ),
         }
     }
 
@@ -287,18 +280,12 @@ impl<'a> Value<'a> {
     pub fn nanoseconds(&self) -> Option<f64> {
         let text = self.unit_text("ns")?;
         match units::nanoseconds(text) {
-            Ok(nanos) if nanos > 1e9 => {
-                self.problem(format!("`{}` cannot be {text}", self.name()), "at most `\"1s\"`");
-                None
-            }
+            Ok(nanos) if nanos > 1e9 => self.reject(format!("`{}` cannot be {text}", self.name()), "at most `\"1s\"`"),
             Ok(nanos) => Some(nanos),
-            Err(why) => {
-                self.problem(
-                    format!("`{}` is not a duration: {why}", self.name()),
-                    "write `\"1ns\"` or `\"0.5ns\"`",
-                );
-                None
-            }
+            Err(why) => self.reject(
+                format!("`{}` is not a duration: {why}", self.name()),
+                "write `\"1ns\"` or `\"0.5ns\"`",
+            ),
         }
     }
 
@@ -319,19 +306,15 @@ impl<'a> Value<'a> {
             Ok(size) if (least..=most).contains(&size) => Some(size),
             Ok(_) => {
                 let (least, most) = (units::show_count(least), units::show_count(most));
-                self.problem(
+                self.reject(
                     format!("`{}` cannot be {text}", self.name()),
                     format!("{least} to {most} bytes"),
-                );
-                None
+                )
             }
-            Err(why) => {
-                self.problem(
-                    format!("`{}` is not a size: {why}", self.name()),
-                    format!("write `512`, `\"64KiB\"` or `\"125MB/s\"`; {}", units::SIZES),
-                );
-                None
-            }
+            Err(why) => self.reject(
+                format!("`{}` is not a size: {why}", self.name()),
+                format!("write `512`, `\"64KiB\"` or `\"125MB/s\"`; {}", units::SIZES),
+            ),
         }
     }
 
@@ -387,7 +370,6 @@ impl<'a> Value<'a> {
             DeValue::Array(_) => "a list",
             DeValue::Table(_) => "a table",
         };
-        self.problem(format!("`{}` must be {wanted}, not {found}", self.name()), hint);
-        None
+        self.reject(format!("`{}` must be {wanted}, not {found}", self.name()), hint)
     }
 }
