@@ -13,7 +13,7 @@ use super::{End, NewNode, Setup, engine};
 use crate::address;
 use crate::history::{At, Entry, Observer};
 use crate::program::cast;
-use crate::scenario::{Bounds, Cluster, Expectation, Hardware, Limits, Network, Scenario};
+use crate::scenario::{Cluster, Hardware, Limits, Network, Scenario};
 
 /// Sends about `messages` requests and responses between two nodes, hashed into the digest like any others, and
 /// returns how many were delivered.
@@ -39,40 +39,13 @@ pub fn ping_pong(messages: u64) -> u64 {
 pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
     Scenario {
         name: "bare".to_owned(),
-        teaches: String::new(),
-        assumed: Vec::new(),
-        internal_topics: Vec::new(),
-        described: Default::default(),
-        compare: None,
-        plots: None,
-        evidence: crate::scenario::Evidence::Clients,
-        wall_clock: None,
-        security: None,
-        authorizer: None,
-        quotas: Vec::new(),
-        time: None,
-        origin: None,
-        directory: None,
-        requests: Vec::new(),
-        programs: Vec::new(),
-        command: None,
-        pipelines: Vec::new(),
-        invariants: Vec::new(),
-        schemas: Vec::new(),
-        registry: Default::default(),
         duration: Duration::from_secs(60),
         wait_for_timers: false,
         settle: Duration::from_secs(60),
         seeds: 0..1,
         cluster: Cluster {
             aliases: Vec::new(),
-            registry_aliases: Vec::new(),
-            zookeeper_aliases: Vec::new(),
             brokers,
-            spare_brokers: 0,
-            broker_ids: Vec::new(),
-            node_ids: Vec::new(),
-            dedicated_controllers: 0,
             combined_controllers: 1,
             config: BrokerConfig::default(),
             hardware: Hardware {
@@ -83,40 +56,13 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
                 fsync: Duration::ZERO,
                 ..Hardware::default()
             },
-            zones: Vec::new(),
-            is_rack_aware: true,
             zone_latency: Duration::ZERO,
             network: Network {
                 latency_min: Duration::from_micros(100),
                 latency_mean: Duration::from_micros(200),
             },
+            ..Cluster::blank()
         },
-        topics: Vec::new(),
-        producers: Vec::new(),
-        consumers: Vec::new(),
-        workers: Vec::new(),
-        groups: Vec::new(),
-        services: Vec::new(),
-        faults: Vec::new(),
-        nemesis: None,
-        quirks: Vec::new(),
-        quirk_set: Default::default(),
-        failure: None,
-        undrawn_faults: Vec::new(),
-        fork: None,
-        cases: None,
-        expect: Expectation::Pass,
-        forbid: Vec::new(),
-        allow: Vec::new(),
-        counts_at_most: Default::default(),
-        counts_at_least: Default::default(),
-        at_most: Bounds::new(),
-        at_least: Bounds::new(),
-        self_test: false,
-        deployable: true,
-        warm_start: false,
-        warm_up: Duration::ZERO,
-        measures: Vec::new(),
         limits: Limits {
             busy: None,
             after_violation: None,
@@ -125,6 +71,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
             sim_time: Duration::from_secs(u64::from(u32::MAX)),
             memory: u64::MAX,
         },
+        ..Scenario::blank()
     }
 }
 
