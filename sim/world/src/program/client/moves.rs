@@ -109,7 +109,7 @@ fn configure_broker(broker: NodeId, rate: &ConfigChange) -> Request {
     configure(ConfigResource::Broker(Some(broker)), "".into(), changes.into())
 }
 
-fn configure(resource: ConfigResource, topic: TopicName, changes: Vec<(String, ConfigChange)>) -> Request {
+pub(super) fn configure(resource: ConfigResource, topic: TopicName, changes: Vec<(String, ConfigChange)>) -> Request {
     Request::from(IncrementalAlterConfigsRequest {
         resource,
         topic,

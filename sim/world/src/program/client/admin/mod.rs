@@ -7,9 +7,8 @@ use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::machine::{Channel, Context, Input, Instant, Machine, Now, Outbox, Output, RequestId};
 use broker_core::protocol::{
     AlterClientQuotasRequest, ConfigResource, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest,
-    ListPartitionReassignmentsRequest, MetadataRequest, NewTopic, Request, Response, TopicReference,
-    UnregisterBrokerRequest,
+    DeleteAclsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode, ListPartitionReassignmentsRequest,
+    MetadataRequest, NewTopic, Request, Response, TopicReference, UnregisterBrokerRequest,
 };
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
@@ -135,15 +134,10 @@ impl Admin {
 
     /// Also sets these group configs.
     pub(crate) fn with_groups(mut self, groups: &[GroupSettings]) -> Admin {
-        let request = |group: &GroupSettings| IncrementalAlterConfigsRequest {
-            resource: ConfigResource::Group,
-            topic: group.name.as_str().into(),
-            replaces_all: false,
-            changes: group.changes(),
-            validate_only: false,
-        };
-        self.missing_settings
-            .extend(groups.iter().map(request).map(Request::from));
+        for group in groups {
+            let request = moves::configure(ConfigResource::Group, group.name.as_str().into(), group.changes());
+            self.missing_settings.push(request);
+        }
         self
     }
 
@@ -344,16 +338,12 @@ impl Admin {
 
     fn ask(&mut self, now: Now) {
         let body: Request = match self.orders.front().filter(|_| self.is_done()) {
-            Some(Order::Grow(topic, count)) => {
-                let (topic, count) = (topic.clone(), *count);
-                CreatePartitionsRequest {
-                    topic,
-                    count,
-                    assignments: Vec::new(),
-                    validate_only: false,
-                }
-                .into()
-            }
+            Some(Order::Grow(topic, count)) => Request::from(CreatePartitionsRequest {
+                topic: topic.clone(),
+                count: *count,
+                assignments: Vec::new(),
+                validate_only: false,
+            }),
             Some(Order::DeleteRecords(records)) => DeleteRecordsRequest {
                 partitions: records.clone(),
                 timeout: TIMEOUT / 2,
@@ -364,14 +354,9 @@ impl Admin {
             }
             .into(),
             Some(Order::Quota(request)) => request.clone().into(),
-            Some(Order::Configure(resource, topic, changes)) => IncrementalAlterConfigsRequest {
-                resource: *resource,
-                topic: topic.clone(),
-                replaces_all: false,
-                changes: changes.clone(),
-                validate_only: false,
+            Some(Order::Configure(resource, topic, changes)) => {
+                moves::configure(*resource, topic.clone(), changes.clone())
             }
-            .into(),
             Some(Order::Create(name)) => {
                 let named = self.topics.iter().filter(|topic| topic.name == *name);
                 // The topic may have grown, and its first brokers may have left.
@@ -379,12 +364,7 @@ impl Admin {
                     assignments: Vec::new(),
                     ..topic.clone()
                 };
-                let topics = named.map(unplaced).collect();
-                CreateTopicsRequest {
-                    topics,
-                    validate_only: false,
-                }
-                .into()
+                create_topics(named.map(unplaced).collect())
             }
             Some(Order::Send(request)) => request.clone(),
             None if self.is_done() => ListPartitionReassignmentsRequest { partitions: None }.into(),
@@ -394,17 +374,123 @@ impl Admin {
             }
             .into(),
             None if !self.missing_settings.is_empty() => self.missing_settings[0].clone(),
-            None => CreateTopicsRequest {
-                topics: self.missing.clone(),
-                validate_only: false,
-            }
-            .into(),
+            None => create_topics(self.missing.clone()),
         };
         let broker = self.brokers[self.turn % self.brokers.len()];
         self.turn += 1;
         let mut cx = Context::new(now, &mut self.random, &mut self.out);
         self.asked = Some((cx.request(Channel::Client, broker, body), broker));
         self.deadline = Some(now.monotonic + TIMEOUT);
+    }
+
+    /// The request that it waits for is answered.
+    fn on_answer(&mut self, now: Now, response: Response) {
+        match response {
+            Response::ListPartitionReassignments(body) => {
+                // An order that has come meanwhile may start another move.
+                if body.error.is_ok() && body.partitions.is_empty() && self.orders.is_empty() {
+                    self.orders.extend(self.cleanup.finish().into_iter().map(Order::Send));
+                }
+                self.pause(now.monotonic);
+                if self.orders.is_empty() {
+                    self.deadline = Some(now.monotonic + VERIFY_INTERVAL);
+                }
+            }
+            body if self.is_done() && matches!(self.orders.front(), Some(Order::Send(_))) => {
+                let is_undecided =
+                    |error: &ErrorCode| matches!(error, ErrorCode::RequestTimedOut | ErrorCode::NotController);
+                if !body.errors().iter().any(is_undecided) {
+                    self.orders.pop_front();
+                }
+                self.pause(now.monotonic);
+                // A move takes several requests.
+                if !self.orders.is_empty() && body.errors().is_empty() {
+                    self.ask(now);
+                }
+            }
+            Response::Metadata(body) => self.on_brokers(now, body.brokers.len()),
+            body if !self.missing_settings.is_empty() => {
+                if !body.errors().into_iter().any(ErrorCode::is_retriable) {
+                    self.missing_settings.remove(0);
+                }
+                self.pause(now.monotonic);
+            }
+            Response::CreateTopics(body) => {
+                let is_order = self.is_done();
+                for (name, error, _) in body.topics {
+                    if error.is_ok() || error == ErrorCode::TopicAlreadyExists {
+                        self.missing.retain(|topic| topic.name != name);
+                        if is_order {
+                            self.orders.pop_front();
+                        }
+                    }
+                }
+                self.pause(now.monotonic);
+            }
+            Response::CreatePartitions(body) => {
+                // INVALID_PARTITIONS: an earlier attempt whose answer was lost has done it.
+                // A topic that is deleted gets its partitions when it is recreated.
+                let is_deleted = body.error == ErrorCode::UnknownTopicOrPartition;
+                if body.error.is_ok() || body.error == ErrorCode::InvalidPartitions || is_deleted {
+                    self.orders.pop_front();
+                }
+                self.pause(now.monotonic);
+            }
+            Response::DeleteTopics(body) => {
+                // UNKNOWN_TOPIC_ID: an earlier attempt whose answer was lost has done it.
+                let is_done = |error: ErrorCode| error.is_ok() || error == ErrorCode::UnknownTopicId;
+                if body.topics.iter().all(|(_, error)| is_done(*error)) {
+                    self.orders.pop_front();
+                }
+                self.pause(now.monotonic);
+            }
+            Response::DeleteRecords(body) => {
+                if let Some(Order::DeleteRecords(left)) = self.orders.front_mut() {
+                    let stays = |result: &Result<Offset, ErrorCode>| result.is_err_and(ErrorCode::is_retriable);
+                    let refused: Vec<TopicPartition> = body
+                        .partitions
+                        .iter()
+                        .filter(|(_, result)| stays(result))
+                        .map(|(id, _)| *id)
+                        .collect();
+                    left.retain(|(id, _)| refused.contains(id));
+                    if left.is_empty() {
+                        self.orders.pop_front();
+                    }
+                }
+                self.pause(now.monotonic);
+            }
+            Response::IncrementalAlterConfigs(body) => {
+                // A deleted topic is only recreated by a later order.
+                if !body.error.is_retriable() || body.error == ErrorCode::UnknownTopicOrPartition {
+                    self.orders.pop_front();
+                }
+                self.pause(now.monotonic);
+            }
+            Response::AlterClientQuotas(body) => {
+                if !body.error.is_retriable() {
+                    self.orders.pop_front();
+                }
+                self.pause(now.monotonic);
+            }
+            other => self.on_other_response(now, other),
+        }
+    }
+
+    /// An attempt that was given up may have succeeded after all, and overwritten a later order.
+    fn on_other_response(&mut self, now: Now, response: Response) {
+        match response {
+            Response::AlterClientQuotas(body) if body.error.is_ok() => {
+                for (entity, rates) in self.quotas.clone() {
+                    self.alter_quota(now, entity, rates.into_iter().collect());
+                }
+            }
+            Response::IncrementalAlterConfigs(body) if body.error.is_ok() => self.restore_configs(now),
+            Response::DeleteAcls(body) if body.results.iter().flatten().any(|deleted| !deleted.is_empty()) => {
+                self.update_acls(now, self.revocations.keys().cloned().collect());
+            }
+            _ => {}
+        }
     }
 
     /// So many brokers are unfenced.
@@ -449,150 +535,10 @@ impl Machine for Admin {
             Input::Connected { connection } => {
                 self.out.connected(connection);
             }
-            Input::Response {
-                id,
-                body: Response::ListPartitionReassignments(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                // An order that has come meanwhile may start another move.
-                if body.error.is_ok() && body.partitions.is_empty() && self.orders.is_empty() {
-                    self.orders.extend(self.cleanup.finish().into_iter().map(Order::Send));
-                }
-                self.pause(now);
-                if self.orders.is_empty() {
-                    self.deadline = Some(now + VERIFY_INTERVAL);
-                }
+            Input::Response { id, body, .. } if self.asked.is_some_and(|(asked, _)| asked == id) => {
+                self.on_answer(clocks, body)
             }
-            Input::Response { id, body, .. }
-                if self.asked.is_some_and(|(asked, _)| asked == id)
-                    && self.is_done()
-                    && matches!(self.orders.front(), Some(Order::Send(_))) =>
-            {
-                let is_undecided =
-                    |error: &ErrorCode| matches!(error, ErrorCode::RequestTimedOut | ErrorCode::NotController);
-                if !body.errors().iter().any(is_undecided) {
-                    self.orders.pop_front();
-                }
-                self.pause(now);
-                // A move takes several requests.
-                if !self.orders.is_empty() && body.errors().is_empty() {
-                    self.ask(clocks);
-                }
-            }
-            Input::Response {
-                id,
-                body: Response::Metadata(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => self.on_brokers(clocks, body.brokers.len()),
-            Input::Response { id, body, .. }
-                if self.asked.is_some_and(|(asked, _)| asked == id) && !self.missing_settings.is_empty() =>
-            {
-                if !body.errors().into_iter().any(ErrorCode::is_retriable) {
-                    self.missing_settings.remove(0);
-                }
-                self.pause(now);
-            }
-            Input::Response {
-                id,
-                body: Response::CreateTopics(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                let is_order = self.is_done();
-                for (name, error, _) in body.topics {
-                    if error.is_ok() || error == ErrorCode::TopicAlreadyExists {
-                        self.missing.retain(|topic| topic.name != name);
-                        if is_order {
-                            self.orders.pop_front();
-                        }
-                    }
-                }
-                self.pause(now);
-            }
-            Input::Response {
-                id,
-                body: Response::CreatePartitions(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                // INVALID_PARTITIONS: an earlier attempt whose answer was lost has done it.
-                // A topic that is deleted gets its partitions when it is recreated.
-                let is_deleted = body.error == ErrorCode::UnknownTopicOrPartition;
-                if body.error.is_ok() || body.error == ErrorCode::InvalidPartitions || is_deleted {
-                    self.orders.pop_front();
-                }
-                self.pause(now);
-            }
-            Input::Response {
-                id,
-                body: Response::DeleteTopics(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                // UNKNOWN_TOPIC_ID: an earlier attempt whose answer was lost has done it.
-                let is_done = |error: ErrorCode| error.is_ok() || error == ErrorCode::UnknownTopicId;
-                if body.topics.iter().all(|(_, error)| is_done(*error)) {
-                    self.orders.pop_front();
-                }
-                self.pause(now);
-            }
-            Input::Response {
-                id,
-                body: Response::DeleteRecords(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                if let Some(Order::DeleteRecords(left)) = self.orders.front_mut() {
-                    let stays = |result: &Result<Offset, ErrorCode>| result.is_err_and(ErrorCode::is_retriable);
-                    let refused: Vec<TopicPartition> = body
-                        .partitions
-                        .iter()
-                        .filter(|(_, result)| stays(result))
-                        .map(|(id, _)| *id)
-                        .collect();
-                    left.retain(|(id, _)| refused.contains(id));
-                    if left.is_empty() {
-                        self.orders.pop_front();
-                    }
-                }
-                self.pause(now);
-            }
-            Input::Response {
-                id,
-                body: Response::IncrementalAlterConfigs(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                // A deleted topic is only recreated by a later order.
-                if !body.error.is_retriable() || body.error == ErrorCode::UnknownTopicOrPartition {
-                    self.orders.pop_front();
-                }
-                self.pause(now);
-            }
-            Input::Response {
-                id,
-                body: Response::AlterClientQuotas(body),
-                ..
-            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                if !body.error.is_retriable() {
-                    self.orders.pop_front();
-                }
-                self.pause(now);
-            }
-            // An attempt that was given up has succeeded after all, and may have overwritten a later order.
-            Input::Response {
-                body: Response::AlterClientQuotas(body),
-                ..
-            } if body.error.is_ok() => {
-                for (entity, rates) in self.quotas.clone() {
-                    self.alter_quota(clocks, entity, rates.into_iter().collect());
-                }
-            }
-            Input::Response {
-                body: Response::IncrementalAlterConfigs(body),
-                ..
-            } if body.error.is_ok() => self.restore_configs(clocks),
-            Input::Response {
-                body: Response::DeleteAcls(body),
-                ..
-            } if body.results.iter().flatten().any(|deleted| !deleted.is_empty()) => {
-                self.update_acls(clocks, self.revocations.keys().cloned().collect());
-            }
+            Input::Response { body, .. } => self.on_other_response(clocks, body),
             Input::Closed { connection, .. } => {
                 let lost = self.out.closed(connection);
                 if let Some((broker, commands::CHANNEL)) = lost {
@@ -616,6 +562,13 @@ impl Machine for Admin {
         let commands = self.commands.iter().map(|command| command.deadline);
         commands.chain(own).chain(self.out.deadline()).min()
     }
+}
+
+fn create_topics(topics: Vec<NewTopic>) -> Request {
+    Request::from(CreateTopicsRequest {
+        topics,
+        validate_only: false,
+    })
 }
 
 #[cfg(test)]
