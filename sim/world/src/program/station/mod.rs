@@ -52,7 +52,7 @@ pub(crate) struct Shared(Arc<Mutex<Box<Station>>>);
 
 impl Shared {
     pub(crate) fn new() -> Shared {
-        Shared(Arc::new(Mutex::new(Box::new(Station::empty()))))
+        Shared(Arc::new(Mutex::new(Box::default())))
     }
 
     /// Lends the world's station to the programs, or takes it back: what is here and what is there change places.
@@ -83,6 +83,9 @@ impl Shared {
 }
 
 /// The state that programs and the world share.
+///
+/// The default has no clients: it is what one side has while the other has the station.
+#[derive(Default)]
 pub(crate) struct Station {
     /// The world's clock and step.
     pub(crate) at: At,
@@ -144,6 +147,8 @@ pub(crate) struct Station {
     woken: u32,
     /// While programs run by timers of the executor, and the world does not look.
     unwatched: Option<Unwatched>,
+    #[cfg(test)]
+    _living: Living,
 }
 
 /// What Trial's own clients take to hand a record to their library, and to get one from it.
@@ -247,62 +252,23 @@ impl Client {
 
 impl Station {
     pub(crate) fn new(clients: Vec<Client>, programs: Vec<Running>, scenario: &Scenario) -> Station {
-        let mut station = Station::empty();
-        station.clients = clients;
-        station.programs = programs;
-        station.services = running::services(scenario);
-        station.end_of_duration = SimTime::after(scenario.duration);
-        station.producers_stop_at = station.end_of_duration + scenario.settle / 2;
-        station.quirks = scenario.quirk_set;
-        station.compresses = scenario.compresses();
-        station.version = scenario.cluster.config.version;
-        station.brokers = scenario.cluster.initial_ids();
+        let end_of_duration = SimTime::after(scenario.duration);
         let hardware = &scenario.cluster.hardware;
-        station.record_costs = RecordCosts {
-            sent: hardware.cpu_per_sent_record,
-            read: hardware.cpu_per_read_record,
-        };
-        station
-    }
-
-    /// A station of no clients: what one side has while the other has the station.
-    fn empty() -> Station {
-        #[cfg(test)]
-        LIVING.set(LIVING.get() + 1);
         Station {
-            at: At::default(),
-            clients: Vec::new(),
-            programs: Vec::new(),
-            end_of_duration: SimTime::default(),
-            producers_stop_at: SimTime::default(),
-            services: Vec::new(),
-            quirks: Quirks::default(),
-            record_costs: RecordCosts::default(),
-            compresses: false,
-            version: KafkaVersion::default(),
-            brokers: Vec::new(),
-            ended: Vec::new(),
-            panicked: Vec::new(),
-            entries: Vec::new(),
-            overdue: Vec::new(),
-            new_timers: Vec::new(),
-            sleepers: Vec::new(),
-            free_sleepers: Vec::new(),
-            touched: VecDeque::new(),
-            values: BytesMut::new(),
-            records: 0,
-            transactions: 0,
-            topics_ready: false,
-            recreated: SortedMap::new(),
-            partition_counts: SortedMap::new(),
-            load_start: SimTime::default(),
-            load_end: None,
-            is_load_held: false,
-            cut_off: None,
-            load_origin: None,
-            awaiting_topics: Vec::new(),
-            woken: 0,
-            unwatched: None,
+            clients,
+            programs,
+            services: running::services(scenario),
+            end_of_duration,
+            producers_stop_at: end_of_duration + scenario.settle / 2,
+            quirks: scenario.quirk_set,
+            compresses: scenario.compresses(),
+            version: scenario.cluster.config.version,
+            brokers: scenario.cluster.initial_ids(),
+            record_costs: RecordCosts {
+                sent: hardware.cpu_per_sent_record,
+                read: hardware.cpu_per_read_record,
+            },
+            ..Station::default()
         }
     }
 
@@ -397,16 +363,9 @@ impl Station {
         client.transacting = None;
         client.consuming = Consuming::default();
         let sends = mem::take(&mut client.sends);
+        let (partition, error) = (None, ErrorCode::UnknownServerError);
         for uid in sends.open_uids() {
-            let error = ErrorCode::UnknownServerError;
-            self.write(
-                index,
-                What::SendUnknown(SendUnknown {
-                    uid,
-                    partition: None,
-                    error,
-                }),
-            );
+            self.write(index, What::SendUnknown(SendUnknown { uid, partition, error }));
         }
     }
 
@@ -575,8 +534,20 @@ pub(crate) fn living() -> usize {
     LIVING.get()
 }
 
+/// Counts its station in [`living`].
 #[cfg(test)]
-impl Drop for Station {
+struct Living;
+
+#[cfg(test)]
+impl Default for Living {
+    fn default() -> Living {
+        LIVING.set(LIVING.get() + 1);
+        Living
+    }
+}
+
+#[cfg(test)]
+impl Drop for Living {
     fn drop(&mut self) {
         LIVING.set(LIVING.get() - 1);
     }

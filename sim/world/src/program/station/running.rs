@@ -15,6 +15,7 @@ pub(crate) const RESTART_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// One program of the cast.
+#[derive(Default)]
 pub(crate) struct Running {
     /// The endpoints that it has, by their places in the cast.
     pub(crate) endpoints: Range<usize>,
@@ -62,13 +63,7 @@ impl Running {
     pub(crate) fn new(endpoints: Range<usize>) -> Running {
         Running {
             endpoints,
-            opened: 0,
-            is_stopping: false,
-            is_restarting: false,
-            has_produced: false,
-            has_consumed: false,
-            slowness: Vec::new(),
-            awaiting_stop: Vec::new(),
+            ..Running::default()
         }
     }
 
