@@ -9,6 +9,7 @@ use broker_core::protocol::{Request, Response};
 use broker_core::types::Listener;
 
 use super::cores::Admission;
+use super::disk::SyncPoint;
 use super::drives::DiskTime;
 use super::engine::World;
 use super::event::{self, Delivery, DiskDone, Reply, WorldEvent};
@@ -68,15 +69,9 @@ impl World<'_> {
             return;
         }
         node.called = true;
-        let incarnation = node.incarnation;
         let time = node.busy_until.max(self.now);
-        self.queue.push(
-            time,
-            WorldEvent::Call {
-                node: index,
-                incarnation,
-            },
-        );
+        let (node, incarnation) = (index, node.incarnation);
+        self.queue.push(time, WorldEvent::Call { node, incarnation });
     }
 
     /// The CPU takes the next input of the inbox.
@@ -358,14 +353,8 @@ impl World<'_> {
         self.put_machine(index, machine);
         let node = &mut self.nodes[index];
         if let Some(time) = node.alarms.set(deadline, &node.clocks, self.now) {
-            let incarnation = node.incarnation;
-            self.queue.push(
-                time,
-                WorldEvent::Alarm {
-                    node: index,
-                    incarnation,
-                },
-            );
+            let (node, incarnation) = (index, node.incarnation);
+            self.queue.push(time, WorldEvent::Alarm { node, incarnation });
         }
     }
 
@@ -528,15 +517,7 @@ impl World<'_> {
             }
             DiskOp::Sync { file } => {
                 let (point, dirty) = node.disk.sync(file);
-                let time = self.sync_time(index, dirty);
-                self.end_disk_operation(
-                    index,
-                    op,
-                    Some(file),
-                    time,
-                    Some(point),
-                    Ok(Reply::Ready(DiskReply::Done)),
-                );
+                self.make_durable(index, op, file, point, dirty);
             }
             DiskOp::Replace { file, bytes } => {
                 self.memory += bytes.len() as u64;
@@ -544,15 +525,7 @@ impl World<'_> {
                 node.page_cache.remove(file);
                 node.page_cache.touch(file, 0, len);
                 let point = node.disk.replace(file, bytes);
-                let time = self.sync_time(index, len);
-                self.end_disk_operation(
-                    index,
-                    op,
-                    Some(file),
-                    time,
-                    Some(point),
-                    Ok(Reply::Ready(DiskReply::Done)),
-                );
+                self.make_durable(index, op, file, point, len);
             }
         }
         if self.observer.wants_stored && self.nodes[index].disk.size() != before {
@@ -567,18 +540,20 @@ impl World<'_> {
         self.observer.stored(self.at(), node.id, bytes, segments);
     }
 
-    /// How long it takes to make so many bytes durable.
-    fn sync_time(&mut self, index: usize, bytes: u64) -> DiskTime {
+    /// Lets the disk take the time to make `file` durable up to `point`, for which it writes so many bytes.
+    fn make_durable(&mut self, index: usize, op: OpId, file: FileName, point: SyncPoint, bytes: u64) {
         let node = &mut self.nodes[index];
         let fsync = self.costs.fsync(&mut node.fsyncs);
         let (fsync, bytes) = (slow(node, fsync), disk_time(node, self.costs.disk, bytes));
-        match node.drives.has_cache() {
+        let time = match node.drives.has_cache() {
             false => DiskTime::in_turn(fsync + bytes),
             true => DiskTime {
                 in_turn: bytes,
                 beside: fsync,
             },
-        }
+        };
+        let done = Reply::Ready(DiskReply::Done);
+        self.end_disk_operation(index, op, Some(file), time, Some(point), Ok(done));
     }
 
     /// Lets the disk work for `time` after everything that it already has to do.
@@ -588,7 +563,7 @@ impl World<'_> {
         op: OpId,
         file: Option<FileName>,
         time: DiskTime,
-        durable: Option<super::disk::SyncPoint>,
+        durable: Option<SyncPoint>,
         result: Result<Reply, DiskError>,
     ) {
         let node = &mut self.nodes[index];
