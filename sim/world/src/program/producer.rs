@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use broker_core::client::producer::{ProducerRecord as Prepared, SendId, SendRefused};
@@ -321,13 +321,9 @@ impl Delivery {
             panic!("a delivery is not polled after its end");
         };
         let end = self.producer.shared.lock().take_end(self.producer.client, id, waker);
-        match end {
-            Some(end) => {
-                self.state = DeliveryState::Taken;
-                Poll::Ready(end)
-            }
-            None => Poll::Pending,
-        }
+        let Some(end) = end else { return Poll::Pending };
+        self.state = DeliveryState::Taken;
+        Poll::Ready(end)
     }
 }
 
@@ -335,11 +331,8 @@ impl Future for Delivery {
     type Output = Result<RecordMetadata, SendError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        match self.poll_enqueued(context) {
-            Poll::Ready(Ok(())) => self.poll_end(context.waker()),
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            Poll::Pending => Poll::Pending,
-        }
+        ready!(self.poll_enqueued(context))?;
+        self.poll_end(context.waker())
     }
 }
 

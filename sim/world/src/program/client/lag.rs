@@ -86,16 +86,11 @@ impl LagProbe {
         self.deadline = now.monotonic + TIMEOUT;
         let broker = self.brokers[self.turn % self.brokers.len()];
         self.turn += 1;
-        let topics = Some(vec![self.topic.clone()]);
-        self.ask(
-            now,
-            broker,
-            MetadataRequest {
-                topics,
-                allow_auto_topic_creation: false,
-            }
-            .into(),
-        );
+        let request = MetadataRequest {
+            topics: Some(vec![self.topic.clone()]),
+            allow_auto_topic_creation: false,
+        };
+        self.ask(now, broker, request.into());
     }
 
     /// This look fails; the next one may do better.

@@ -87,7 +87,7 @@ impl Station {
     /// The producer of client `index` does not take a record.
     pub(crate) fn refuse(&mut self, index: usize, record: ProducerRecord, refused: SendRefused) {
         let sent = sent_record(record);
-        let uid = sent.uid;
+        let (uid, partition) = (sent.uid, None);
         let error = match refused {
             SendRefused::RecordTooLarge => ErrorCode::MessageTooLarge,
             SendRefused::BufferFull => ErrorCode::RequestTimedOut,
@@ -103,14 +103,7 @@ impl Station {
             self.touch(index);
         }
         self.write(index, What::SendInvoked(sent));
-        self.write(
-            index,
-            What::SendFailed(SendFailed {
-                uid,
-                partition: None,
-                error,
-            }),
-        );
+        self.write(index, What::SendFailed(SendFailed { uid, partition, error }));
     }
 
     /// The producer of client `index` sends what lingers.
@@ -220,13 +213,11 @@ impl Station {
             Err(failed) => {
                 let error = failed.error;
                 for uid in uids {
-                    self.write(
-                        index,
-                        match failed.maybe_appended {
-                            true => What::SendUnknown(SendUnknown { uid, partition, error }),
-                            false => What::SendFailed(SendFailed { uid, partition, error }),
-                        },
-                    );
+                    let end = match failed.maybe_appended {
+                        true => What::SendUnknown(SendUnknown { uid, partition, error }),
+                        false => What::SendFailed(SendFailed { uid, partition, error }),
+                    };
+                    self.write(index, end);
                 }
             }
         }

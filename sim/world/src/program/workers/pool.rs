@@ -105,16 +105,12 @@ impl Queue {
     async fn take(&self) -> ConsumerRecord {
         poll_fn(|context| {
             let mut inside = self.0.borrow_mut();
-            match inside.records.pop_front() {
-                Some(record) => {
-                    inside.in_work += 1;
-                    Poll::Ready(record)
-                }
-                None => {
-                    inside.idle.push(context.waker().clone());
-                    Poll::Pending
-                }
-            }
+            let Some(record) = inside.records.pop_front() else {
+                inside.idle.push(context.waker().clone());
+                return Poll::Pending;
+            };
+            inside.in_work += 1;
+            Poll::Ready(record)
         })
         .await
     }

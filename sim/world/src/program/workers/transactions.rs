@@ -90,10 +90,8 @@ impl Transactor {
 
     /// This record and those after it in its partition are not part of the open transaction after all.
     pub(super) fn give_back(&mut self, record: &ConsumerRecord) {
-        if let Some((_, next)) = self
-            .open
-            .as_mut()
-            .and_then(|open| open.inputs.get_mut(&record.partition))
+        if let Some(open) = &mut self.open
+            && let Some((_, next)) = open.inputs.get_mut(&record.partition)
         {
             *next = record.offset();
         }
