@@ -87,23 +87,16 @@ impl Cluster {
                 self.topics.retain(|_, id| id != topic);
                 self.partitions.retain(|partition, _| partition.topic != *topic);
             }
-            Event::PartitionChanged(trace::PartitionChanged {
-                offset,
-                partition,
-                replicas,
-                isr,
-                leader,
-                ..
-            }) if !self.deleted.contains(&partition.topic) => {
-                let known = self.partitions.get(partition);
-                if known.is_none_or(|known| known.offset < *offset) {
+            Event::PartitionChanged(fact) if !self.deleted.contains(&fact.partition.topic) => {
+                let known = self.partitions.get(&fact.partition);
+                if known.is_none_or(|known| known.offset < fact.offset) {
                     let state = Partition {
-                        offset: *offset,
-                        leader: *leader,
-                        replicas: replicas.clone(),
-                        isr: isr.clone(),
+                        offset: fact.offset,
+                        leader: fact.leader,
+                        replicas: fact.replicas.clone(),
+                        isr: fact.isr.clone(),
                     };
-                    self.partitions.insert(*partition, state);
+                    self.partitions.insert(fact.partition, state);
                 }
             }
             Event::BrokerChanged(fact) => {
@@ -118,10 +111,8 @@ impl Cluster {
                 }
             }
             Event::BrokerUnregistered(fact) => {
-                if let Some(known) = self
-                    .brokers
-                    .get_mut(&fact.broker)
-                    .filter(|known| known.offset < fact.offset)
+                if let Some(known) = self.brokers.get_mut(&fact.broker)
+                    && known.offset < fact.offset
                 {
                     (known.offset, known.is_in_service, known.is_registered) = (fact.offset, false, false);
                 }

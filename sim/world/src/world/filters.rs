@@ -135,10 +135,7 @@ impl Filters {
     /// Ends the filters of a fault, and gives back what it held.
     pub(super) fn end(&mut self, fault: usize) -> Vec<Stream> {
         self.filters.retain(|(of, _)| *of != fault);
-        let streams = std::mem::take(&mut self.streams).into_iter();
-        let (ended, others) = streams.partition(|stream| stream.fault == fault);
-        self.streams = others;
-        ended
+        self.streams.extract_if(.., |stream| stream.fault == fault).collect()
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use super::network::{Connection, Direction, Message, Route};
+use super::network::{Connection, Direction, Message};
 
 /// All streams that have something to send.
 pub(super) struct Flows {
@@ -76,12 +76,8 @@ impl Flows {
 
     /// A message leaves its sender.
     pub(super) fn send(&mut self, now: u64, flying: Flying) {
-        let Route {
-            connection,
-            direction,
-            from,
-            to,
-        } = flying.message.route;
+        let route = flying.message.route;
+        let (connection, direction) = (route.connection, route.direction);
         let mut streams = self.streams.iter_mut();
         if let Some(stream) = streams.find(|stream| (stream.connection, stream.direction) == (connection, direction)) {
             stream.messages.push_back(flying);
@@ -91,7 +87,7 @@ impl Flows {
         self.streams.push(Stream {
             connection,
             direction,
-            cards: [2 * from, 2 * to + 1],
+            cards: [2 * route.from, 2 * route.to + 1],
             rate: 0.0,
             left: flying.message.size as f64,
             messages: VecDeque::from([flying]),

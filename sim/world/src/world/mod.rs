@@ -208,26 +208,19 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
     let quirks = scenario.quirk_set;
     let authorizer = scenario.node_authorizer();
     Box::new(move |new: NewNode| {
-        let NewNode {
-            now,
-            id,
-            roles,
-            directories,
-            random,
-        } = new;
         let server = Server {
-            id,
-            roles,
-            directories,
-            listeners: address::listeners(id, roles),
+            id: new.id,
+            roles: new.roles,
+            directories: new.directories,
+            listeners: address::listeners(new.id, new.roles),
             voters: voters.clone(),
             codecs: CODECS,
         };
         let config = BrokerConfig {
-            broker_rack: cluster.rack_of(id.0).map(str::to_owned),
+            broker_rack: cluster.rack_of(new.id.0).map(str::to_owned),
             ..cluster.config.clone()
         };
-        let broker = Broker::new(now, server, config, quirks, random);
+        let broker = Broker::new(new.now, server, config, quirks, new.random);
         Box::new(broker.with_authorizer(authorizer.clone()))
     })
 }

@@ -386,20 +386,15 @@ impl World<'_> {
     /// Sends a message through its TCP window and the sender's NIC at `departs`, over the link, and to the receiver's NIC.
     #[inline(always)]
     pub(super) fn fly(&mut self, message: Box<Message>, departs: u64, delay: u64) {
-        let Route {
-            connection,
-            direction,
-            from,
-            to,
-        } = message.route;
-        if from == to {
+        let route = message.route;
+        if route.from == route.to {
             return self.cross_link(message, departs + delay);
         }
-        let window_opens = self.network.pass_window(message.route, departs, message.size);
-        self.note_congestion(message.route, departs, window_opens);
+        let window_opens = self.network.pass_window(route, departs, message.size);
+        self.note_congestion(route, departs, window_opens);
         if self.flows.is_some() {
             // Two cores may send over one connection, which keeps their order.
-            let departs = self.network.leave_in_order(connection, direction, departs);
+            let departs = self.network.leave_in_order(route.connection, route.direction, departs);
             let flying = Box::new(Flying {
                 message,
                 delay,
@@ -407,11 +402,11 @@ impl World<'_> {
             });
             return self.queue.push(departs, WorldEvent::Departure(flying));
         }
-        let sender = &mut self.nodes[from];
+        let sender = &mut self.nodes[route.from];
         let sent = departs.max(sender.egress_free) + self.costs.nic.bytes(message.size);
         sender.egress_free = sent;
         sender.usage.sent_bytes += message.size;
-        self.note_congestion(message.route, departs, sent);
+        self.note_congestion(route, departs, sent);
         self.cross_link(message, sent.max(window_opens) + delay);
     }
 

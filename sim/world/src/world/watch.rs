@@ -11,6 +11,7 @@ use crate::faults::trigger::{Counted, Trigger};
 use crate::faults::{FaultPlan, PlannedFault};
 
 /// Counts what happens, for the faults that wait for it.
+#[derive(Default)]
 pub(super) struct Watch {
     /// Whether any fault of the plan waits for something: without one nothing is counted.
     pub(super) is_needed: bool,
@@ -32,10 +33,7 @@ impl Watch {
         let waits = |planned: &PlannedFault| planned.occasions.when.is_some();
         Watch {
             is_needed: plan.iter().any(waits),
-            waiting: Vec::new(),
-            high_watermarks: SortedMap::new(),
-            positions: SortedMap::new(),
-            groups: SortedMap::new(),
+            ..Watch::default()
         }
     }
 
@@ -59,19 +57,11 @@ impl Watch {
             Event::HighWatermarkChanged(fact) if fact.role == ReplicaRole::Leader => {
                 self.high_watermarks.insert(fact.partition, fact.to);
             }
-            Event::OffsetCommitted(trace::OffsetCommitted {
-                group,
-                partition,
-                offset,
-                ..
-            })
-            | Event::TxnOffsetApplied(trace::TxnOffsetApplied {
-                group,
-                partition,
-                offset,
-                ..
-            }) => {
-                self.positions.insert((group.clone(), *partition), *offset);
+            Event::OffsetCommitted(fact) => {
+                self.positions.insert((fact.group.clone(), fact.partition), fact.offset);
+            }
+            Event::TxnOffsetApplied(fact) => {
+                self.positions.insert((fact.group.clone(), fact.partition), fact.offset);
             }
             _ => {}
         }
@@ -158,17 +148,12 @@ impl Watch {
     /// Whether the members of a group are called to something new: a classic one to join, one of the consumer protocol by
     /// a new epoch.
     fn begins_rebalance(&mut self, event: &Event) -> bool {
-        let Event::GroupChanged(trace::GroupChanged {
-            group, state, epoch, ..
-        }) = event
-        else {
-            return false;
-        };
-        let before = self.groups.insert(group.clone(), (*state, *epoch));
+        let Event::GroupChanged(fact) = event else { return false };
+        let before = self.groups.insert(fact.group.clone(), (fact.state, fact.epoch));
         let (state_before, epoch_before) = before.unwrap_or((GroupState::Empty, GroupEpoch(0)));
-        match state {
-            GroupState::PreparingRebalance => state_before != *state,
-            GroupState::Assigning | GroupState::Reconciling => *epoch > epoch_before,
+        match fact.state {
+            GroupState::PreparingRebalance => state_before != fact.state,
+            GroupState::Assigning | GroupState::Reconciling => fact.epoch > epoch_before,
             _ => false,
         }
     }

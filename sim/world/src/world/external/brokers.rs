@@ -140,10 +140,8 @@ impl World<'_> {
     }
 
     fn relay_request(&mut self, connection: u64, id: RequestId, request: Request) {
-        if let Some(open) = self
-            .external
-            .as_ref()
-            .and_then(|external| external.connections.get(&connection))
+        if let Some(external) = &self.external
+            && let Some(open) = external.connections.get(&connection)
         {
             self.send_real_request(open.client, open.link, id, request);
         }

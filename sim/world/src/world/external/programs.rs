@@ -51,10 +51,8 @@ impl<'a> World<'a> {
 
     /// Starts client 0, if it is a command.
     pub(in crate::world) fn start_command(&mut self) {
-        if self
-            .external
-            .as_ref()
-            .is_some_and(|external| external.site.ends_with_duration)
+        if let Some(external) = &self.external
+            && external.site.ends_with_duration
         {
             return;
         }
@@ -142,10 +140,8 @@ impl<'a> World<'a> {
             ProgramTimer::Probe(query) => self.start_query(query as usize),
             ProgramTimer::QueryTimeout { query, run } => self.query_timed_out(query as usize, run),
             ProgramTimer::ReadyTimeout => {
-                if let Some(&client) = self
-                    .external
-                    .as_ref()
-                    .and_then(|external| external.unready.difference(&external.unstarted).next())
+                if let Some(external) = &self.external
+                    && let Some(&client) = external.unready.difference(&external.unstarted).next()
                 {
                     let (name, settle) = (self.client_name(client), show_duration(self.scenario.settle));
                     let reason = format!(

@@ -36,10 +36,8 @@ impl World<'_> {
 
     /// Lists the databases in which the checks want to look for missing outputs.
     pub(super) fn search_stores(&mut self) {
-        if self
-            .external
-            .as_ref()
-            .is_some_and(|external| external.site.searches_stores)
+        if let Some(external) = &self.external
+            && external.site.searches_stores
         {
             let servers = self.observer.caught_up().stores_to_search();
             let clients = real_clients(self.scenario);
