@@ -72,6 +72,7 @@ pub(crate) use times::Stopwatch;
 pub use times::Times;
 
 /// Gathers the series of one trial. It sees each event before the model does.
+#[derive(Default)]
 pub(crate) struct Gatherer {
     /// The nanoseconds over which a rate is taken, and the least width of a bucket.
     interval: u64,
@@ -160,24 +161,10 @@ impl Gatherer {
         Gatherer {
             interval: bucket.as_nanos() as u64,
             names: Names::new(clients),
-            zones: SortedMap::new(),
-            work: IndexedMap::new(),
-            sends: Sends::default(),
-            health: Health::default(),
             is_detailed: true,
             is_drawn: true,
             has_all_lags: true,
-            consumers: IndexedMap::new(),
-            consumer_groups: Groups::default(),
-            share_groups: SortedMap::new(),
-            disks: SortedMap::new(),
-            network: SortedMap::new(),
-            hardware_bucket: None,
-            moves: Moves::default(),
-            throttles: SortedMap::new(),
-            requests: Requests::default(),
-            bands: Bands::default(),
-            healed: None,
+            ..Gatherer::default()
         }
     }
 

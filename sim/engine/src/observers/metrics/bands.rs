@@ -93,15 +93,7 @@ impl Bands {
     }
 
     fn release(&mut self, time: SimTime, names: &Names, over: impl Fn(NodeId, &Held) -> bool) {
-        let ended: Vec<_> = self
-            .open
-            .keys()
-            .filter(|(node, held)| over(*node, held))
-            .cloned()
-            .collect();
-        for key in ended {
-            let from = self.open.remove(&key).expect("it was found there");
-            let (node, held) = key;
+        for ((node, held), from) in self.open.extract_if(|(node, held), _| over(*node, held)) {
             let name = match held {
                 Held::Killed => format!("kill {}", names.node(node)),
                 Held::PowerLost => format!("power loss {}", names.node(node)),

@@ -81,10 +81,7 @@ impl Gatherer {
             Event::ClientThrottled(fact) if self.is_detailed => {
                 self.throttles.entry(fact.client).or_default().add(at.time, fact.delay);
             }
-            Event::LogStartRaised(trace::LogStartRaised {
-                cause: StartCause::Age | StartCause::Size,
-                ..
-            }) => {
+            Event::LogStartRaised(fact) if matches!(fact.cause, StartCause::Age | StartCause::Size) => {
                 self.disks.entry(node).or_default().deleted(at.time);
             }
             Event::TopicCreated(trace::TopicCreated { name, topic, .. }) => {

@@ -89,18 +89,16 @@ impl Exact {
 
     /// The topics whose records are a reader's inputs.
     pub fn topics_of(&self, reader: &str) -> Vec<&str> {
-        let timed = self
-            .records
-            .readers
-            .get(reader)
-            .into_iter()
-            .flat_map(|reader| reader.delays.keys());
-        let read = self
-            .readers
-            .get(reader)
-            .into_iter()
-            .flat_map(|reader| reader.topics.iter());
+        let (timed, read) = (self.records.readers.get(reader), self.readers.get(reader));
+        let timed = timed.into_iter().flat_map(|reader| reader.delays.keys());
+        let read = read.into_iter().flat_map(|reader| reader.topics.iter());
         timed.chain(read).map(String::as_str).collect()
+    }
+
+    /// The delays of a reader in each of its topics.
+    pub fn delays_of(&self, reader: &str) -> impl Iterator<Item = &Delays> {
+        let reader = self.records.readers.get(reader);
+        reader.into_iter().flat_map(|reader| reader.delays.values())
     }
 
     /// When a quantity was first above 0 for any name.

@@ -48,14 +48,9 @@ impl Groups {
                     }
                 }
             }
-            Event::MemberChanged(trace::MemberChanged {
-                group,
-                member,
-                assigned,
-                ..
-            }) => {
-                let group = self.0.entry(group.clone()).or_default();
-                group.members.insert(member.clone(), !assigned.is_empty());
+            Event::MemberChanged(fact) => {
+                let group = self.0.entry(fact.group.clone()).or_default();
+                group.members.insert(fact.member.clone(), !fact.assigned.is_empty());
             }
             Event::MemberRemoved(trace::MemberRemoved { group, member, .. }) => {
                 self.0.entry(group.clone()).or_default().members.remove(member);

@@ -5,6 +5,7 @@ use core::fmt;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
 
+#[derive(Default)]
 pub(super) struct Names {
     /// The names of the scenario's programs, in order.
     pub programs: Vec<String>,

@@ -25,6 +25,7 @@ const LONGEST_LINGER: u64 = 1_500 * MILLISECOND;
 /// How far the threads of one program may overtake each other, in milliseconds.
 const REORDERING_MS: i64 = 50;
 
+#[derive(Default)]
 pub(crate) struct SendTimes {
     /// Sees each send at the time of its timestamp.
     timer: Stopwatch,
@@ -80,14 +81,7 @@ impl SendTimes {
         SendTimes {
             timer: Stopwatch::new(warm_up, programs.clone(), true),
             programs,
-            libraries: SortedMap::new(),
-            clocks: SortedMap::new(),
-            next: None,
-            timestamps: Vec::new(),
-            due: SortedMap::new(),
-            fetched: BTreeMap::new(),
-            latest: SortedMap::new(),
-            streams: SortedMap::new(),
+            ..SendTimes::default()
         }
     }
 

@@ -24,6 +24,7 @@ use crate::scenario::measures::Quantity;
 type Lives<'a> = &'a dyn Fn(Uid) -> Option<Life>;
 
 /// Takes the times of a trial. Feed it every fact and every entry in order, then take [`Stopwatch::finish`].
+#[derive(Default)]
 pub(crate) struct Stopwatch {
     /// Records that are sent before are not timed.
     warm_up: SimTime,
@@ -120,16 +121,12 @@ impl Stopwatch {
         Stopwatch {
             warm_up,
             first_of_name,
-            batch: Vec::new(),
-            polled_retries: BTreeSet::new(),
-            unprocessed: IndexedMap::new(),
             programs,
-            topics: SortedMap::new(),
             taken: Taken {
                 keeps_each,
                 ..Taken::default()
             },
-            waits: IndexedMap::new(),
+            ..Stopwatch::default()
         }
     }
 

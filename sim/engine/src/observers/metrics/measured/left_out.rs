@@ -69,13 +69,7 @@ impl Series {
                 && (is_subject || reader.delays.keys().any(|topic| is_named(topic)))
             {
                 for stage in self.earlier_stages(name, false).iter().filter(|_| measure.of.is_some()) {
-                    for delays in exact
-                        .records
-                        .readers
-                        .get(stage)
-                        .into_iter()
-                        .flat_map(|stage| stage.delays.values())
-                    {
+                    for delays in exact.delays_of(stage) {
                         add(delays, &|_| true);
                     }
                 }

@@ -85,28 +85,16 @@ impl Series {
     /// How many records were on time, and how many were offered. An input that an earlier stage of a pipeline never
     /// finished is late for the later ones too.
     fn attainment(&self, exact: &Exact, name: &str, objective: &Objective) -> (u64, u64) {
-        let streams = |name: &str| {
-            exact
-                .records
-                .readers
-                .get(name)
-                .into_iter()
-                .flat_map(|reader| reader.delays.values())
-        };
         let (mut on_time, mut offered) = (0, 0);
-        for delays in streams(name) {
+        for delays in exact.delays_of(name) {
             if let Some((_, attainment)) = delays.objectives.iter().find(|(known, _)| known == objective) {
                 on_time += attainment.on_time;
                 offered += attainment.done;
             }
         }
         let earlier_stages = self.earlier_stages(name, true);
-        for delays in earlier_stages
-            .iter()
-            .map(String::as_str)
-            .chain([name])
-            .flat_map(streams)
-        {
+        let stages = earlier_stages.iter().map(String::as_str).chain([name]);
+        for delays in stages.flat_map(|stage| exact.delays_of(stage)) {
             let unfinished = delays
                 .unfinished()
                 .filter(|setback| objective.period.contains(&setback.due));
