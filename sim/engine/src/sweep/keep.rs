@@ -83,34 +83,30 @@ impl Store {
     /// A new folder below `trial-runs`, called by the time that `now` gives when the folder is made.
     #[must_use]
     pub fn by_time(now: fn() -> String) -> Store {
-        Store {
-            folder: Mutex::new(Folder::ByTime(now)),
-            is_indexed: false,
-            has_plots: true,
-        }
+        Store::new(Folder::ByTime(now))
     }
 
     /// The folder that the user chose.
     #[must_use]
     pub fn at(path: &Path) -> Store {
-        Store {
-            folder: Mutex::new(Folder::Known {
-                path: path.to_owned(),
-                latest: Latest::Never,
-            }),
-            is_indexed: false,
-            has_plots: true,
-        }
+        Store::new(Folder::Known {
+            path: path.to_owned(),
+            latest: Latest::Never,
+        })
     }
 
     /// The folder of a sweep, below `trial-runs`.
     #[must_use]
     pub fn of_sweep(path: PathBuf) -> Store {
+        Store::new(Folder::Known {
+            path,
+            latest: Latest::Wanted,
+        })
+    }
+
+    fn new(folder: Folder) -> Store {
         Store {
-            folder: Mutex::new(Folder::Known {
-                path,
-                latest: Latest::Wanted,
-            }),
+            folder: Mutex::new(folder),
             is_indexed: false,
             has_plots: true,
         }
