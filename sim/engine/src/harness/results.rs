@@ -156,14 +156,12 @@ impl fmt::Display for Sweep {
         for line in row.details.lines().into_iter().chain(warnings).chain(troubles) {
             write!(f, "\n{}", terminal(&line))?;
         }
-        match failures.first() {
-            Some((_, first)) => {
-                if let Some(line) = self.folders.get(&first.seed).and_then(|folder| report_line(folder)) {
-                    write!(f, "\n{line}")?;
-                }
-                write!(f, "\n{HINT}\n{}", first.replay)
-            }
-            None => Ok(()),
+        let Some((_, first)) = failures.first() else {
+            return Ok(());
+        };
+        if let Some(line) = self.folders.get(&first.seed).and_then(|folder| report_line(folder)) {
+            write!(f, "\n{line}")?;
         }
+        write!(f, "\n{HINT}\n{}", first.replay)
     }
 }
