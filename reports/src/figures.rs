@@ -3,13 +3,13 @@
 //! [`Figures`] are those of one trial. [`SeedFigures`] keeps them by seed in [`Details`](crate::details::Details), and
 //! so in outcomes, records and summaries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::account::Anomalies;
 use crate::latency::{Distribution, Span};
-use crate::numbers::{counted, rounded};
+use crate::numbers::{counted, is_zero, rounded};
 
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -38,6 +38,9 @@ pub struct Figures {
     /// The lag with which each group, or plain consumers, began whose `start` is late. Peak lag leaves it out.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub starting_lags: BTreeMap<String, u64>,
+    /// The topics that each simulated group reads, by which a baseline tells a renamed group from another one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub inputs: BTreeMap<String, BTreeSet<String>>,
     /// One for each fault, in the order in which they began.
     pub recoveries: Vec<Recovery>,
     /// The records that were lost, duplicated and so on.
@@ -136,10 +139,6 @@ pub struct MeasureValue {
     /// The [`Figures::definitions`] with which its meaning last changed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub definition: u32,
-}
-
-fn is_zero(number: &u32) -> bool {
-    *number == 0
 }
 
 /// How long clients took to recover from a fault.

@@ -3,12 +3,12 @@
 //! The last line, JUnit, Markdown, JSON and the exit code under `--strict` all derive from [`Requirements`].
 
 use core::fmt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::account::Cause;
-use crate::numbers::{counted, thousands};
+use crate::numbers::{counted, is_zero, thousands};
 use crate::table::{Cell, Table};
 
 /// The name of the [`Kind::Fault`] that stands for all drawn faults.
@@ -35,6 +35,12 @@ pub struct Requirement {
     /// The number of trials in which it ended so. It is absent if single trials do not decide it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trials: Option<u64>,
+    /// The amount of an `at_most` or an `at_least`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub limit: u64,
+    /// For the nemesis, the kinds of fault that it may draw.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub fault_kinds: BTreeSet<String>,
     /// For a limit, what those trials showed of each topic or group that it applies to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subjects: Vec<SubjectResult>,
@@ -174,6 +180,8 @@ impl Requirement {
             reason: String::new(),
             is_idle: false,
             trials: None,
+            limit: 0,
+            fault_kinds: BTreeSet::new(),
             subjects: Vec::new(),
         }
     }
@@ -216,7 +224,9 @@ impl Requirement {
         (!self.is_idle, self.status)
     }
 
-    fn merge(&mut self, other: Requirement) {
+    fn merge(&mut self, mut other: Requirement) {
+        other.fault_kinds.append(&mut self.fault_kinds);
+        self.fault_kinds.clone_from(&other.fault_kinds);
         if other.rank() > self.rank() {
             *self = other;
         } else if other.rank() == self.rank() {
@@ -278,19 +288,39 @@ impl Requirements {
         self.0.retain(keep);
     }
 
-    /// What an earlier run required of its trials, and this one no longer does. `forbid` and `at_most` are two ways to
-    /// write one limit.
+    /// A note on each thing that an earlier run required of its trials, and that this one requires less strictly or not
+    /// at all. `forbid` and `at_most` are two ways to write one limit.
     #[doc(hidden)]
-    pub fn gone_since<'a>(&'a self, earlier: &'a Requirements) -> impl Iterator<Item = &'a Requirement> {
-        earlier.iter().filter(|one| match one.kind {
-            Kind::Forbid | Kind::AtMost => self
-                .get(Kind::Forbid, &one.name)
-                .or(self.get(Kind::AtMost, &one.name))
-                .is_none(),
-            Kind::AtLeast | Kind::Measure | Kind::Pipeline | Kind::Invariant => self.get(one.kind, &one.name).is_none(),
-            // Entries of `[[faults]]` are named by their position, so their recoveries are compared instead.
-            Kind::Fault => one.name == NEMESIS && self.get(one.kind, NEMESIS).is_none(),
-            Kind::Expect | Kind::Baseline | Kind::Failure | Kind::Scenario | Kind::Shards => false,
+    pub fn gone_since<'a>(&'a self, earlier: &'a Requirements) -> impl Iterator<Item = String> {
+        earlier.iter().filter_map(|before| {
+            let now = match before.kind {
+                Kind::Forbid | Kind::AtMost => self
+                    .get(Kind::Forbid, &before.name)
+                    .or(self.get(Kind::AtMost, &before.name)),
+                // Entries of `[[faults]]` are named by their position, so their recoveries are compared instead.
+                Kind::Fault if before.name != NEMESIS => return None,
+                Kind::Expect | Kind::Baseline | Kind::Failure | Kind::Scenario | Kind::Shards => return None,
+                kind => self.get(kind, &before.name),
+            };
+            let title = before.title();
+            let Some(now) = now else {
+                return Some(format!("only the baseline has {title}"));
+            };
+            if let Some(kind) = before.fault_kinds.difference(&now.fault_kinds).next() {
+                return Some(format!("only the baseline's nemesis draws `{kind}`"));
+            }
+            // Files from before 0.12.0 have neither limits nor subjects.
+            let is_looser = match before.kind {
+                Kind::AtLeast => now.limit < before.limit,
+                kind => now.limit > before.limit && (kind == Kind::Forbid || !before.subjects.is_empty()),
+            };
+            is_looser.then(|| {
+                format!(
+                    "{title} was loosened from {} to {}",
+                    thousands(before.limit),
+                    thousands(now.limit)
+                )
+            })
         })
     }
 

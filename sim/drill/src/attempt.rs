@@ -149,7 +149,20 @@ pub(crate) fn judged(purpose: Purpose, attempts: &[Attempt], trials: Trials<'_>)
     trials(purpose, scenarios, &mut |index, outcome| {
         let mut row = judge(&attempts[index].case, outcome);
         attempts[index].selection.infer(&mut row);
-        rows.push((row, outcome.details.requirements.clone()));
+        let mut requirements = outcome.details.requirements.clone();
+        for limit in attempts[index]
+            .case
+            .waived
+            .iter()
+            .filter(|limit| !limit.is_kept_in(outcome))
+        {
+            let reason = format!(
+                "a probing load did not keep it when {}, so your load may not",
+                row.title()
+            );
+            requirements.set(limit.open().unknown(reason));
+        }
+        rows.push((row, requirements));
     });
     rows
 }

@@ -5,6 +5,7 @@
 //! where no setting is known. No sentence or rerun is part of it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use reports::requirements::{self, Requirement};
 
@@ -19,17 +20,20 @@ struct Known<'a> {
     settings: BTreeMap<(&'a str, Option<&'a str>), (BTreeSet<Harm>, u64)>,
     /// The harms of each kind of failure, and whether all of them had a cause.
     kinds: BTreeMap<Kind, (BTreeSet<Harm>, bool)>,
-    missed: BTreeSet<(&'a str, Kind)>,
+    /// By bound and kind of failure: the highest amount.
+    missed: BTreeMap<(&'a str, Kind), u64>,
 }
 
 /// How a cell compares with the baseline, from good to bad.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
     NoWorse,
-    /// A file from before 0.12.0 does not say enough.
-    Unknown,
+    Unknown(&'static str),
     Worse,
 }
+
+const TOO_OLD: Change = Change::Unknown("it is from an earlier release, which stored too little; store it again");
+const GROWN: Change = Change::Unknown("a limit that it missed is now missed by far more records");
 
 struct Baseline<'a> {
     subjects: BTreeMap<&'a Subject, Known<'a>>,
@@ -51,13 +55,33 @@ impl Results {
                 .map(String::as_str)
                 .collect(),
         };
-        for (row, cell) in baseline.cells() {
-            if !row.kind.is_severe() && cell.harm().is_some() {
-                known.subjects.entry(&cell.subject).or_default().add(row.kind, cell);
+        let mut doubts = BTreeSet::from_iter(self.requirements.gone_since(&baseline.requirements));
+        // A single topic or group that takes the place of a single other one is taken as renamed.
+        let mut new_names = BTreeMap::new();
+        for subject in baseline.subjects.difference(&self.subjects) {
+            let is_alike = |other: &&Subject| discriminant(*other) == discriminant(subject);
+            let gone = baseline.subjects.difference(&self.subjects).filter(is_alike).count();
+            let added = Vec::from_iter(self.subjects.difference(&baseline.subjects).filter(is_alike));
+            if let (1, [new_name]) = (gone, &added[..]) {
+                new_names.insert(subject, *new_name);
+            } else {
+                doubts.insert(format!("only the baseline has {}", subject.name()));
             }
         }
-        let gone = self.requirements.gone_since(&baseline.requirements);
-        let mut doubts = BTreeSet::from_iter(gone.map(|one| format!("only the baseline has {}", one.title())));
+        for (row, cell) in baseline.cells() {
+            if !row.kind.is_severe() && cell.harm().is_some() {
+                let subject = new_names.get(&cell.subject).copied().unwrap_or(&cell.subject);
+                known.subjects.entry(subject).or_default().add(row.kind, cell);
+            }
+        }
+        let is_tried = |kind: Kind| self.kinds.is_empty() || self.kinds.iter().any(|name| name == kind.name());
+        for row in baseline
+            .rows
+            .iter()
+            .filter(|row| !row.kind.is_severe() && !is_tried(row.kind))
+        {
+            doubts.insert(format!("only the baseline tried {}", row.kind.name()));
+        }
         // An older file has no `kinds`, so only its rows show what it tried.
         let mut compared = BTreeSet::from_iter(baseline.kinds.iter().map(String::as_str));
         compared.extend(baseline.rows.iter().map(|row| row.kind.name()));
@@ -66,8 +90,10 @@ impl Results {
             for cell in row.cells.iter_mut().filter(|cell| cell.harm().is_some()) {
                 let change = known.change(row.kind, cell);
                 cell.is_known = change != Change::Worse;
-                if change == Change::Unknown && !row.kind.is_severe() {
-                    doubts.insert("it is from an earlier release, which stored too little; store it again".to_owned());
+                if let Change::Unknown(why) = change
+                    && !row.kind.is_severe()
+                {
+                    doubts.insert(why.to_owned());
                 }
             }
         }
@@ -83,8 +109,13 @@ impl Results {
 
 impl<'a> Known<'a> {
     fn add(&mut self, kind: Kind, cell: &'a Cell) {
-        self.missed
-            .extend(cell.missed.iter().map(|miss| (miss.name.as_str(), kind)));
+        for miss in &cell.missed {
+            let highest = self
+                .missed
+                .entry((miss.bound.as_ref().unwrap_or(&miss.name), kind))
+                .or_default();
+            *highest = miss.amount.unwrap_or(u64::MAX).max(*highest);
+        }
         let (harms, is_explained) = self.kinds.entry(kind).or_insert((BTreeSet::new(), true));
         harms.extend(&cell.harms);
         *is_explained &= !cell.causes.is_empty() || !cell.suspects.is_empty();
@@ -117,16 +148,21 @@ impl Baseline<'_> {
         let is_released = self.clients.is_empty();
         let mut change = Change::NoWorse;
         let mut harms = cell.harms.clone();
-        for miss in cell.missed.iter().map(|miss| (miss.name.as_str(), kind)) {
-            if known.missed.contains(&miss) {
+        for miss in &cell.missed {
+            let bound = miss.bound.as_ref().filter(|_| !is_released).unwrap_or(&miss.name);
+            if let Some(highest) = known.missed.get(&(bound, kind)) {
+                // One seed is noisy, so only a count of another magnitude raises a doubt.
+                if miss.amount > Some(highest.saturating_mul(10)) {
+                    change = GROWN;
+                }
                 continue;
             }
             // Earlier releases filed most misses under the cluster.
-            if !is_released || !of(&Subject::Cluster).missed.contains(&miss) {
+            if !is_released || !of(&Subject::Cluster).missed.contains_key(&(bound, kind)) {
                 return Change::Worse;
             }
             harms.remove(&Harm::MissedBound);
-            change = Change::Unknown;
+            change = TOO_OLD;
         }
         if harms.is_empty() {
             return change;
@@ -157,7 +193,7 @@ impl Baseline<'_> {
                 return Change::Worse;
             }
             if !matched.insert(key) || grade > worst {
-                change = change.max(Change::Unknown);
+                change = change.max(TOO_OLD);
             }
         }
         change

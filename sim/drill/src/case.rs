@@ -135,6 +135,8 @@ pub(crate) struct Case {
     pub is_primed: bool,
     /// The user's limits that apply. The scenario also has the drill's own criteria.
     pub limits: Vec<Limit>,
+    /// The user's limits above 0, which a probing load can neither keep nor miss.
+    pub waived: Vec<Limit>,
     /// What `scenario` is a scale model of, if it is one.
     pub disk_model: Option<DiskModel>,
 }
@@ -157,6 +159,7 @@ impl Case {
                 load: Load::Full,
                 is_primed: false,
                 limits: Vec::new(),
+                waived: Vec::new(),
                 disk_model: Some(model),
             });
         }
@@ -182,6 +185,8 @@ impl Case {
             }
             _ => {}
         }
+        let mut waived = Limit::all(&scenario);
+        waived.retain(|limit| load == Load::Probe && limit.amount > 0);
         if load == Load::Probe || kind.is_severe() {
             scenario.measures.clear();
             // Harm that must not happen at all counts under any load.
@@ -212,6 +217,7 @@ impl Case {
             load,
             is_primed,
             limits,
+            waived,
             disk_model: None,
         })
     }

@@ -135,13 +135,14 @@ fn add_split_keys(scenario: &Scenario, groups: &BTreeMap<String, Group>, cells: 
 /// Files each missed limit on a count or a measure under its subjects.
 fn add_misses(limits: &[Limit], results: &Requirements, measured: &[Measured], cells: &mut Vec<Cell>) {
     for (limit, result) in limits.iter().filter_map(|limit| Some((limit, limit.result(results)?))) {
-        let name = match limit.on {
-            Limited::Count(_) => &result.name,
-            Limited::Measure(index) => &measured[index].what,
+        let (name, bound) = match limit.on {
+            Limited::Count(_) => (&result.name, None),
+            Limited::Measure(index) => (&measured[index].what, Some(&result.name)),
             _ => continue,
         };
         for part in result.subjects.iter().filter(|part| part.is_missed) {
-            add_miss(cell_of(cells, &part.subject), name, result.reason.clone());
+            let miss = add_miss(cell_of(cells, &part.subject), name, result.reason.clone());
+            (miss.bound, miss.amount) = (bound.cloned(), part.amount);
         }
     }
 }
@@ -165,12 +166,15 @@ fn add_findings(limits: &[Limit], outcome: &Outcome, cells: &mut Vec<Cell>) {
     }
 }
 
-fn add_miss(cell: &mut Cell, name: &str, evidence: String) {
+fn add_miss<'a>(cell: &'a mut Cell, name: &str, evidence: String) -> &'a mut Miss {
     cell.harms.insert(Harm::MissedBound);
     cell.missed.push(Miss {
         name: name.to_owned(),
         evidence,
+        bound: None,
+        amount: None,
     });
+    cell.missed.last_mut().expect("it was just added")
 }
 
 fn cell_of<'a>(cells: &'a mut Vec<Cell>, subject: &Subject) -> &'a mut Cell {

@@ -33,6 +33,9 @@ pub struct Results {
     /// Files from before 0.12.0 lack them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub clients: BTreeSet<String>,
+    /// Its topics and groups, for the same purpose.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub subjects: BTreeSet<Subject>,
     /// What the scenario supposes about the real cluster.
     pub assumed: Vec<String>,
     /// The clients among those assumptions.
@@ -269,6 +272,12 @@ pub enum Harm {
 pub struct Miss {
     pub name: String,
     pub evidence: String,
+    /// Tells the bounds on one measure apart: `lag(billing) below 50`. Files from before 0.12.0 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound: Option<String>,
+    /// What a count came to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub amount: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -121,7 +121,8 @@ impl Drill {
         let limits = Limit::all(&bases.sample);
         for ((mut row, judged), planned) in judged(Purpose::Failures, &attempts, trials).into_iter().zip(&planned) {
             for result in limits.iter().filter_map(|limit| limit.result(&judged)) {
-                if !row.kind.is_severe() && (row.load == Load::Full || result.status == Status::Missed) {
+                let is_doubt_or_miss = result.status != Status::Met && !result.is_idle;
+                if !row.kind.is_severe() && (row.load == Load::Full || is_doubt_or_miss) {
                     requirements.add(result.clone());
                 }
             }
@@ -160,6 +161,7 @@ impl Drill {
             shard,
             kinds: known_kinds.map(str::to_owned).collect(),
             clients: classes::clients(&bases.whole),
+            subjects: classes::subjects(&bases.whole),
             assumed: bases.sample.assumed.clone(),
             assumed_clients: assumed::clients(&bases.whole),
             risks: risks::of(scenario),

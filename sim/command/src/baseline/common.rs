@@ -76,7 +76,6 @@ pub(super) fn select(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64) ->
         is_partial |= quantity.has_become_unknown(baseline, run) || quantity.values(run, Side::Run).is_empty();
     }
     let gone = run.details.requirements.gone_since(&baseline.details.requirements);
-    let gone = gone.map(|one| format!("only the baseline has {}", one.title()));
     let vanished = Vec::from_iter(gone.chain(rows.vanished()));
     is_partial |= !vanished.is_empty();
     notes.extend(vanished);
@@ -112,13 +111,13 @@ impl<'a> Rows<'a> {
         [(self.baseline, Side::Baseline), (self.run, Side::Run)]
     }
 
-    /// Notes on the topics and groups whose records the baseline counted, and this run does not.
+    /// Notes on the topics and groups whose records the baseline counted, and this run does not count by themselves.
     fn vanished(&self) -> Vec<String> {
-        let (before, after) = (&self.baseline.details.account, &self.run.details.account);
+        let (topics, groups) = Part::all(self.baseline, self.run);
         let mut notes = Vec::new();
         for (kind, count, parts) in [
-            ("topic", Count::Acknowledged, Part::all(&before.topics, &after.topics)),
-            ("group", Count::Processed, Part::all(&before.groups, &after.groups)),
+            ("topic", Count::Acknowledged, topics),
+            ("group", Count::Processed, groups),
         ] {
             for part in parts {
                 let [before, after] = self
@@ -128,6 +127,10 @@ impl<'a> Rows<'a> {
                     let count = count.name();
                     notes.push(format!(
                         "{kind} {part} had {before} {count} in the baseline, but {after} in this run"
+                    ));
+                } else if part.is_ambiguous() {
+                    notes.push(format!(
+                        "the {kind}s {part} are compared only together; rename one at a time"
                     ));
                 }
             }

@@ -1,7 +1,9 @@
 //! Matches the topics, or the groups, of two runs.
 
 use core::fmt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use reports::summary::SummaryRow;
 
 #[derive(Clone, Copy)]
 pub(super) enum Side {
@@ -10,7 +12,7 @@ pub(super) enum Side {
 }
 
 /// A topic or group, by its name in each run. Several that were renamed at once form one part.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Part {
     after: Vec<String>,
     before: Vec<String>,
@@ -26,19 +28,51 @@ impl Side {
 }
 
 impl Part {
-    /// If some names went and others came, they are taken as renamed, so that a known loss does not count as a new one.
-    pub fn all<T>(before: &BTreeMap<String, T>, after: &BTreeMap<String, T>) -> Vec<Part> {
-        let gone = Vec::from_iter(before.keys().filter(|name| !after.contains_key(*name)).cloned());
-        let (mut unchanged, added): (Vec<String>, Vec<String>) =
-            after.keys().cloned().partition(|name| before.contains_key(name));
+    /// The topics and the groups. If some names went and others came, they are taken as renamed, so that a known loss does
+    /// not count as a new one. A renamed group must read the same topics as before.
+    pub fn all(baseline: &SummaryRow, run: &SummaryRow) -> (Vec<Part>, Vec<Part>) {
+        let (before, after) = (&baseline.details.account, &run.details.account);
+        let topics = Part::matched(&before.topics, &after.topics, |_, _| ());
+        let inputs = |row: &SummaryRow| Some(row.details.figures.trials().first()?.inputs.clone());
+        let inputs = [baseline, run].map(|row| inputs(row).unwrap_or_default());
+        let are_inputs_known = inputs.iter().all(|inputs| !inputs.is_empty());
+        let groups = Part::matched(&before.groups, &after.groups, |side, group| {
+            let own = inputs[side as usize].get(group).filter(|_| are_inputs_known)?;
+            let is_read = |topic: &&Part| topic.names(side).iter().any(|name| own.contains(name));
+            Some(BTreeSet::from_iter(topics.iter().filter(is_read)))
+        });
+        (topics, groups)
+    }
+
+    /// Only names of the same `role` can stand for each other.
+    fn matched<T, R: Ord>(
+        before: &BTreeMap<String, T>,
+        after: &BTreeMap<String, T>,
+        role: impl Fn(Side, &str) -> R,
+    ) -> Vec<Part> {
+        let mut unchanged = Vec::from_iter(after.keys().filter(|name| before.contains_key(*name)).cloned());
+        let mut changed: BTreeMap<R, Part> = BTreeMap::new();
+        for name in before.keys().filter(|name| !after.contains_key(*name)) {
+            changed
+                .entry(role(Side::Baseline, name))
+                .or_default()
+                .before
+                .push(name.clone());
+        }
+        for name in after.keys().filter(|name| !before.contains_key(*name)) {
+            changed
+                .entry(role(Side::Run, name))
+                .or_default()
+                .after
+                .push(name.clone());
+        }
         let mut parts = Vec::new();
-        if gone.is_empty() || added.is_empty() {
-            unchanged.extend(gone.into_iter().chain(added));
-        } else {
-            parts.push(Part {
-                before: gone,
-                after: added,
-            });
+        for part in changed.into_values() {
+            if part.before.is_empty() || part.after.is_empty() {
+                unchanged.extend(part.before.into_iter().chain(part.after));
+            } else {
+                parts.push(part);
+            }
         }
         for name in unchanged {
             parts.push(Part {
@@ -47,6 +81,11 @@ impl Part {
             });
         }
         parts
+    }
+
+    /// Whether it stands for several, of which the worst hides the others.
+    pub fn is_ambiguous(&self) -> bool {
+        self.before.len() > 1 || self.after.len() > 1
     }
 
     pub fn names(&self, side: Side) -> &[String] {

@@ -81,8 +81,7 @@ impl Quantity {
         kinds.extend(faults.clone());
         let mut all = BTreeSet::from_iter(kinds.into_iter().map(|kind| Quantity { kind, part: None }));
 
-        let topics = Part::all(&baseline.details.account.topics, &run.details.account.topics);
-        let groups = Part::all(&baseline.details.account.groups, &run.details.account.groups);
+        let (topics, groups) = Part::all(baseline, run);
         let of_each = |kind: Kind, parts: &[Part]| {
             Vec::from_iter(parts.iter().map(|part| Quantity {
                 kind: kind.clone(),

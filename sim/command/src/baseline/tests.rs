@@ -1,7 +1,7 @@
 //! Compares made-up runs, so no trial is needed.
 
 use reports::figures::Figures;
-use reports::requirements::Status;
+use reports::requirements::{NEMESIS, Status, SubjectResult};
 use reports::summary::SummaryRow;
 use serde_json::{Value, json};
 
@@ -107,6 +107,54 @@ fn what_was_not_compared_is_not_checked() {
             run(seeds, &figures, limits),
         ));
         assert_eq!(result.status, expected, "{change}: {result}");
+    }
+}
+
+#[test]
+fn a_requirement_that_was_loosened_is_not_checked() {
+    let with = |kind: Kind, name: &str, limit: u64, fault_kinds: &[&str]| {
+        let mut requirement = Requirement::open(kind, name).met();
+        requirement.limit = limit;
+        requirement.subjects.push(SubjectResult::default());
+        requirement.fault_kinds = fault_kinds.iter().map(|kind| (*kind).to_owned()).collect();
+        let mut run = run(5, &usual(), &[]);
+        run.scenarios[0].row.details.requirements.set(requirement);
+        run
+    };
+    let limit = |kind, limit| with(kind, "repeated", limit, &[]);
+    let nemesis = |kinds| with(Kind::Fault, NEMESIS, 0, kinds);
+    for (strict, loose) in [
+        (limit(Kind::Forbid, 0), limit(Kind::AtMost, 1)),
+        (limit(Kind::AtMost, 0), limit(Kind::AtMost, 900)),
+        (limit(Kind::AtLeast, 500), limit(Kind::AtLeast, 1)),
+        (nemesis(&["kill", "slow_disk"]), nemesis(&["slow_disk"])),
+    ] {
+        let loosened = result(&judged(strict.clone(), loose.clone()));
+        assert_eq!(loosened.status, Status::NotChecked, "{loosened}");
+        assert_eq!(result(&judged(loose, strict)).status, Status::Met, "{loosened}");
+    }
+}
+
+#[test]
+fn renamed_groups_are_paired_by_their_topics() {
+    let with = |inputs: [&str; 2], p50_ms: f64, names: [&str; 2]| {
+        let mut figures = edited("/groups/billing/delay/p50_ms", p50_ms.into());
+        figures["inputs"] = json!({ "billing": [inputs[0]], "archive": [inputs[1]] });
+        let mut summary = serde_json::to_value(run(5, &figures, &[])).unwrap().to_string();
+        summary = summary.replace("\"billing\"", &format!("{:?}", names[0]));
+        summary = summary.replace("\"archive\"", &format!("{:?}", names[1]));
+        serde_json::from_str::<RunSummary>(&summary).unwrap()
+    };
+    let (apart, together) = (["orders", "logs"], ["orders", "orders"]);
+    for (before, after, p50_ms, expected) in [
+        (apart, apart, 10.0, Status::Met),
+        (apart, apart, 400.0, Status::Missed),
+        (together, together, 400.0, Status::NotChecked),
+        (apart, ["logs", "logs"], 10.0, Status::NotChecked),
+    ] {
+        let baseline = with(before, 10.0, ["billing", "archive"]);
+        let result = result(&judged(baseline, with(after, p50_ms, ["invoices", "trail"])));
+        assert_eq!(result.status, expected, "{after:?}, {p50_ms}: {result}");
     }
 }
 

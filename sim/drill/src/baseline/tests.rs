@@ -1,4 +1,5 @@
 use super::*;
+use crate::results::Miss;
 use crate::testing::row;
 
 fn drill(kind: Kind, harms: &[Harm], cures: &[Cure]) -> Results {
@@ -160,6 +161,66 @@ fn a_setting_that_got_worse_fails_under_any_kind_of_failure() {
     }
 }
 
+fn miss(name: &str, bound: Option<&str>, amount: Option<u64>) -> Miss {
+    Miss {
+        name: name.to_owned(),
+        evidence: String::new(),
+        bound: bound.map(str::to_owned),
+        amount,
+    }
+}
+
+#[test]
+fn a_known_miss_covers_only_its_own_bound_and_magnitude() {
+    let with = |missed: &[Miss]| {
+        let mut results = with_producers(&[("shop", 0)]);
+        results.rows = vec![row(Kind::ConsumerCrash, &[("group billing", &[Harm::MissedBound])])];
+        results.rows[0].cells[0].missed = missed.to_vec();
+        results
+    };
+    let lag = |bound| miss("lag()", Some(bound), None);
+    let repeated = |amount| miss("repeated", None, Some(amount));
+    let baseline = with(&[lag("lag() below 50"), repeated(2)]);
+    for (missed, expected) in [
+        (lag("lag() below 50"), "pass"),
+        (lag("lag() below 200"), "worse"),
+        (repeated(20), "pass"),
+        (repeated(21), "not checked"),
+    ] {
+        assert_eq!(
+            compared(with(std::slice::from_ref(&missed)), &baseline),
+            expected,
+            "{missed:?}"
+        );
+    }
+}
+
+#[test]
+fn a_topic_may_be_renamed_but_not_vanish() {
+    let with = |weak: &[&str], sound: &[&str]| {
+        let cells = Vec::from_iter(weak.iter().map(|name| (*name, &[Harm::Loss][..])));
+        let mut results = with_producers(&[("shop", 0)]);
+        results.rows = vec![row(Kind::BrokerCrash, &cells)];
+        let names = weak.iter().chain(sound);
+        results.subjects = names.map(|name| Subject::Topic((*name).to_owned())).collect();
+        results
+    };
+    let baseline = with(&["orders"], &["pay"]);
+    assert_eq!(compared(with(&["purchases"], &["pay"]), &baseline), "pass");
+    assert_eq!(compared(with(&[], &["pay"]), &baseline), "not checked");
+    assert_eq!(compared(with(&["purchases", "refunds"], &["pay"]), &baseline), "worse");
+    assert_eq!(compared(with(&["pay"], &["purchases"]), &baseline), "worse");
+}
+
+#[test]
+fn a_failure_that_only_the_baseline_tried_is_not_checked() {
+    for (kind, expected) in [(Kind::BrokerCrash, "pass"), (Kind::NoFailure, "not checked")] {
+        let mut results = drill(kind, &[], &[]);
+        results.kinds.push(kind.name().into());
+        assert_eq!(compared(results, &crash(&[], &[])), expected, "{kind:?}");
+    }
+}
+
 #[test]
 fn a_known_miss_covers_only_its_own_subject() {
     let with = |subjects: &[&str]| {
@@ -167,8 +228,7 @@ fn a_known_miss_covers_only_its_own_subject() {
         let mut results = with_producers(&[("shop", 0)]);
         results.rows = vec![row(Kind::ConsumerCrash, &cells)];
         for cell in &mut results.rows[0].cells {
-            let (name, evidence) = ("repeated".to_owned(), String::new());
-            cell.missed.push(crate::results::Miss { name, evidence });
+            cell.missed.push(miss("repeated", None, None));
         }
         results
     };

@@ -17,6 +17,15 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Sce
     for (recovery, fault) in figures.recoveries.iter_mut().zip(faults) {
         recovery.entry = fault.entry_name(scenario);
     }
+    for workers in &scenario.workers {
+        let inputs = figures.inputs.entry(workers.group.clone()).or_default();
+        inputs.extend(workers.topics.iter().cloned());
+    }
+    for consumers in &scenario.consumers {
+        figures
+            .inputs
+            .insert(consumers.name.clone(), [consumers.topic.clone()].into());
+    }
     figures.has_ambiguous_calls = scenario
         .services
         .iter()

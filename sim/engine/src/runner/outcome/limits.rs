@@ -105,7 +105,9 @@ impl Limit {
 
     /// Its result before any trial.
     pub fn open(&self) -> Requirement {
-        Requirement::open(self.kind, &self.name)
+        let mut open = Requirement::open(self.kind, &self.name);
+        open.limit = self.amount;
+        open
     }
 
     /// Its result among those of some trials.
