@@ -11,7 +11,7 @@ use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
     name: "9 nothing tested is not met",
-    share: 0.3,
+    share: 0.4,
     check,
 };
 
@@ -26,8 +26,16 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let scenario = case
         .scenario
         .with_measures(vec![json!({ "that": format!("recovery({reader})"), "below": "1h" })]);
-    let variants = [after_the_load, never_drawn, at_the_end].map(|variant| Some(variant as Variant));
-    let variant = case.choose(LAW.name, variants).expect("all of them apply");
+    let variants: [Variant; 7] = [
+        after_the_load,
+        never_drawn,
+        at_the_end,
+        before_the_load,
+        on_an_idle_group,
+        without_effect,
+        on_a_stopped_group,
+    ];
+    let variant = case.choose(LAW.name, variants.map(Some)).expect("all of them apply");
     let Some((change, scenario)) = variant(case, &scenario) else {
         return;
     };
@@ -70,6 +78,38 @@ fn at_the_end(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenar
     Some(("a fault as the load ends", scenario.with("faults", json!([fault]))))
 }
 
+fn before_the_load(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let scenario = scenario.editing("producers", |producers| {
+        producers["start"] = time(24);
+        producers.as_object_mut().expect("a table").remove("schedule");
+    })?;
+    let client = format!("client {}/1", scenario.readers()[0]);
+    let fault = json!({ "at": "10s", "for": "5s", "pause": client });
+    Some(("a fault before the load", scenario.with("faults", json!([fault]))))
+}
+
+fn on_an_idle_group(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let fault = json!({ "at": time(scenario.start()), "for": "5s", "kill": "client archive/1" });
+    let scenario = scenario
+        .adding("topics", json!({ "name": "logs" }))
+        .adding("workers", json!({ "name": "archive", "topics": ["logs"] }));
+    Some(("a fault of an idle group", scenario.with("faults", json!([fault]))))
+}
+
+fn without_effect(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let quota = json!({ "client_id": "nobody", "producer_byte_rate": "1B/s" });
+    let fault = json!({ "at": time(scenario.start()), "for": "5s", "quota": quota });
+    Some(("a quota for nobody", scenario.with("faults", json!([fault]))))
+}
+
+fn on_a_stopped_group(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
+    let start = scenario.start();
+    let scenario = scenario.editing("workers", |workers| workers["stop"] = time(start - 5))?;
+    let client = format!("client {}/1", scenario.readers()[0]);
+    let fault = json!({ "at": time(start), "for": "5s", "pause": client });
+    Some(("a fault of a stopped group", scenario.with("faults", json!([fault]))))
+}
+
 fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
     let folder = Folder::new(case.trial);
     let reader = case.scenario.readers()[0];
@@ -83,6 +123,10 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         Some(("a removed fault", scenario.with("faults", json!([])))),
         Some(("a removed measure", scenario.with_measures(Vec::new()))),
         Some(("a removed limit", scenario.without("at_most"))),
+        Some((
+            "a loosened limit",
+            scenario.with("at_most", json!({ "failed": 2_000_000 })),
+        )),
         slower.map(|slower| ("too few seeds", slower)),
     ];
     let (change, variant) = case.choose(BASELINES.name, variants).expect("some apply");

@@ -5,7 +5,9 @@ use crate::place::Place;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_fault_is_tested_only_if_it_meets_load,
+    a_fault_is_tested_only_if_it_can_affect_the_load,
     a_busy_topic_does_not_test_the_recovery_of_an_idle_one,
+    a_group_that_has_stopped_does_not_recover,
     a_fault_that_no_seed_draws_keeps_its_number,
     a_group_beyond_the_end_of_a_recreated_topic_has_not_caught_up,
     a_grid_keeps_no_bound_that_it_did_not_check,
@@ -15,6 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_comparison_names_the_loss_that_was_fixed,
     a_drill_tells_a_group_from_its_topic,
     a_drill_notices_a_setting_that_got_worse,
+    a_limit_that_only_a_probing_load_exceeds_is_not_checked,
 ];
 
 const SHOP: &str = r#"
@@ -48,6 +51,53 @@ fn a_fault_is_tested_only_if_it_meets_load(place: &Place) {
             said.out
         );
     }
+}
+
+fn a_fault_is_tested_only_if_it_can_affect_the_load(place: &Place) {
+    let scenario = SHOP.replace("topics = [{ name", "topics = [{ name = 'logs' }, { name");
+    let scenario = scenario.replace("workers = [", "workers = [{ name = 'audit', topics = ['logs'] }, ");
+    let quota = |client| format!("quota = {{ client_id = '{client}', producer_byte_rate = '100B/s' }}");
+    let link = |share| format!("link = {{ from = 'broker 1', to = 'broker 2', drop = {share} }}");
+    let slow = "slow_program = { target = 'client billing/1', factor = 5 }";
+    let pause = "pause = 'client billing/1'";
+    // Each pair is a fault that tests nothing, and the least change with which it does.
+    for (idle, tested) in [
+        (("pause = 'leader of logs/0'", ""), ("pause = 'leader of orders/0'", "")),
+        (("pause = 'client audit/1'", ""), (pause, "")),
+        (
+            (pause, "--set workers.billing.start=40s"),
+            (pause, "--set workers.billing.start=15s"),
+        ),
+        (
+            (pause, "--set producers.shop.start=34s"),
+            (pause, "--set producers.shop.start=24s"),
+        ),
+        ((slow, ""), (slow, "--set workers.billing.processing=1ms")),
+        ((&quota("nobody"), ""), (&quota("<default>"), "")),
+        ((&link(0.0), ""), (&link(0.1), "")),
+    ] {
+        for ((fault, flags), exit) in [(idle, 2), (tested, 0)] {
+            place.write(
+                "shop.toml",
+                &format!("{scenario}faults = [{{ at = '20s', for = '5s', {fault} }}]"),
+            );
+            let said = place.real(format!("{RUN} --no-keep {flags}").trim_end()).ended(exit);
+            assert_eq!(
+                said.out.contains("not checked: shop: fault 1"),
+                exit == 2,
+                "{fault} {flags}"
+            );
+        }
+    }
+}
+
+fn a_group_that_has_stopped_does_not_recover(place: &Place) {
+    let more = "faults = [{ at = '25s', for = '5s', stop = 'broker 1' }]
+                measures = [{ that = 'recovery(billing)', below = '15s' }]";
+    place.write("shop.toml", &format!("{SHOP}{more}"));
+    let said = place.real(&format!("{RUN} --set workers.billing.stop=20s")).ended(2);
+    said.prints("no fault in its period met the group's load");
+    place.real(&format!("{RUN} --set workers.billing.stop=48s")).ended(0);
 }
 
 fn a_busy_topic_does_not_test_the_recovery_of_an_idle_one(place: &Place) {
@@ -170,4 +220,17 @@ fn a_drill_notices_a_setting_that_got_worse(place: &Place) {
     drill(5_000, "--out known").ended(0);
     drill(6_000, "--strict --baseline known").ended(0);
     drill(600, "--strict --baseline known").ended(1);
+}
+
+fn a_limit_that_only_a_probing_load_exceeds_is_not_checked(place: &Place) {
+    place.write(
+        "shop.toml",
+        &SHOP.replace("name = \"billing\",", "name = 'billing', count = 2, commit = 'auto',"),
+    );
+    let drill = |most: u32| {
+        let flags = "--only consumer-crash --no-cures --strict --set producers.shop.rate=1";
+        place.real(&format!("drill shop.toml {flags} --set at_most.repeated={most}"))
+    };
+    drill(10).ended(2).prints("a probing load did not keep it");
+    drill(100_000).ended(0);
 }

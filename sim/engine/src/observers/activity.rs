@@ -8,17 +8,21 @@ use broker_core::types::TopicName;
 
 use crate::history::SimTime;
 
-/// A fault can harm records for this long after its end, so shorter pauses in the load need not be known.
+/// A fault can harm records for this long, however short it is, so shorter pauses in the load need not be known.
 pub(crate) const AFTER_EFFECT: Duration = Duration::from_secs(10);
 
-/// The periods in which records were sent to each topic, or waited there for a reader.
 #[derive(Default)]
-pub(crate) struct Activity(IndexedMap<TopicName, Vec<RangeInclusive<SimTime>>>);
+pub(crate) struct Activity {
+    /// The periods in which records were sent to each topic, or waited there for a reader.
+    periods: IndexedMap<TopicName, Vec<RangeInclusive<SimTime>>>,
+    /// Whether a quota has slowed any client down.
+    pub has_throttled: bool,
+}
 
 impl Activity {
     pub fn sent(&mut self, topic: &TopicName, now: SimTime) {
-        let Some(periods) = self.0.get_mut(topic) else {
-            return drop(self.0.insert(topic.clone(), vec![now..=now]));
+        let Some(periods) = self.periods.get_mut(topic) else {
+            return drop(self.periods.insert(topic.clone(), vec![now..=now]));
         };
         match periods.last_mut() {
             Some(last) if now < *last.end() + AFTER_EFFECT => *last = *last.start()..=now,
@@ -28,7 +32,7 @@ impl Activity {
 
     /// A record that is read now has waited since the last send, or longer.
     pub fn read(&mut self, topic: &TopicName, now: SimTime) {
-        if let Some(last) = self.0.get_mut(topic).and_then(|periods| periods.last_mut()) {
+        if let Some(last) = self.periods.get_mut(topic).and_then(|periods| periods.last_mut()) {
             *last = *last.start()..=now;
         }
     }
@@ -37,7 +41,10 @@ impl Activity {
     pub fn topics_during(&self, period: RangeInclusive<SimTime>) -> impl Iterator<Item = &str> {
         let overlaps =
             move |other: &RangeInclusive<SimTime>| other.start() <= period.end() && period.start() <= other.end();
-        let loaded = self.0.iter().filter(move |(_, periods)| periods.iter().any(&overlaps));
+        let loaded = self
+            .periods
+            .iter()
+            .filter(move |(_, periods)| periods.iter().any(&overlaps));
         loaded.map(|(topic, _)| &*topic.0)
     }
 }

@@ -74,6 +74,7 @@ impl Observer for Causes {
                     decision.is_refusal(),
                 );
             }
+            Event::ClientThrottled(_) => self.activity.has_throttled = true,
             // The probe does not compress, and writes when the load is over.
             Event::Appended(appended) if !self.probes.is_empty() && appended.batch.compression() == 0 => {}
             Event::Appended(appended) if appended.role == ReplicaRole::Leader => {

@@ -1,10 +1,13 @@
 //! Which of a scenario's faults a trial put to the test: those that took effect, and met load.
 
+use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use reports::requirements::{Kind, NEMESIS, Requirement};
 
-use crate::faults::{FaultPlan, PlannedFault, Target};
+use crate::faults::quota::SetQuota;
+use crate::faults::slow_program::SlowProgram;
+use crate::faults::{Fault, FaultPlan, PlannedFault, Target};
 use crate::history::{OfferedLoad, SimTime};
 use crate::nemesis;
 use crate::observers::activity::{AFTER_EFFECT, Activity};
@@ -19,6 +22,8 @@ pub(in crate::runner) struct Injected<'a> {
     pub fired: &'a FiredFault,
     /// Its index in the scenario's `faults`, unless the nemesis drew it.
     entry: Option<usize>,
+    /// Whether it could change anything, given load.
+    has_effect: bool,
     /// The topics whose load it met.
     pub topics: Vec<&'a str>,
 }
@@ -32,6 +37,7 @@ pub(in crate::runner) fn injected<'a>(
     load: &'a OfferedLoad,
 ) -> Vec<Injected<'a>> {
     let mut injected = Vec::new();
+    let surroundings = scenario.surroundings(&[]);
     // The plan has the fixed faults in this order, with the drawn ones between them.
     let mut fixed = nemesis::fixed(scenario).into_iter().peekable();
     for (planned, fired) in plan.iter().zip(results) {
@@ -48,7 +54,7 @@ pub(in crate::runner) fn injected<'a>(
         };
         // What an operation has changed stays so.
         let until = if is_lasting {
-            fired.to + AFTER_EFFECT
+            (fired.to + ONSET).max(fired.from + AFTER_EFFECT)
         } else {
             SimTime(u64::MAX)
         };
@@ -56,17 +62,74 @@ pub(in crate::runner) fn injected<'a>(
         let unsent = load.unsent.iter().filter(|unsent| (from..=until).contains(&unsent.at));
         topics.extend(unsent.map(|unsent| unsent.topic.as_str()));
         topics.dedup();
+        topics.retain(|topic| reaches(scenario, &planned.fault, topic, &(fired.from..=until)));
+        let is_idle_quota = planned.fault.of_kind::<SetQuota>().is_some() && !activity.has_throttled;
+        let has_effect = !is_idle_quota && planned.fault.never_fires(&surroundings).is_none();
         // The heal at `duration` ends a fault that has only just begun.
         let healed = SimTime::after(scenario.duration);
-        if is_lasting && fired.to >= healed && fired.to < fired.from + ONSET && planned.occasions.when.is_none() {
+        let is_cut_short = is_lasting && fired.to >= healed && fired.to < fired.from + ONSET;
+        if !has_effect || is_cut_short && planned.occasions.when.is_none() {
             topics.clear();
         }
-        injected.push(Injected { fired, entry, topics });
+        injected.push(Injected {
+            fired,
+            entry,
+            has_effect,
+            topics,
+        });
     }
     injected
 }
 
+/// Whether a fault can affect the records of a topic. One that is aimed at a partition or a client tests only their topics.
+fn reaches(scenario: &Scenario, fault: &Fault, topic: &str, period: &RangeInclusive<SimTime>) -> bool {
+    let targets = fault.targets();
+    let mut each = targets.iter().flat_map(|(_, target)| target.each());
+    targets.is_empty()
+        || each.any(|target| match target {
+            Target::LeaderOf(own, _) | Target::FollowerOf(own, _) | Target::AnotherFollowerOf(own, _) => {
+                own == topic || own.starts_with("__")
+            }
+            Target::Client(instance) => {
+                let name = instance.split('/').next().unwrap_or(instance);
+                if let Some(workers) = scenario.workers.iter().find(|workers| workers.name == name) {
+                    let takes_time = !workers.processing.is_zero() || workers.service.is_some();
+                    let uses_topic = workers.subscription().chain(workers.outputs()).any(|own| own == topic);
+                    (uses_topic || workers.pattern.is_some())
+                        && runs_during(workers.start, workers.stop, period)
+                        && (takes_time || fault.of_kind::<SlowProgram>().is_none())
+                } else if let Some(producers) = scenario.producers.iter().find(|producers| producers.name == name) {
+                    producers.topics.iter().any(|own| own == topic) && runs_during(producers.start, None, period)
+                } else if let Some(consumers) = scenario.consumers.iter().find(|consumers| consumers.name == name) {
+                    consumers.topic == topic && runs_during(consumers.start, None, period)
+                } else {
+                    true
+                }
+            }
+            _ => true,
+        })
+}
+
+fn runs_during(start: Duration, stop: Option<Duration>, period: &RangeInclusive<SimTime>) -> bool {
+    SimTime::after(start) <= *period.end() && stop.is_none_or(|stop| *period.start() <= SimTime::after(stop))
+}
+
 impl Injected<'_> {
+    /// Whether it met the load of a group that is still there when it ends. The scenario does not say what real programs read.
+    pub fn meets(&self, scenario: &Scenario, group: &str) -> bool {
+        let workers = Vec::from_iter(scenario.workers.iter().filter(|workers| workers.group == group));
+        let consumers = Vec::from_iter(scenario.consumers.iter().filter(|one| one.name == group));
+        let afterwards = self.fired.to.min(self.fired.from + AFTER_EFFECT)..=SimTime(u64::MAX);
+        self.topics.iter().any(|topic| {
+            let mut running = workers
+                .iter()
+                .filter(|one| runs_during(one.start, one.stop, &afterwards));
+            workers.is_empty() && consumers.is_empty()
+                || running.any(|one| one.pattern.is_some() || one.subscription().any(|own| own == *topic))
+                || consumers.iter().any(|one| one.topic == *topic)
+        })
+    }
+
     /// A name for its entry that survives other seeds, other times, and most edits of the other entries.
     pub fn entry_name(&self, scenario: &Scenario) -> Option<String> {
         let name_of = |PlannedFault { fault, .. }: &PlannedFault| {
@@ -90,10 +153,12 @@ impl Injected<'_> {
 pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Vec<Requirement> {
     let result = |name: String, entry: Option<usize>, why_idle: &str| {
         let requirement = Requirement::open(Kind::Fault, name);
-        let own = injected.iter().filter(|fault| fault.entry == entry);
+        let own = injected.iter().filter(|fault| fault.entry == entry && fault.has_effect);
         match own.map(|fault| !fault.topics.is_empty()).max() {
             Some(true) => requirement.met(),
-            Some(false) => requirement.idle("it met no load: no record was sent or read while it held"),
+            Some(false) => {
+                requirement.idle("it met no load: no record that it could affect was sent or read while it held")
+            }
             None => requirement.idle(why_idle),
         }
     };
@@ -111,8 +176,11 @@ pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Ve
         let name = format!("{} ({})", index + 1, planned.fault.entry().key.name);
         requirements.push(result(name, Some(entry), why_idle));
     }
-    if scenario.nemesis.is_some() {
-        requirements.push(result(NEMESIS.to_owned(), None, "no drawn fault took effect"));
+    if let Some(nemesis) = &scenario.nemesis {
+        let mut drawn = result(NEMESIS.to_owned(), None, "no drawn fault took effect");
+        let weighted = nemesis.weights.iter().filter(|(_, weight)| *weight > 0);
+        drawn.fault_kinds = weighted.map(|(kind, _)| kind.weight.name.to_owned()).collect();
+        requirements.push(drawn);
     }
     requirements
 }

@@ -221,8 +221,11 @@ impl Trial<'_> {
             if faults.is_empty() {
                 return Some("no fault took effect in its period");
             }
-            let mut loaded = faults.iter().flat_map(|fault| &fault.topics);
-            if !loaded.any(|topic| measure.of.as_ref().is_none_or(|group| self.may_read(group, topic))) {
+            let meets_load = |fault: &&Injected<'_>| match &measure.of {
+                Some(group) => fault.meets(self.scenario, group),
+                None => !fault.topics.is_empty(),
+            };
+            if !faults.iter().any(meets_load) {
                 return Some("no fault in its period met the group's load");
             }
         }
@@ -230,15 +233,6 @@ impl Trial<'_> {
         let is_of_lag = matches!(measure.quantity, Quantity::Lag | Quantity::TimeLag | Quantity::Recovery);
         let had_nothing = group.remaining.is_exact && group.records() == 0;
         (is_of_lag && had_nothing).then_some("the group had no record to read")
-    }
-
-    /// The scenario does not say what real programs read.
-    fn may_read(&self, group: &str, topic: &str) -> bool {
-        let workers = self.scenario.workers.iter().filter(|workers| workers.group == group);
-        let consumers = self.scenario.consumers.iter().filter(|one| one.name == group);
-        let mut topics = Vec::from_iter(workers.flat_map(|workers| workers.subscription()));
-        topics.extend(consumers.map(|consumers| consumers.topic.as_str()));
-        topics.is_empty() || topics.contains(&topic)
     }
 
     /// Why a measure that kept its bound may have done so only because of what it leaves out or counts twice.
