@@ -118,10 +118,12 @@ impl Conclusion {
         };
         let verdict = match (statement, requirements.headline()) {
             (Some((stated, statement)), _) if stated == exit => statement + &requirements.caveat(),
+            _ if exit == Exit::Violation && missed == 0 => {
+                format!("{word}; a trial had a violation{}", requirements.caveat())
+            }
             (_, Some(headline)) if exit == Exit::AsExpected || missed + unchecked > 0 => format!("{word}; {headline}"),
             _ => match exit {
                 Exit::AsExpected => return (exit, None),
-                Exit::Violation => format!("{word}; a trial had a violation"),
                 Exit::Inconclusive => format!("{word}; not everything had a verdict"),
                 _ => format!("{word}; see the error above"),
             },

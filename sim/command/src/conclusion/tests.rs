@@ -35,6 +35,13 @@ fn the_last_line_and_the_exit_code_agree() {
             Violation,
             "failed; 1 requirement missed, 1 not checked",
         ),
+        (
+            Violation,
+            &[NotChecked],
+            true,
+            Violation,
+            "failed; a trial had a violation; 1 requirement not checked",
+        ),
         (Violation, &[Met], false, Violation, "failed; a trial had a violation"),
         (
             Inconclusive,
