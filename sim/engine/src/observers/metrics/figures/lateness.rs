@@ -414,7 +414,10 @@ mod tests {
                 ..Stated::default()
             },
         );
-        let episodes = lateness.episodes(time(FAULT), &lateness.usual(time(FAULT)));
+        let mut usual = lateness.usual(time(FAULT));
+        let reach = time(FAULT)..time(FAULT + 35);
+        lateness.allow_for_chance(&mut usual, &reach, core::slice::from_ref(&reach));
+        let episodes = lateness.episodes(time(FAULT), &usual);
         Some(episodes.last()?.end.seconds().round() as u64)
     }
 
@@ -436,6 +439,23 @@ mod tests {
             Some(115)
         );
         assert_eq!(recovered(0.0, |due, _| Ok(stalled(due, 100.0..100.9))), None);
+    }
+
+    #[test]
+    fn a_wait_is_usual_if_it_occurs_both_before_and_after_the_fault() {
+        let with = |stalls: &[(f64, f64)]| {
+            let wait = |due| {
+                stalls
+                    .iter()
+                    .map(|(from, to)| stalled(due, *from..*to))
+                    .fold(0.0, f64::max)
+            };
+            recovered(0.0, |due, _| Ok(wait(due)))
+        };
+        let (before, after) = ((70.0, 73.0), (150.0, 153.0));
+        assert_eq!(with(&[before, (105.0, 108.0), after]), None);
+        assert_eq!(with(&[before, (105.0, 108.0)]), Some(108));
+        assert_eq!(with(&[before, (105.0, 115.0), after]), Some(115));
     }
 
     #[test]
