@@ -6,6 +6,7 @@
 mod amount;
 mod cause;
 mod names;
+mod subject;
 mod text;
 
 use core::cmp::Reverse;
@@ -13,10 +14,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::requirements::Subject;
-
 pub use amount::Amount;
 pub use cause::{Cause, Causes};
+pub use subject::Subject;
 
 /// The checks that see a lost record from another side.
 pub(crate) const ECHOES_OF_A_LOSS: [&str; 3] = ["false-ack-offset", "inconsistent-offset", "R3"];

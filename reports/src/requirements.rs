@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::account::Cause;
+pub use crate::account::Subject;
 use crate::numbers::{counted, is_zero, thousands};
 use crate::table::{Cell, Table};
 
@@ -44,20 +45,6 @@ pub struct Requirement {
     /// For a limit, what those trials showed of each topic or group that it applies to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subjects: Vec<SubjectResult>,
-}
-
-/// What a result is about.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Subject {
-    /// A topic.
-    Topic(String),
-    /// A group, or consumers without one.
-    Group(String),
-    /// No single topic or group.
-    #[default]
-    Cluster,
 }
 
 /// The part of one subject in the result of a limit. A limit on a count applies to the sum of all subjects.
@@ -133,17 +120,6 @@ pub struct Requirements(Vec<Requirement>);
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[doc(hidden)]
 pub struct Listing(Vec<(String, Requirement)>);
-
-impl Subject {
-    /// Its name in a sentence.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        match self {
-            Subject::Topic(name) | Subject::Group(name) => name,
-            Subject::Cluster => "the cluster",
-        }
-    }
-}
 
 impl SubjectResult {
     fn merge(&mut self, other: SubjectResult) {

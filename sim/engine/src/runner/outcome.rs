@@ -124,6 +124,10 @@ impl Outcome {
         (self.plan.len() - self.idle_faults.len()) as u64
     }
 
+    fn has_verdict(&self) -> bool {
+        !matches!(self.verdict, Verdict::Inconclusive { .. })
+    }
+
     /// What the limits of its scenario are judged by.
     fn seen(&self) -> limits::Seen<'_> {
         limits::Seen {

@@ -5,8 +5,8 @@ use reports::record::Measured;
 use reports::requirements::{Kind, Requirement, Requirements, Status};
 use reports::summary::MeasuredRange;
 
+use super::Outcome;
 use super::signature::Signature;
-use super::{Outcome, Verdict};
 use crate::scenario::Scenario;
 use crate::units::show_count;
 use crate::verdict::{Check, Clause, Findings, Ruling};
@@ -123,7 +123,7 @@ impl Limit {
 
     /// Whether a trial, whose scenario need not have this limit, ran to its end and stayed within it.
     pub fn is_kept_in(&self, outcome: &Outcome) -> bool {
-        !matches!(outcome.verdict, Verdict::Inconclusive { .. })
+        outcome.has_verdict()
             && match self.on {
                 Limited::Measure(index) => outcome.measures.get(index).and_then(|one| one.is_met) == Some(true),
                 _ => self.found(outcome.seen()) <= Some(self.amount),

@@ -1,18 +1,20 @@
 //! A trapped system call, and what can become of it.
 
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 
 use rustix::event::PollFlags;
 use rustix::io::Result;
 
 use super::ProgramId;
-use super::arguments::Time;
+use super::arguments::{Slot, Time};
 use crate::clock::{Deadline, Nanos};
 use crate::disk::{Inode, Sequence};
 use crate::kernel::arch::Registers;
 use crate::kernel::pointer::Ptr;
 use crate::kernel::tracee::Tracee;
+use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::scheduler::ThreadId;
 
 /// A thread, and what it belongs to.
@@ -127,6 +129,13 @@ impl Call {
             sync: None,
             ends_slice: false,
         }
+    }
+
+    /// Its arguments, with another path in `slot`.
+    pub fn with_path(&self, slot: Slot<Ptr<u8>>, path: &Path) -> Result<[u64; 6]> {
+        let scratch = Ptr::new(SCRATCH_ADDRESS);
+        scratch.write_many(self.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
+        Ok(slot.replace(self.args, scratch))
     }
 
     pub fn tracee(&self) -> Tracee {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::RawFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -15,7 +14,6 @@ use super::substitutes::{self, Substitute};
 use super::{entries, places, shared_memory, transfers};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
-use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
 use crate::supervisor::call::{Call, Step};
@@ -224,7 +222,7 @@ impl Supervisor {
             Some(_) if self.status(call, directory, &path, OFlags::empty()).is_err() => Some(STAND_IN.into()),
             _ => self.real_path(&given),
         };
-        other.map_or(Ok(call.args), |other| with_path(call, slot, &other))
+        other.map_or(Ok(call.args), |other| call.with_path(slot, &other))
     }
 }
 
@@ -247,13 +245,7 @@ pub(super) fn unlink(
 
 /// Has the kernel make a call on another file than the program named.
 fn make_with_path(supervisor: &mut Supervisor, call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<Step> {
-    supervisor.make(call, with_path(call, slot, path)?).map(Step::Return)
-}
-
-pub(super) fn with_path(call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<[u64; 6]> {
-    let scratch = Ptr::new(SCRATCH_ADDRESS);
-    scratch.write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
-    Ok(slot.replace(call.args, scratch))
+    supervisor.make(call, call.with_path(slot, path)?).map(Step::Return)
 }
 
 /// A reader does not wait here for a writer, but in its first read.

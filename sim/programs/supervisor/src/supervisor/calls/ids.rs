@@ -7,7 +7,6 @@ use libc::pid_t;
 use rustix::fs::{OFlags, readlinkat};
 use rustix::io::Result;
 
-use super::files;
 use crate::kernel::arch::Registers;
 use crate::kernel::pointer::Ptr;
 use crate::kernel::tracee::Tracee;
@@ -82,7 +81,7 @@ impl Supervisor {
             return None;
         }
         let path = self.real_path(&call.tracee().read_path(slot.value).ok()?)?;
-        let args = files::with_path(call, slot, &path).ok()?;
+        let args = call.with_path(slot, &path).ok()?;
         Some(self.make(call, args).map(Step::Return))
     }
 
