@@ -100,14 +100,13 @@ const STORIES: &[Story<'_>] = &[
         script: "
             send a
             1 appends a
-            elect 1 isr 1,2,3
+            elect 1 isr 1,2 replicas 1,2
             1 leads
             1 answers 1 0-0
             ok acks=1 a@0
             kill 1
-            elect 2 isr 2,3
-            2 leads
-            3 follows",
+            elect 2 isr 2
+            2 leads",
         finds: "(lost-write)",
     },
     Story {
@@ -116,13 +115,12 @@ const STORIES: &[Story<'_>] = &[
         script: "
             send a
             1 appends a
-            elect 1 isr 1,2,3
+            elect 1 isr 1,2 replicas 1,2
             1 leads
             ok a@0
             kill 1
-            elect 2 isr 2,3
-            2 leads
-            3 follows",
+            elect 2 isr 2
+            2 leads",
         finds: "lost-write",
     },
     Story {
