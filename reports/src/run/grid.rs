@@ -206,14 +206,19 @@ impl<'a> Grid<'a> {
 }
 
 impl Row<'_> {
-    /// Whether no seed missed a bound, failed a check or was inconclusive, and every bound was checked.
+    /// Whether no seed missed a bound, failed a check or was inconclusive, and every bound and fault was put to the test.
     pub fn holds(&self) -> bool {
         self.summary.row.verdict.is_as_expected() && !self.has_unchecked_bound()
     }
 
     fn has_unchecked_bound(&self) -> bool {
         let mut unchecked = self.summary.row.details.requirements.not_checked();
-        unchecked.any(|one| matches!(one.kind, Kind::Forbid | Kind::AtMost | Kind::AtLeast | Kind::Measure))
+        unchecked.any(|one| {
+            matches!(
+                one.kind,
+                Kind::Forbid | Kind::AtMost | Kind::AtLeast | Kind::Measure | Kind::Fault
+            )
+        })
     }
 
     pub fn has_bounds(&self) -> bool {

@@ -448,7 +448,7 @@ fn a_backlog_before_a_fault_is_not_blamed_on_it(place: &Place) {
 }
 
 fn an_abort_that_a_worker_chooses_is_no_outage(place: &Place) {
-    let program = r#"["orders"], program = "transform", output_topic = "invoices", commit = "transaction", ABORTS }"#;
+    let program = r#"["orders"], program = "transform", output_topic = "invoices", commit = "transaction", processing = "1ms", ABORTS }"#;
     let aborts = "transactions = { duration = '3s', abort_rate = 0.15 }";
     let scenario = SHOP
         .replace("60s", "150s")

@@ -8,6 +8,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_fault_is_tested_only_if_it_can_affect_the_load,
     a_busy_topic_does_not_test_the_recovery_of_an_idle_one,
     a_group_that_has_stopped_does_not_recover,
+    records_that_went_elsewhere_or_were_never_sent_are_no_load,
+    a_measure_is_not_met_by_leaving_out_its_fault_or_having_no_record,
+    a_baseline_notices_what_is_no_longer_run,
     a_fault_that_no_seed_draws_keeps_its_number,
     a_group_beyond_the_end_of_a_recreated_topic_has_not_caught_up,
     a_grid_keeps_no_bound_that_it_did_not_check,
@@ -60,6 +63,7 @@ fn a_fault_is_tested_only_if_it_can_affect_the_load(place: &Place) {
     let link = |share| format!("link = {{ from = 'broker 1', to = 'broker 2', drop = {share} }}");
     let slow = "slow_program = { target = 'client billing/1', factor = 5 }";
     let pause = "pause = 'client billing/1'";
+    const SECOND_SHOP: &str = "--set producers.shop.stop=12s --set workers.billing.processing=1s";
     // Each pair is a fault that tests nothing, and the least change with which it does.
     for (idle, tested) in [
         (("pause = 'leader of logs/0'", ""), ("pause = 'leader of orders/0'", "")),
@@ -71,6 +75,14 @@ fn a_fault_is_tested_only_if_it_can_affect_the_load(place: &Place) {
         (
             (pause, "--set producers.shop.start=34s"),
             (pause, "--set producers.shop.start=24s"),
+        ),
+        (
+            ("delete_records = { topic = 'logs' }", ""),
+            ("delete_records = { topic = 'orders' }", ""),
+        ),
+        (
+            ("pause = 'client shop/1'", SECOND_SHOP),
+            ("pause = 'client shop/1'", ""),
         ),
         ((slow, ""), (slow, "--set workers.billing.processing=1ms")),
         ((&quota("nobody"), ""), (&quota("<default>"), "")),
@@ -89,6 +101,69 @@ fn a_fault_is_tested_only_if_it_can_affect_the_load(place: &Place) {
             );
         }
     }
+}
+
+fn records_that_went_elsewhere_or_were_never_sent_are_no_load(place: &Place) {
+    let with = |faults: &str, flags: &str| {
+        place.write("shop.toml", &format!("{SHOP}faults = [{faults}]"));
+        place
+            .real(&format!("{RUN} --no-keep {flags}"))
+            .out
+            .matches("it met no load")
+            .count()
+    };
+    let pause =
+        |partition| format!("{{ at = '2{partition}s', for = '500ms', pause = 'leader of orders/{partition}' }}");
+    let of_each = [0, 1, 2].map(pause).join(", ");
+    for (keys, idle) in [(1, 2), (100, 0)] {
+        let keys = format!("--set producers.shop.keys={{distribution='uniform',count={keys}}}");
+        assert_eq!(
+            with(&of_each, &format!("--set topics.orders.partitions=3 {keys}")),
+            idle
+        );
+    }
+    for (length, idle) in [("30s", 1), ("5s", 0)] {
+        let faults = format!(
+            "{{ at = '10s', for = '{length}', kill = 'client shop/1' }}, {}",
+            pause(0)
+        );
+        assert_eq!(with(&faults, "--no-plots"), idle);
+    }
+}
+
+fn a_measure_is_not_met_by_leaving_out_its_fault_or_having_no_record(place: &Place) {
+    let scenario = SHOP.replace(
+        "rate = 10 }",
+        "rate = 10 }, { name = 'late', topic = 'orders', rate = 1 }",
+    );
+    let more = "faults = [{ at = '20s', for = '2s', pause = 'leader of orders/0' }]
+                measures = [{ that = 'publish_latency(orders)', below = '9s' }, { that = 'failed(late)', below = 1 }]";
+    place.write("shop.toml", &(scenario + more));
+    place.real(&format!("{RUN} --set warm_up=15s")).ended(0);
+    place
+        .real(&format!("{RUN} --set warm_up=39s"))
+        .ended(2)
+        .prints("it leaves out `warm_up`");
+    place
+        .real(&format!("{RUN} --set producers.late.rate=0"))
+        .ended(2)
+        .prints("the producers sent no record");
+}
+
+fn a_baseline_notices_what_is_no_longer_run(place: &Place) {
+    let scenario = SHOP.replace("topics = [{ name", "topics = [{ name = 'refunds' }, { name");
+    let scenario = scenario.replace(r#"topic = "orders", rate"#, "topics = ['orders', 'refunds'], rate");
+    place.write(
+        "shop.toml",
+        &scenario.replace(r#"["orders"] }"#, "['orders', 'refunds'] }"),
+    );
+    let run = |flags: &str| place.real(&format!("run shop.toml --seeds 0..4 --no-keep --strict {flags}"));
+    run("--out before").ended(0);
+    run("--baseline before").ended(0);
+    run("--baseline before --set workers.billing.topics=['orders']").prints("group billing no longer reads refunds");
+    run("--shard 1/2 --out half").ended(0);
+    place.real("report half --strict").ended(2).prints("this is one shard");
+    place.real("report before --strict").ended(0);
 }
 
 fn a_group_that_has_stopped_does_not_recover(place: &Place) {
@@ -144,7 +219,7 @@ fn a_grid_keeps_no_bound_that_it_did_not_check(place: &Place) {
                 measures = [{ that = 'recovery(billing)', below = '9s' }]";
     place.write("shop.toml", &format!("{SHOP}{more}"));
     let said = place.real("run shop.toml --seed 0 --vary producers.shop.stop=15s,45s");
-    said.ended(0).prints("1 of 2 kept all bounds");
+    said.ended(0).prints("1 of 2 settings kept all bounds");
 }
 
 fn latest_stands_for_the_last_command_or_for_none(place: &Place) {
@@ -225,12 +300,15 @@ fn a_drill_notices_a_setting_that_got_worse(place: &Place) {
 fn a_limit_that_only_a_probing_load_exceeds_is_not_checked(place: &Place) {
     place.write(
         "shop.toml",
-        &SHOP.replace("name = \"billing\",", "name = 'billing', count = 2, commit = 'auto',"),
+        &SHOP.replace(
+            "name = \"billing\",",
+            "name = 'billing', count = 2, commit = 'auto', consumer = { 'auto.commit.interval.ms' = 30000 },",
+        ),
     );
     let drill = |most: u32| {
-        let flags = "--only consumer-crash --no-cures --strict --set producers.shop.rate=1";
+        let flags = "--only consumer-crash --no-cures --strict --set producers.shop.rate=0.1";
         place.real(&format!("drill shop.toml {flags} --set at_most.repeated={most}"))
     };
-    drill(10).ended(2).prints("a probing load did not keep it");
+    drill(4).ended(2).prints("a probing load did not keep it");
     drill(100_000).ended(0);
 }

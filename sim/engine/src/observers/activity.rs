@@ -3,7 +3,7 @@
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use broker_core::sorted::IndexedMap;
+use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::TopicName;
 
 use crate::history::SimTime;
@@ -15,6 +15,8 @@ pub(crate) const AFTER_EFFECT: Duration = Duration::from_secs(10);
 pub(crate) struct Activity {
     /// The periods in which records were sent to each topic, or waited there for a reader.
     periods: IndexedMap<TopicName, Vec<RangeInclusive<SimTime>>>,
+    /// The partitions of each topic that got a record.
+    written: IndexedMap<TopicName, SortedSet<i32>>,
     /// Whether a quota has slowed any client down.
     pub has_throttled: bool,
 }
@@ -35,6 +37,22 @@ impl Activity {
         if let Some(last) = self.periods.get_mut(topic).and_then(|periods| periods.last_mut()) {
             *last = *last.start()..=now;
         }
+    }
+
+    pub fn appended(&mut self, topic: &TopicName, partition: i32) {
+        match self.written.get_mut(topic) {
+            Some(partitions) => drop(partitions.insert(partition)),
+            None => drop(self.written.insert(topic.clone(), SortedSet::from_iter([partition]))),
+        }
+    }
+
+    /// Whether all records of a topic went to other partitions, as few records without keys may.
+    pub fn is_left_empty(&self, topic: &str, partition: i32) -> bool {
+        let mut written = self
+            .written
+            .iter()
+            .filter(|(name, _)| *name.0 == *topic && !topic.starts_with("__"));
+        written.any(|(_, partitions)| !partitions.contains(&partition))
     }
 
     /// The topics that had load at some time of a period.

@@ -78,6 +78,9 @@ impl Observer for Causes {
             // The probe does not compress, and writes when the load is over.
             Event::Appended(appended) if !self.probes.is_empty() && appended.batch.compression() == 0 => {}
             Event::Appended(appended) if appended.role == ReplicaRole::Leader => {
+                if let Some(topic) = self.topics.get(&appended.partition.topic) {
+                    self.activity.appended(topic, appended.partition.partition.0);
+                }
                 let topic = self.appended.entry(appended.partition.topic);
                 topic.or_default().add(&appended.batch);
             }

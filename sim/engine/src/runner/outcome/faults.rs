@@ -3,10 +3,18 @@
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use reports::account::Cause;
 use reports::requirements::{Kind, NEMESIS, Requirement};
 
+use crate::faults::alter_config::AlterConfig;
+use crate::faults::create_partitions::CreatePartitions;
+use crate::faults::delete_records::DeleteRecords;
+use crate::faults::delete_topic::DeleteTopic;
+use crate::faults::omit_topic::OmitTopic;
 use crate::faults::quota::SetQuota;
+use crate::faults::reassign::{Plan, Reassign};
 use crate::faults::slow_program::SlowProgram;
+use crate::faults::throttle_replication::ThrottleReplication;
 use crate::faults::{Fault, FaultPlan, PlannedFault, Target};
 use crate::history::{OfferedLoad, SimTime};
 use crate::nemesis;
@@ -14,7 +22,9 @@ use crate::observers::activity::{AFTER_EFFECT, Activity};
 use crate::scenario::Scenario;
 use crate::world::FiredFault;
 
-/// A fault meets load if that goes on for this long after the fault has begun.
+/// The last records of a load are still under way for this long after its end.
+const TAIL: Duration = Duration::from_millis(100);
+/// A fault that is healed sooner than this has hardly begun. Clients need as long to resume after a fault.
 const ONSET: Duration = Duration::from_secs(1);
 
 /// A fault of the plan that took effect.
@@ -49,20 +59,26 @@ pub(in crate::runner) fn injected<'a>(
         let is_lasting = !planned.fault.is_over_at_once();
         let from = match planned.occasions.when {
             Some(_) => SimTime::after(fired.from.since(SimTime::after(ONSET))),
-            None if is_lasting => fired.to.min(fired.from + ONSET),
-            None => fired.from + ONSET,
+            None if is_lasting => fired.to.min(fired.from + TAIL),
+            None => fired.from + TAIL,
         };
         // What an operation has changed stays so.
-        let until = if is_lasting {
-            (fired.to + ONSET).max(fired.from + AFTER_EFFECT)
-        } else {
+        let until = if !is_lasting {
             SimTime(u64::MAX)
+        } else if scenario.is_judged_from_wire() {
+            // The wire shows the sends that a fault held up only once their client has reconnected.
+            fired.to + AFTER_EFFECT
+        } else {
+            (fired.to + ONSET).max(fired.from + AFTER_EFFECT)
         };
         let mut topics = Vec::from_iter(activity.topics_during(from..=until));
         let unsent = load.unsent.iter().filter(|unsent| (from..=until).contains(&unsent.at));
+        // The records of a producer that is down put only that fault to the test.
+        let hits_client = targets(&planned.fault).any(|target| matches!(target, Target::Client(_)));
+        let unsent = unsent.filter(|unsent| hits_client || unsent.cause == Cause::Backpressure);
         topics.extend(unsent.map(|unsent| unsent.topic.as_str()));
         topics.dedup();
-        topics.retain(|topic| reaches(scenario, &planned.fault, topic, &(fired.from..=until)));
+        topics.retain(|topic| reaches(scenario, activity, &planned.fault, topic, &(fired.from..=until)));
         let is_idle_quota = planned.fault.of_kind::<SetQuota>().is_some() && !activity.has_throttled;
         let has_effect = !is_idle_quota && planned.fault.never_fires(&surroundings).is_none();
         // The heal at `duration` ends a fault that has only just begun.
@@ -81,14 +97,42 @@ pub(in crate::runner) fn injected<'a>(
     injected
 }
 
-/// Whether a fault can affect the records of a topic. One that is aimed at a partition or a client tests only their topics.
-fn reaches(scenario: &Scenario, fault: &Fault, topic: &str, period: &RangeInclusive<SimTime>) -> bool {
-    let targets = fault.targets();
-    let mut each = targets.iter().flat_map(|(_, target)| target.each());
-    targets.is_empty()
-        || each.any(|target| match target {
-            Target::LeaderOf(own, _) | Target::FollowerOf(own, _) | Target::AnotherFollowerOf(own, _) => {
-                own == topic || own.starts_with("__")
+fn targets(fault: &Fault) -> impl Iterator<Item = &Target> {
+    fault.targets().into_iter().flat_map(|(_, target)| target.each())
+}
+
+/// The topic that an operation changes, if it is about a single one.
+fn operated_topic(fault: &Fault) -> Option<&String> {
+    let moved = fault.of_kind::<Reassign>().and_then(|reassign| match &reassign.plan {
+        Plan::Spread { topic, .. } => Some(topic),
+        Plan::Explicit(moves) if moves.iter().all(|one| one.topic == moves[0].topic) => Some(&moves.first()?.topic),
+        _ => None,
+    });
+    moved
+        .or(fault.of_kind::<AlterConfig>().map(|one| &one.topic))
+        .or(fault.of_kind::<CreatePartitions>().map(|one| &one.topic))
+        .or(fault.of_kind::<DeleteRecords>().map(|one| &one.topic))
+        .or(fault.of_kind::<DeleteTopic>().map(|one| &one.topic))
+        .or(fault.of_kind::<OmitTopic>().map(|one| &one.topic))
+        .or(fault.of_kind::<ThrottleReplication>().map(|one| &one.topic))
+}
+
+/// Whether a fault can affect the records of a topic. One that is aimed at a topic or a client tests only their records.
+fn reaches(
+    scenario: &Scenario,
+    activity: &Activity,
+    fault: &Fault,
+    topic: &str,
+    period: &RangeInclusive<SimTime>,
+) -> bool {
+    let is_meant = |own: &str| own == topic || own.starts_with("__");
+    if let Some(own) = operated_topic(fault) {
+        return is_meant(own);
+    }
+    targets(fault).next().is_none()
+        || targets(fault).any(|target| match target {
+            Target::LeaderOf(own, index) | Target::FollowerOf(own, index) | Target::AnotherFollowerOf(own, index) => {
+                is_meant(own) && !activity.is_left_empty(own, *index)
             }
             Target::Client(instance) => {
                 let name = instance.split('/').next().unwrap_or(instance);
@@ -99,7 +143,12 @@ fn reaches(scenario: &Scenario, fault: &Fault, topic: &str, period: &RangeInclus
                         && runs_during(workers.start, workers.stop, period)
                         && (takes_time || fault.of_kind::<SlowProgram>().is_none())
                 } else if let Some(producers) = scenario.producers.iter().find(|producers| producers.name == name) {
-                    producers.topics.iter().any(|own| own == topic) && runs_during(producers.start, None, period)
+                    // Its last sends may still be open.
+                    let from = period.start().since(SimTime::after(ONSET));
+                    let until = period.end().since(SimTime(0)).min(scenario.duration);
+                    producers.topics.iter().any(|own| own == topic)
+                        && from < until
+                        && producers.records(from, until) > 0.0
                 } else if let Some(consumers) = scenario.consumers.iter().find(|consumers| consumers.name == name) {
                     consumers.topic == topic && runs_during(consumers.start, None, period)
                 } else {
@@ -156,9 +205,8 @@ pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Ve
         let own = injected.iter().filter(|fault| fault.entry == entry && fault.has_effect);
         match own.map(|fault| !fault.topics.is_empty()).max() {
             Some(true) => requirement.met(),
-            Some(false) => {
-                requirement.idle("it met no load: no record that it could affect was sent or read while it held")
-            }
+            Some(false) => requirement
+                .idle("it met no load: once it was in effect, no record that it could affect was sent or read"),
             None => requirement.idle(why_idle),
         }
     };

@@ -3,6 +3,8 @@
 //! A requirement starts as not checked. What the trial saw can make it missed. It is met only if the trial put it to the
 //! test, and left no [`Doubt`].
 
+use core::time::Duration;
+
 use reports::account::{Cause, Count};
 use reports::requirements::{Kind, Requirement, Requirements, Subject, SubjectResult};
 use sim_check::Distinct;
@@ -229,6 +231,13 @@ impl Trial<'_> {
                 return Some("no fault in its period met the group's load");
             }
         }
+        let mut producers = self.scenario.producers.iter();
+        let named =
+            producers.find(|one| measure.quantity.whose() == Whose::Programs && measure.of.as_ref() == Some(&one.name));
+        if named.is_some_and(|producers| producers.records(Duration::ZERO, measure.end(self.scenario.duration)) == 0.0)
+        {
+            return Some("the producers sent no record");
+        }
         let group = self.outcome.details.account.groups.get(measure.of.as_ref()?)?;
         let is_of_lag = matches!(measure.quantity, Quantity::Lag | Quantity::TimeLag | Quantity::Recovery);
         let had_nothing = group.remaining.is_exact && group.records() == 0;
@@ -251,6 +260,18 @@ impl Trial<'_> {
                 } else {
                     None
                 }
+            }
+            Quantity::PublishLatency
+            | Quantity::EndToEndLatency
+            | Quantity::ProcessedLatency
+            | Quantity::OnTime
+            | Quantity::Gap => {
+                let left_out = SimTime::after(measure.from)..SimTime::after(self.scenario.warm_up);
+                let hidden = self.faults.iter().find(|fault| left_out.contains(&fault.fired.from))?;
+                Some(format!(
+                    "it leaves out `warm_up`, and with it the fault `{}`",
+                    hidden.fired.name
+                ))
             }
             Quantity::Processed if measure.above.is_some() => {
                 let distinct = self.outcome.details.account.sum(Count::Processed);
